@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import { descendantsOf } from '@flotilla/linux';
+import { listDescendants } from '@flotilla/linux';
 import { printedJoinString, startMachine } from '#e2e/machines/machines.js';
 import { kubectlOn, namespace } from '#e2e/machines/web-workload.js';
 import { runCommand, startCluster } from '#e2e/support/cluster.js';
@@ -12,7 +12,7 @@ import { withScope } from '#e2e/support/scope.js';
 import type { Host } from '#hosts/host.js';
 import { type Hosts, hostsMissing, openHosts } from '#hosts/hosts.js';
 import type { Benchmark } from './benchmark.ts';
-import { cpuSecondsOf, memoryOf, pssAloneMiB } from './proc.ts';
+import { readCpuSeconds, readProcessMemory, pssAloneMiB } from './proc.ts';
 import { Samples } from './samples.ts';
 
 const fullCount = 110;
@@ -39,16 +39,16 @@ export const benchmark: Benchmark = {
       const pid = cluster.pidOf('node-1');
       const name = `idle kubelet with ${podCount} pods`;
       for (let run = 0; run < runs; run++) {
-        const before = { cpuSeconds: cpuSecondsOf(pid), atMs: performance.now() };
+        const before = { cpuSeconds: readCpuSeconds(pid), atMs: performance.now() };
         await delay(measuredMs);
         const lastedSeconds = (performance.now() - before.atMs) / 1000;
-        const cpuPercent = (100 * (cpuSecondsOf(pid) - before.cpuSeconds)) / lastedSeconds;
-        const { rssMiB, pssMiB } = memoryOf(pid);
+        const cpuPercent = (100 * (readCpuSeconds(pid) - before.cpuSeconds)) / lastedSeconds;
+        const { rssMiB, pssMiB } = readProcessMemory(pid);
         samples.add({ name: `${name}: CPU`, side: 'flotilla', unit: '% of a core', goal: cpuGoal }, cpuPercent);
         samples.add({ name: `${name}: RSS`, side: 'flotilla', unit: 'MiB', goal: memoryGoal }, rssMiB);
         samples.add({ name: `${name}: PSS`, side: 'flotilla', unit: 'MiB' }, pssMiB);
         const daemons = ['node-1', 'node-1-proxy', 'dns-1'].map((one) => cluster.pidOf(one));
-        const helpers = daemons.flatMap(descendantsOf).filter((one) => !isPodProgram(one));
+        const helpers = daemons.flatMap(listDescendants).filter((one) => !isPodProgram(one));
         const memory = { side: 'flotilla', unit: 'MiB' } as const;
         samples.add({ name: `${helpers.length} helper processes: PSS alone`, ...memory }, pssAloneMiB(helpers));
         samples.add(

@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { startCluster } from '#e2e/support/cluster.js';
-import { activityOf } from '#e2e/support/processes.js';
+import { readProcessActivity } from '#e2e/support/processes.js';
 import { withScope } from '#e2e/support/scope.js';
 import type { Benchmark } from './benchmark.ts';
 import { Samples } from './samples.ts';
@@ -20,7 +20,8 @@ export const benchmark: Benchmark = {
       const cluster = await startCluster(scope);
       const { pid, processes } = cluster.running();
       const pids = [pid, ...processes.map((one) => one.pid ?? 0)];
-      const sumOf = (what: 'cpuMs' | 'wakeUps'): number => pids.reduce((sum, one) => sum + activityOf(one)[what], 0);
+      const sumOf = (what: 'cpuMs' | 'wakeUps'): number =>
+        pids.reduce((sum, one) => sum + readProcessActivity(one)[what], 0);
       say(`idle for ${settleMs / 1000} s`);
       await delay(settleMs);
       for (let run = 0; run < runs; run++) {

@@ -4,10 +4,10 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import {
-  addressesOf,
+  machineAddresses,
   cutLeadersPower,
   killLeadersApiServer,
-  leaderOf,
+  findLeadingServer,
   pauseLeaderAndWorker,
   podStates,
   restart,
@@ -20,7 +20,7 @@ import {
   adminClient,
   createToken,
   eventually,
-  membersOf,
+  describeMembers,
   printedJoinString,
   startMachine,
   stateDirectory,
@@ -82,7 +82,7 @@ async function measureStart(hosts: Hosts, note: Note): Promise<MachineCluster> {
   await Promise.all(servers.map((server) => server.ready()));
   await eventually(
     'the store has three voters',
-    async () => (await membersOf(first)).join() === 'a voter,b voter,c voter',
+    async () => (await describeMembers(first)).join() === 'a voter,b voter,c voter',
   );
   const name = 'three empty machines until three voters and Ready nodes';
   note({ name, unit: 's', bound: 30, published: 'k3d, one node: 20 s' }, (performance.now() - startMs) / 1000);
@@ -152,7 +152,7 @@ async function measureFaults(cluster: MachineCluster, note: Note): Promise<void>
   await countDisturbed('a restart of all servers', () => Promise.all(servers.map(restart)));
 
   const rolling = 'a restart of each machine in turn';
-  const load = startHttpLoad(hosts, { addresses: addressesOf(machines) });
+  const load = startHttpLoad(hosts, { addresses: machineAddresses(machines) });
   try {
     await countDisturbed(rolling, async () => {
       for (const machine of machines) await restart(machine);
@@ -163,7 +163,7 @@ async function measureFaults(cluster: MachineCluster, note: Note): Promise<void>
   note({ name: `${rolling}: failed requests`, unit: 'times', bound: 0 }, load.failures.length);
 
   await podsOn(api, 'web', names);
-  await leadStore(await leaderOf(cluster));
+  await leadStore(await findLeadingServer(cluster));
   const { errorSeconds, movedSeconds } = await cutLeadersPower(cluster);
   note(
     {

@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { catalog } from './catalog.ts';
 import { type Measured, type Machine, describeMachine, table, writeJson } from './report.ts';
 import { endWithScopes } from '#e2e/support/scope.js';
@@ -43,7 +43,7 @@ function parseOrder(args: readonly string[]): Order {
       runs: values.runs === undefined ? undefined : Number(values.runs),
     };
   } catch (error) {
-    throw new OperatingError('BENCH_USAGE', `${messageOf(error)}\n${usage}`, { cause: error });
+    throw new OperatingError('BENCH_USAGE', `${errorMessageOf(error)}\n${usage}`, { cause: error });
   }
 }
 
@@ -76,8 +76,8 @@ async function runAll(order: Order): Promise<readonly Measured[]> {
     try {
       measured.push(await runOne(name, order));
     } catch (error) {
-      if (codeOf(error) === 'ERR_MODULE_NOT_FOUND') throw notBuilt(error);
-      say(`${name} failed: ${messageOf(error)}`);
+      if (errorCodeOf(error) === 'ERR_MODULE_NOT_FOUND') throw notBuilt(error);
+      say(`${name} failed: ${errorMessageOf(error)}`);
       process.exitCode = 1;
     }
   }

@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { startCluster } from '#e2e/support/cluster.js';
 import type { Benchmark } from './benchmark.ts';
-import { memoryOf } from './proc.ts';
+import { readProcessMemory } from './proc.ts';
 import { Samples } from './samples.ts';
 import { withScope } from '#e2e/support/scope.js';
 
@@ -23,7 +23,7 @@ export const benchmark: Benchmark = {
         let totalMiB = 0;
         for (const { component, pid } of all) {
           if (pid === undefined) throw new Error(`a ${component} does not run`);
-          const { rssMiB, pssMiB } = memoryOf(pid);
+          const { rssMiB, pssMiB } = readProcessMemory(pid);
           const add = (what: string, value: number): void =>
             samples.add({ name: `${component}: ${what}`, side: 'flotilla', unit: 'MiB' }, value);
           add('RSS', rssMiB);

@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
 import { createApiClient, createMemoryServer, loadKubeconfig } from '@flotilla/api-client';
 import { joinParent, listChildren, readyConditionOf, startAgent } from '@flotilla/multicluster';
-import { applyToClusters, feedOf } from '@flotilla/multicluster/apps';
+import { applyToClusters, toFeed } from '@flotilla/multicluster/apps';
 import { startCluster } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
 import { until } from '#e2e/support/until.js';
@@ -67,7 +67,7 @@ export const benchmark: Benchmark = {
         await delay(pauseMs);
         return Math.max(...change.arrivalsMs.values()) - startMs;
       };
-      const spec = { subscribers: [{ clusterAffinity: {} }], feeds: [feedOf(templateOf(''))] };
+      const spec = { subscribers: [{ clusterAffinity: {} }], feeds: [toFeed(templateOf(''))] };
       await applyToClusters(
         parent,
         [{ apiVersion: 'apps.clusternet.io/v1alpha1', kind: 'Subscription', metadata, spec }],

@@ -14,7 +14,7 @@ import { type KubeletBench, main, openKubelet } from '@flotilla/kubelet/test/sup
 import type { Teardown } from '#e2e/support/cluster.js';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import type { BenchmarkContext, Row } from './benchmark.ts';
-import { cpuSecondsBelow, cpuSecondsOf } from './proc.ts';
+import { cpuSecondsBelow, readCpuSeconds } from './proc.ts';
 import { Samples } from './samples.ts';
 
 const fullCount = 20;
@@ -94,7 +94,7 @@ async function startPods(node: KubeletBench, { count, name }: Start) {
 
 /** CPU seconds of this process, which contains the kubelets, and of all processes that it started. */
 function cpuSeconds(): number {
-  return cpuSecondsOf(process.pid) + cpuSecondsBelow(process.pid);
+  return readCpuSeconds(process.pid) + cpuSecondsBelow(process.pid);
 }
 
 async function untilAll(

@@ -43,7 +43,7 @@ export function cpuSecondsBelow(ancestor: number): number {
 }
 
 /** CPU seconds, user and system, of a process and of its children that have ended. @throws Error when it has ended */
-export function cpuSecondsOf(pid: number): number {
+export function readCpuSeconds(pid: number): number {
   const stat = statOf(pid);
   if (!stat) throw new Error(`process ${pid} has ended`);
   return stat.cpuSeconds;
@@ -89,7 +89,7 @@ export interface Memory {
 }
 
 /** @throws Error when the process has ended */
-export function memoryOf(pid: number): Memory {
+export function readProcessMemory(pid: number): Memory {
   const memory = memoryOfRunning(pid);
   if (!memory) throw new Error(`process ${pid} has ended, or the kernel does not tell its memory`);
   return memory;
@@ -111,7 +111,7 @@ const pageBytes = 4096;
  */
 export function pssAloneMiB(pids: readonly number[]): number {
   const filePages = new Set(pids.flatMap(filePagesOf));
-  return pids.reduce((sum, pid) => sum + memoryOf(pid).anonymousMiB, (filePages.size * pageBytes) / 2 ** 20);
+  return pids.reduce((sum, pid) => sum + readProcessMemory(pid).anonymousMiB, (filePages.size * pageBytes) / 2 ** 20);
 }
 
 /** The resident pages of files that a process maps, each as device, inode and index. */

@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import { dirname } from 'node:path';
 import type { Row } from './benchmark.ts';
-import { type Summary, ratiosOf, summaryOf } from './statistics.ts';
+import { type Summary, pairwiseRatios, summarizeSamples } from './statistics.ts';
 
 export interface Measured {
   readonly benchmark: string;
@@ -50,10 +50,10 @@ function reportedRows(rows: readonly Row[]): readonly ReportedRow[] {
   const grouped = names.flatMap((wanted) => rows.filter(({ name }) => name === wanted));
   return grouped.map((row) => {
     const peer = rows.find(({ name, side }) => name === row.name && side !== row.side);
-    const summary = summaryOf(row.samples);
+    const summary = summarizeSamples(row.samples);
     // Nothing can be divided by a count of zero.
     if (row.side !== 'flotilla' || !peer || peer.samples.includes(0)) return { ...row, ...summary };
-    return { ...row, ...summary, ratio: summaryOf(ratiosOf(row.samples, peer.samples)) };
+    return { ...row, ...summary, ratio: summarizeSamples(pairwiseRatios(row.samples, peer.samples)) };
   });
 }
 

@@ -1,8 +1,8 @@
 /** The losses of a client that opens 1,000 connections a second to a service, while its pods are rolled, deleted or killed; and `kubectl exec`. */
 import { readFileSync, readdirSync } from 'node:fs';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { exampleManifest, startCluster } from '#e2e/support/cluster.js';
-import { podsOf, untilReady } from '#e2e/support/objects.js';
+import { listPods, untilReady } from '#e2e/support/objects.js';
 import { withScope } from '#e2e/support/scope.js';
 import { until } from '#e2e/support/until.js';
 import type { Benchmark, Goal } from './benchmark.ts';
@@ -29,7 +29,7 @@ function killServer(podName: string): void {
       return readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0');
     } catch (error) {
       // The process has ended, or is another user's.
-      if (['ENOENT', 'ESRCH', 'EACCES', 'EPERM'].includes(codeOf(error) ?? '')) return [];
+      if (['ENOENT', 'ESRCH', 'EACCES', 'EPERM'].includes(errorCodeOf(error) ?? '')) return [];
       throw error;
     }
   };
@@ -92,7 +92,7 @@ export const benchmark: Benchmark = {
         async killed(podName) {
           killServer(podName);
           await until(`${podName} is started again`, async () => {
-            const pod = (await podsOf(cluster)).find(({ metadata }) => metadata.name === podName);
+            const pod = (await listPods(cluster)).find(({ metadata }) => metadata.name === podName);
             return (pod?.status?.containerStatuses?.[0]?.restartCount ?? 0) > 0;
           });
         },

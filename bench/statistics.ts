@@ -7,7 +7,7 @@ export interface Summary {
 }
 
 /** @param samples at least one */
-export function summaryOf(samples: readonly number[]): Summary {
+export function summarizeSamples(samples: readonly number[]): Summary {
   const sorted = [...samples].sort((a, b) => a - b);
   const at = (index: number): number => sorted[index] ?? NaN;
   const middle = (sorted.length - 1) / 2;
@@ -15,6 +15,6 @@ export function summaryOf(samples: readonly number[]): Summary {
 }
 
 /** The ratios of samples that were taken in alternating rounds (A B A B …), each of ours by the peer's of the same round. */
-export function ratiosOf(ours: readonly number[], peers: readonly number[]): readonly number[] {
+export function pairwiseRatios(ours: readonly number[], peers: readonly number[]): readonly number[] {
   return ours.slice(0, peers.length).map((own, i) => own / (peers[i] ?? NaN));
 }

@@ -12,7 +12,7 @@ import { availableParallelism } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { findStaleEntries, findUnlistedSkips } from './runner/check-skips.ts';
 import { runQueue } from './runner/queue.ts';
-import { type FileResult, outputOf, resultLine, summary } from './runner/report.ts';
+import { type FileResult, formatFileOutput, resultLine, summary } from './runner/report.ts';
 import { type Outcome, runFile } from './runner/run-file.ts';
 import { prepareCommands } from './runner/spawn-tests.ts';
 import { allTestFiles, root, selectFiles, sizeAndSeed, suites } from './runner/suites.ts';
@@ -70,7 +70,9 @@ await runQueue(jobs, { cores, maxJobs }, async ({ file, usual }) => {
   );
   const result = withCheckedSkips(file, outcome);
   results.push(result);
-  process.stdout.write((echo ? '' : outputOf(result)) + resultLine(result, `${results.length}/${files.length}`));
+  process.stdout.write(
+    (echo ? '' : formatFileOutput(result)) + resultLine(result, `${results.length}/${files.length}`),
+  );
   if (outcome.failures.length > 0) return;
   slowdown.observe(usual, outcome);
   appendMeasured(SIZE, file, outcome);

@@ -4,11 +4,11 @@
  */
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
-import { ratiosOf, summaryOf } from '../statistics.ts';
+import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import { measureDefinitionSpread, measureRightsSpread, measureStart } from './changes.ts';
 import type { Connection } from './connection.ts';
 import { measureFlood } from './flood.ts';
-import { checked, fill, rateOf } from './load.ts';
+import { checked, fill, measureCallRate } from './load.ts';
 import { startOwnServers } from './own-servers.ts';
 import type { ApiSide, Sides } from './sides.ts';
 
@@ -51,13 +51,13 @@ async function measureDecisions({ plain: { ours: plain }, plainAs }: Sides, roun
   // More than 12 clients of one user would wait in the fair queues, which are not measured here.
   const rates = new Map([reader, plain].map((side): [ApiSide, number[]] => [side, []]));
   const load = { clients: 10, seconds: rounds.seconds / 4 };
-  for (const side of rates.keys()) await rateOf(side.connect, get, { ...load, seconds: rounds.seconds });
+  for (const side of rates.keys()) await measureCallRate(side.connect, get, { ...load, seconds: rounds.seconds });
   // The difference is smaller than the noise of one round: so there are many short rounds, and the sides alternate to be first.
   for (let run = 0; run < 8 * rounds.runs; run++) {
     const order = run % 2 === 0 ? [...rates] : [...rates].toReversed();
-    for (const [side, samples] of order) samples.push(await rateOf(side.connect, get, load));
+    for (const [side, samples] of order) samples.push(await measureCallRate(side.connect, get, load));
   }
-  const { median, min, max } = summaryOf(ratiosOf(rates.get(reader) ?? [], rates.get(plain) ?? []));
+  const { median, min, max } = summarizeSamples(pairwiseRatios(rates.get(reader) ?? [], rates.get(plain) ?? []));
   const ratio = `${median.toFixed(2)} (${min.toFixed(2)} to ${max.toFixed(2)})`;
   const verdict = `at least 0.95: ${median >= 0.95 ? 'PASS' : 'short'}`;
   process.stdout.write(`\ngets by one of ${bindings} bindings ÷ gets of an administrator: ${ratio}; ${verdict}\n`);

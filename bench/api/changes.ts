@@ -3,11 +3,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { flotillaCommand } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
-import { summaryOf } from '../statistics.ts';
+import { summarizeSamples } from '../statistics.ts';
 import type { Connection } from './connection.ts';
 import { checked, fill } from './load.ts';
 import type { Caller, OwnServers } from './own-servers.ts';
@@ -39,7 +39,7 @@ async function spreadMs(
 
 /** The slowest sample must meet the goal. */
 function report(name: string, timesMs: readonly number[], goalMs: number): void {
-  const { median, max } = summaryOf(timesMs);
+  const { median, max } = summarizeSamples(timesMs);
   const verdict = `at most ${goalMs} ms: ${max <= goalMs ? 'PASS' : 'short'}`;
   process.stdout.write(
     `${name}: ${median.toFixed(1)} ms, slowest of ${timesMs.length} ${max.toFixed(0)} ms; ${verdict}\n`,
@@ -147,7 +147,7 @@ function startMs({ cluster, admin }: OwnServers, paths: readonly string[]): Prom
     });
     await until('the server has started', async () => {
       const connection = await admin.connect(`127.0.0.1:${port}`).catch((error: unknown) => {
-        if (codeOf(error) !== 'ECONNREFUSED') throw error;
+        if (errorCodeOf(error) !== 'ECONNREFUSED') throw error;
       });
       if (!connection) return false;
       await until('the server is ready', () => serves(connection, paths));
@@ -170,9 +170,9 @@ export async function measureStart(
     without.push(bareMs);
     more.push((await startMs(defined, ['/readyz', thingsOf(count - 1)])) - bareMs);
   }
-  const { median, min, max } = summaryOf(more);
+  const { median, min, max } = summarizeSamples(more);
   process.stdout.write(
-    `a start takes ${summaryOf(without).median.toFixed(0)} ms; with ${count} definitions ${median.toFixed(0)} ms more ` +
+    `a start takes ${summarizeSamples(without).median.toFixed(0)} ms; with ${count} definitions ${median.toFixed(0)} ms more ` +
       `(${min.toFixed(0)} to ${max.toFixed(0)}); at most 200 ms: ${median <= 200 ? 'PASS' : 'short'}\n`,
   );
 }

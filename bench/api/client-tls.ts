@@ -6,7 +6,7 @@ import type { Cluster } from '#e2e/support/cluster.js';
 
 export type Tls = Readonly<Record<'ca' | 'cert' | 'key', Buffer>>;
 
-export async function tlsOf(subject: Subject, { kubeconfig }: Cluster): Promise<Tls> {
+export async function readClientTls(subject: Subject, { kubeconfig }: Cluster): Promise<Tls> {
   const read = (name: string): string => readFileSync(join(dirname(kubeconfig), 'pki', name), 'utf8');
   const authority = { certificate: read('ca.crt'), key: read('ca.key') };
   const time = { notBefore: new Date(0), notAfter: new Date(Date.now() + 86_400_000) };

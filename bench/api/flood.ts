@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createApiClient } from '@flotilla/api-client';
 import { assert } from '@flotilla/base';
-import { summaryOf } from '../statistics.ts';
+import { summarizeSamples } from '../statistics.ts';
 import { checked, fill } from './load.ts';
 import type { Caller, OwnServers } from './own-servers.ts';
 
@@ -100,6 +100,6 @@ async function renewalsDuring(renewer: Renewer, work: Promise<unknown>): Promise
     await renewer.renew();
     times.push(performance.now() - startMs);
   } while (!(await Promise.race([ended, sleep(20, false)])));
-  const { median, max } = summaryOf(times);
+  const { median, max } = summarizeSamples(times);
   return `${median.toFixed(1)} ms (at most ${max.toFixed(0)})`;
 }

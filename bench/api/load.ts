@@ -25,7 +25,7 @@ export async function fill(
 }
 
 /** Calls a second, of clients that each make one call after the other. */
-export async function rateOf(
+export async function measureCallRate(
   connect: Connect,
   call: (connection: Connection) => Promise<unknown>,
   { clients, seconds }: Readonly<Record<'clients' | 'seconds', number>>,

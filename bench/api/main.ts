@@ -7,10 +7,10 @@ import { loadavg } from 'node:os';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import { enterOwnNetwork } from '../kubernetes/control-planes.ts';
-import { ratiosOf, summaryOf } from '../statistics.ts';
+import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import { measureAccess } from './access.ts';
 import type { Connection } from './connection.ts';
-import { checked, fill, rateOf } from './load.ts';
+import { checked, fill, measureCallRate } from './load.ts';
 import { measureObjectMemory, measurePodMemory } from './memory.ts';
 import { type ApiSide, startSides } from './sides.ts';
 import { measureWatches } from './watches.ts';
@@ -57,7 +57,7 @@ const rows: readonly Row[] = [
 ];
 
 const measure = ({ call, clients }: Row, side: ApiSide): Promise<number> =>
-  rateOf(side.connect, (connection) => call(side, connection), { clients, seconds });
+  measureCallRate(side.connect, (connection) => call(side, connection), { clients, seconds });
 
 async function makeNamespace(side: ApiSide): Promise<void> {
   const connection = await side.connect();
@@ -86,8 +86,8 @@ async function measureSpeed(scope: Teardown): Promise<void> {
     for (let run = 0; run < runs; run++) for (const [side, samples] of rates) samples.push(await measure(row, side));
     for (const pair of pairs) {
       const [ours, theirs] = [rates.get(pair.ours) ?? [], rates.get(pair.real) ?? []];
-      const { median, min, max } = summaryOf(ratiosOf(ours, theirs));
-      const perSecond = [ours, theirs].map((samples) => `${summaryOf(samples).median.toFixed(0)}/s`).join(' | ');
+      const { median, min, max } = summarizeSamples(pairwiseRatios(ours, theirs));
+      const perSecond = [ours, theirs].map((samples) => `${summarizeSamples(samples).median.toFixed(0)}/s`).join(' | ');
       const ratio = `${median.toFixed(2)} (${min.toFixed(2)} to ${max.toFixed(2)})`;
       const name = `${row.name}${pair.suffix}`;
       process.stdout.write(`| ${name} | ${perSecond} | ${ratio} | |\n`);

@@ -1,6 +1,6 @@
 /** The resident memory of API servers that hold many objects. Each figure is taken on new servers, right after the last write. */
 import { withScope } from '#e2e/support/scope.js';
-import { memoryOf } from '../proc.ts';
+import { readProcessMemory } from '../proc.ts';
 import { checked, fill } from './load.ts';
 import { type ApiSide, startSides } from './sides.ts';
 
@@ -14,7 +14,7 @@ async function memoryWith(side: ApiSide, count: number, bodyOf: (index: number) 
   await list();
   await fill(side, count, bodyOf);
   await list();
-  return Math.round(memoryOf(side.pid).rssMiB);
+  return Math.round(readProcessMemory(side.pid).rssMiB);
 }
 
 export function measureObjectMemory(text: string): Promise<void> {

@@ -1,7 +1,7 @@
 /** A cluster of our API servers with no other clients, and the ways to reach each of them. */
 import type { Subject } from '@flotilla/base/certificate';
 import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
-import { type Tls, tlsOf } from './client-tls.ts';
+import { type Tls, readClientTls } from './client-tls.ts';
 import { Connection } from './connection.ts';
 
 export interface Caller {
@@ -22,7 +22,7 @@ export async function startOwnServers(scope: Teardown, apiServers: number): Prom
   const cluster = await startCluster(scope, { apiServers, schedulers: 0, controllers: 0, kubelets: 0 });
   const endpoints = cluster.running().apiServers.map(({ endpoint }) => endpoint);
   const callerAs = async (subject: Subject): Promise<Caller> => {
-    const tls = await tlsOf(subject, cluster);
+    const tls = await readClientTls(subject, cluster);
     return {
       tls,
       connect(endpoint = endpoints[0]) {

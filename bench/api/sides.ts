@@ -6,8 +6,8 @@ import type { ConnectionOptions } from 'node:tls';
 import type { Subject } from '@flotilla/base/certificate';
 import { type Teardown, startCluster } from '#e2e/support/cluster.js';
 import { until } from '#e2e/support/until.js';
-import { connectionOptionsOf, startKubernetes } from '../kubernetes/control-planes.ts';
-import { tlsOf } from './client-tls.ts';
+import { readConnectionOptions, startKubernetes } from '../kubernetes/control-planes.ts';
+import { readClientTls } from './client-tls.ts';
 import { Connection, openWatch } from './connection.ts';
 
 export interface ApiSide {
@@ -40,9 +40,9 @@ export interface Sides {
 export async function startSides(scope: Teardown): Promise<Sides> {
   const alone = { apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 };
   const cluster = await startCluster(scope, { ...alone, storeTls: false });
-  const ours = { pid: cluster.pidOf('apiserver-1'), options: await connectionOptionsOf(cluster.kubeconfig) };
+  const ours = { pid: cluster.pidOf('apiserver-1'), options: await readConnectionOptions(cluster.kubeconfig) };
   const peer = await startKubernetes(scope, { members: 3, isApiServerOnly: true });
-  const real = { pid: peer.processes().at(-1)?.pid ?? 0, options: await connectionOptionsOf(peer.kubeconfig) };
+  const real = { pid: peer.processes().at(-1)?.pid ?? 0, options: await readConnectionOptions(peer.kubeconfig) };
   const pairOf = (kind: typeof configMap): Pair => ({
     ours: side('Flotilla', kind, ours),
     real: side('Kubernetes', kind, real),
@@ -53,7 +53,10 @@ export async function startSides(scope: Teardown): Promise<Sides> {
     plain: pairOf(configMap),
     custom,
     plainAs: async (subject) =>
-      side('Flotilla', configMap, { ...ours, options: { ...ours.options, ...(await tlsOf(subject, cluster)) } }),
+      side('Flotilla', configMap, {
+        ...ours,
+        options: { ...ours.options, ...(await readClientTls(subject, cluster)) },
+      }),
   };
 }
 

@@ -2,7 +2,7 @@
  * 200 watches on one collection, each change going to all: how many events arrive a second while changes are made as fast as they are
  * delivered, and how long an event takes from the sending of its change, one change at a time.
  */
-import { ratiosOf, summaryOf } from '../statistics.ts';
+import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import type { Connection } from './connection.ts';
 import type { ApiSide } from './sides.ts';
 
@@ -32,8 +32,8 @@ export async function measureWatches(
   ];
   for (const { name, of } of rows) {
     const [ours = [], theirs = []] = results.map((samples) => samples.map(of));
-    const { median, min, max } = summaryOf(ratiosOf(ours, theirs));
-    const values = [ours, theirs].map((samples) => summaryOf(samples).median.toFixed(0)).join(' | ');
+    const { median, min, max } = summarizeSamples(pairwiseRatios(ours, theirs));
+    const values = [ours, theirs].map((samples) => summarizeSamples(samples).median.toFixed(0)).join(' | ');
     const ratio = `${median.toFixed(2)} (${min.toFixed(2)} to ${max.toFixed(2)})`;
     process.stdout.write(`| ${watchers} watches: ${name}${suffix} | ${values} | ${ratio} | |\n`);
   }

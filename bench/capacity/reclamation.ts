@@ -10,7 +10,7 @@ import {
   perResource,
   planNode,
   resourceNames,
-  totalOf,
+  sumResources,
 } from '@flotilla/capacity';
 import { type Job, machine, sampleMs } from './trace.ts';
 
@@ -26,7 +26,7 @@ interface Task extends Sized, BatchPod {
 const taskSamples = 72;
 
 const fits = (all: readonly Sized[], within: PerResource): boolean => {
-  const total = totalOf(all.map(({ request }) => request));
+  const total = sumResources(all.map(({ request }) => request));
   return resourceNames.every((name) => total[name] <= within[name]);
 };
 
@@ -53,10 +53,10 @@ export function runCell(jobs: readonly Job[], { nodeSize, reclaims }: Cell) {
   }
   const results = nodes.map((production) => runNode(production, { queue: sized, allocatable, reclaims }));
   const finished = results.flatMap((result) => result.finished);
-  const batchWork = finished.map(({ job, start }) => totalOf(job.slice(start, start + taskSamples)));
+  const batchWork = finished.map(({ job, start }) => sumResources(job.slice(start, start + taskSamples)));
   return {
     nodes: nodes.length,
-    work: totalOf([...jobs.map(totalOf), ...batchWork]),
+    work: sumResources([...jobs.map(sumResources), ...batchWork]),
     finished: finished.length,
     evicted: results.flatMap((result) => result.evicted).length,
   };
@@ -70,7 +70,7 @@ function runNode(
     reclaims,
   }: { readonly queue: readonly Sized[]; readonly allocatable: PerResource; readonly reclaims: boolean },
 ) {
-  const requested = totalOf(production.map(({ request }) => request));
+  const requested = sumResources(production.map(({ request }) => request));
   const unrequested = perResource((name) => allocatable[name] - requested[name]);
   const [finished, evicted]: [Task[], Task[]] = [[], []];
   let [batch, waiting] = [[] as Task[], queue];

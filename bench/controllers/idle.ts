@@ -2,11 +2,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
-import { activityOf } from '#e2e/support/processes.js';
+import { readProcessActivity } from '#e2e/support/processes.js';
 import { withScope } from '#e2e/support/scope.js';
 import { until } from '#e2e/support/until.js';
 import type { Benchmark } from '../benchmark.ts';
-import { callAll, deploymentOf, followReadyPods } from '../kubernetes/workloads.ts';
+import { callAll, buildDeployment, followReadyPods } from '../kubernetes/workloads.ts';
 import { Samples } from '../samples.ts';
 import { numbered } from '../scheduler/copies.ts';
 import { startSimulatedCluster } from './simulated-cluster.ts';
@@ -27,7 +27,7 @@ export const benchmark: Benchmark = {
       scope.teardown(() => store.close());
       const ready = followReadyPods(scope, api, [deployments]);
       await callAll(numbered('load', count), (name) =>
-        api.resource(deployments).create(deploymentOf({ namespace: 'default', name }, podsPerDeployment)),
+        api.resource(deployments).create(buildDeployment({ namespace: 'default', name }, podsPerDeployment)),
       );
       await until('all pods are Ready', () => ready.count() === count * podsPerDeployment);
       await delay(settleMs);
@@ -35,9 +35,9 @@ export const benchmark: Benchmark = {
       const size = `${nodeCount} nodes, ${count * podsPerDeployment} pods`;
       const samples = new Samples();
       for (let run = 0; run < runs; run++) {
-        const before = { versions: new Set(await versionsIn(store)), cpuMs: activityOf(pid).cpuMs };
+        const before = { versions: new Set(await versionsIn(store)), cpuMs: readProcessActivity(pid).cpuMs };
         await delay(measuredMs);
-        const cpuPercent = (100 * (activityOf(pid).cpuMs - before.cpuMs)) / measuredMs;
+        const cpuPercent = (100 * (readProcessActivity(pid).cpuMs - before.cpuMs)) / measuredMs;
         const written = (await versionsIn(store)).filter((version) => !before.versions.has(version));
         samples.add({ name: `${size}: CPU of controllers`, side: 'flotilla', unit: '% of a core' }, cpuPercent);
         samples.add(

@@ -22,7 +22,7 @@ import { type TaskGroup, createTaskGroup } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
-import { clientOf, pollApi } from '#e2e/support/objects.js';
+import { adminClient, pollApi } from '#e2e/support/objects.js';
 import { withScope } from '#e2e/support/scope.js';
 import { until } from '#e2e/support/until.js';
 import type { Benchmark } from '../benchmark.ts';
@@ -45,7 +45,7 @@ export const benchmark: Benchmark = {
     withScope(async (scope) => {
       const cluster = await startCluster(scope, { shipped: 'cell' });
       const machines = await machinesOf(cluster, Math.ceil(2000 * scale));
-      const api = await clientOf(cluster);
+      const api = await adminClient(cluster);
       let fleet = createTaskGroup();
       scope.teardown(() => fleet.close());
       await populate(cluster, machines);

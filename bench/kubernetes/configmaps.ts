@@ -1,7 +1,7 @@
 /** ConfigMaps of 1 KB, by 20 clients, on a whole control plane that has just started. */
 import { Connection } from '../api/connection.ts';
-import { checked, fill, rateOf } from '../api/load.ts';
-import { connectionOptionsOf, startControlPlane } from './control-planes.ts';
+import { checked, fill, measureCallRate } from '../api/load.ts';
+import { readConnectionOptions, startControlPlane } from './control-planes.ts';
 import { type Row, atLeast, secondsSince } from './row.ts';
 import { startMeter } from './usage.ts';
 
@@ -22,7 +22,7 @@ export const configMaps: Row<'first' | 'create' | 'patch' | 'get'> = {
   },
   async run({ scope, side, sample, scaled }) {
     const plane = await startControlPlane(scope, side);
-    const options = await connectionOptionsOf(plane.kubeconfig);
+    const options = await readConnectionOptions(plane.kubeconfig);
     const connect = (): Promise<Connection> => Connection.open(options);
     const [first, startMs] = [scaled(1_500), performance.now()];
     await fill({ connect, path }, first, bodyOf);
@@ -38,7 +38,10 @@ export const configMaps: Row<'first' | 'create' | 'patch' | 'get'> = {
     };
     for (const verb of ['create', 'patch', 'get'] as const) {
       const measure = (ms: number): Promise<number> =>
-        rateOf(connect, (connection) => checked(calls[verb](connection)), { clients: 20, seconds: scaled(ms) / 1000 });
+        measureCallRate(connect, (connection) => checked(calls[verb](connection)), {
+          clients: 20,
+          seconds: scaled(ms) / 1000,
+        });
       // A warm-up: caches fill, and V8 compiles.
       await measure(4_000);
       const meter = startMeter(plane.processes());

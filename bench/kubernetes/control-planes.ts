@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
 import { loadKubeconfig } from '@flotilla/api-client';
 import { type KeyPair, type Purpose, type Subject, makeCertificate } from '@flotilla/base/certificate';
-import { kubeconfigOf } from '@flotilla/base/kubeconfig';
+import { buildKubeconfig } from '@flotilla/base/kubeconfig';
 import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
 import { until } from '#e2e/support/until.js';
 import { kubernetesProgram, programPath } from '#tools/programs.js';
@@ -31,7 +31,7 @@ export const startControlPlane = (scope: Teardown, { node }: Side): Promise<Cont
   node === undefined ? startKubernetes(scope) : startFlotilla(scope, { node });
 
 /** The address and the credential of a kubeconfig, for a {@link Connection}. */
-export async function connectionOptionsOf(kubeconfig: string): Promise<ConnectionOptions> {
+export async function readConnectionOptions(kubeconfig: string): Promise<ConnectionOptions> {
   const { server, tls } = await loadKubeconfig(kubeconfig);
   const { hostname: host, port } = new URL(server);
   return { host, port: Number(port), ca: tls?.ca, cert: tls?.cert, key: tls?.key };
@@ -92,7 +92,7 @@ export async function startKubernetes(
   const { kubeconfig, ca, certificate, key } = await writeCredentials(directory);
   const store = await startMembers(scope, etcd(programPath('etcd')), members);
   const processes: Process[] = store.endpoints.map((_, i) => ({ name: `etcd-${i + 1}`, pid: store.pidOf(i) }));
-  const options = await connectionOptionsOf(kubeconfig);
+  const options = await readConnectionOptions(kubeconfig);
   const start = async (name: string, readyPath: string, flags: readonly string[]): Promise<void> => {
     const program = startProgram(scope, [kubernetesProgram(name), ...flags]);
     processes.push({ name, pid: program.pid });
@@ -140,7 +140,7 @@ async function writeCredentials(directory: string): Promise<Record<'kubeconfig' 
     return { certificate: write(`${purpose.type}.crt`, certificate), key: write(`${purpose.type}.key`, key) };
   };
   const admin = await issue({ commonName: 'admin', organization: 'system:masters' }, { type: 'client' });
-  const kubeconfig = kubeconfigOf({
+  const kubeconfig = buildKubeconfig({
     clusterName: 'kubernetes',
     server: 'https://127.0.0.1:6443',
     authority: authority.certificate,

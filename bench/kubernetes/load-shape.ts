@@ -13,7 +13,7 @@ import {
   statefulSets,
 } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
-import { deploymentOf, podTemplateOf } from './workloads.ts';
+import { buildDeployment, buildPodTemplate } from './workloads.ts';
 
 export const workloadTypes: readonly ResourceType[] = [deployments, statefulSets, jobs, daemonSets];
 
@@ -32,17 +32,17 @@ function planned(type: ResourceType, metadata: Name, fields: object, pods = 0): 
 
 const selectorOf = ({ name }: Name) => ({ matchLabels: { app: name } });
 
-export const daemonSetOf = (at: Name, nodes: number): Planned =>
-  planned(daemonSets, at, { spec: { selector: selectorOf(at), template: podTemplateOf(at.name) } }, nodes);
+export const planDaemonSet = (at: Name, nodes: number): Planned =>
+  planned(daemonSets, at, { spec: { selector: selectorOf(at), template: buildPodTemplate(at.name) } }, nodes);
 
-export const plainDeploymentOf = (at: Name, pods: number): Planned => ({
+export const planPlainDeployment = (at: Name, pods: number): Planned => ({
   type: deployments,
-  object: deploymentOf(at, pods),
+  object: buildDeployment(at, pods),
   pods,
 });
 
 function jobOf(at: Name, pods: number): Planned {
-  const { metadata, spec } = podTemplateOf(at.name);
+  const { metadata, spec } = buildPodTemplate(at.name);
   const annotations = { 'pod-complete.stage.kwok.x-k8s.io/delay': '24h' };
   const template = { metadata: { ...metadata, annotations }, spec: { ...spec, restartPolicy: 'Never' } };
   return planned(jobs, at, { spec: { parallelism: pods, template } }, pods);
@@ -53,7 +53,7 @@ function statefulSetOf(at: Name, replicas: number): Planned {
     replicas,
     podManagementPolicy: 'Parallel',
     selector: selectorOf(at),
-    template: podTemplateOf(at.name),
+    template: buildPodTemplate(at.name),
   };
   return planned(statefulSets, at, { spec }, replicas);
 }
@@ -68,7 +68,7 @@ function groupOf(at: Name, { index, pods }: Readonly<Record<'index' | 'pods', nu
     ...(index % 2 === 0
       ? [planned(services, at, { spec: { selector: { app: at.name }, ports: [{ port: 80 }] } })]
       : []),
-    plainDeploymentOf(at, pods),
+    planPlainDeployment(at, pods),
   ];
 }
 
@@ -78,7 +78,7 @@ const sizes = [
   { size: 'small', groups: 280, pods: 5 },
 ];
 
-export const contentOf = (namespace: string): readonly Planned[] =>
+export const planNamespaceContent = (namespace: string): readonly Planned[] =>
   sizes.flatMap(({ size, groups, pods }) =>
     Array.from({ length: groups }, (_, index) =>
       groupOf({ namespace, name: `${size}-${index}` }, { index, pods }),

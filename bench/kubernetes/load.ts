@@ -5,15 +5,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deployments, leases, namespaces, nodes, pods } from '@flotilla/api';
 import { type ApiClient, isExpired, keyOf } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import type { Cluster } from '#e2e/support/cluster.js';
 import { Connection } from '../api/connection.ts';
 import { checked } from '../api/load.ts';
 import { untilWhole } from '../members.ts';
 import { memoryOfRunning } from '../proc.ts';
-import { type ControlPlane, connectionOptionsOf, startFlotilla } from './control-planes.ts';
-import { type Planned, contentOf, daemonSetOf, plainDeploymentOf, workloadTypes } from './load-shape.ts';
+import { type ControlPlane, readConnectionOptions, startFlotilla } from './control-planes.ts';
+import { type Planned, planNamespaceContent, planDaemonSet, planPlainDeployment, workloadTypes } from './load-shape.ts';
 import { type Row, type Turn, atLeast, atMost, reach, secondsSince } from './row.ts';
 import { startMeter } from './usage.ts';
 import {
@@ -118,13 +118,13 @@ async function growPods(test: Test): Promise<void> {
   const untilReady = (count: number): Promise<boolean> =>
     reach(test, { what: 'pods are Ready', count: ready.count, total: count, seconds: 90 });
   let [filled, seconds] = [0, 0];
-  await create(test, daemonSetOf({ namespace: 'default', name: 'daemon' }, scaled(5_000)));
+  await create(test, planDaemonSet({ namespace: 'default', name: 'daemon' }, scaled(5_000)));
   for (const step of new Set([10, 25, 50].map(scaled))) {
     const startMs = performance.now();
     while (filled < step && seconds + secondsSince(startMs) < limitSeconds && (await untilReady(total() - 1_500))) {
       const namespace = `load-${filled++}`;
       await createNamespace(test, namespace);
-      await callAll(contentOf(namespace), (one) => withRetries(test, () => create(test, one)));
+      await callAll(planNamespaceContent(namespace), (one) => withRetries(test, () => create(test, one)));
       test.say(`${namespace} is filled; ${ready.count()} pods are Ready`);
     }
     await untilReady(total());
@@ -154,7 +154,7 @@ async function churn(test: Test, { name: prefix, seconds }: { readonly name: str
   const cycle = async (index: number): Promise<void> => {
     const at = { namespace: 'churn', name: `${prefix}-${index}` };
     const [key, startMs] = [`churn/${at.name}`, performance.now()];
-    await timed('create', () => create(test, plainDeploymentOf(at, 1)));
+    await timed('create', () => create(test, planPlainDeployment(at, 1)));
     while (!ready.byWorkload.has(key) && secondsSince(startMs) < 60) await sleep(50);
     times.start.push(secondsSince(startMs));
     wanted.delete(key);
@@ -165,7 +165,7 @@ async function churn(test: Test, { name: prefix, seconds }: { readonly name: str
   const ticks = Array.from({ length: scaled(10 * seconds) }, async (_, index) => {
     await sleep(100 * index);
     for (const outcome of await Promise.allSettled([cycle(index), read(index)])) {
-      if (outcome.status === 'rejected') failures.push(messageOf(outcome.reason));
+      if (outcome.status === 'rejected') failures.push(errorMessageOf(outcome.reason));
     }
   });
   await Promise.all(ticks);
@@ -174,14 +174,14 @@ async function churn(test: Test, { name: prefix, seconds }: { readonly name: str
 
 /** One call without pages. The answer is not parsed. @returns seconds; Infinity, with a problem noted, if it fails */
 async function timeList({ plane, sample }: Test, path: string): Promise<number> {
-  const connection = await Connection.open(await connectionOptionsOf(plane.kubeconfig));
+  const connection = await Connection.open(await readConnectionOptions(plane.kubeconfig));
   const startMs = performance.now();
   const limit = setTimeout(() => connection.abort(new Error('no answer in 60 s')), 60_000);
   try {
     await checked(connection.send('GET', path));
     return secondsSince(startMs);
   } catch (error) {
-    sample.problems.push(`${path} was not listed: ${messageOf(error)}`);
+    sample.problems.push(`${path} was not listed: ${errorMessageOf(error)}`);
     return Infinity;
   } finally {
     clearTimeout(limit);
@@ -214,7 +214,7 @@ async function measureKills(test: Test): Promise<void> {
   const victims = [`brain-${leader + 1}`, 'apiserver-1', spec?.holderIdentity ?? ''];
 
   const history = await followPods(test);
-  await create(test, plainDeploymentOf({ namespace: 'churn', name: 'big' }, 250));
+  await create(test, planPlainDeployment({ namespace: 'churn', name: 'big' }, 250));
   await reach(test, { what: 'pods exist', count: () => history.made.get('churn/big') ?? 0, total: 1, seconds: 30 });
   for (const name of victims) plane.cluster.kill(name);
   say(`killed ${victims.join(', ')}`);
@@ -262,7 +262,7 @@ async function followPods({ scope, api, ready, wanted }: Test): Promise<PodHisto
   };
   const keepWatching = async (): Promise<void> => {
     while (!over.signal.aborted && history.gap === undefined) {
-      await watch().catch((error: unknown) => isExpired(error) && (history.gap = messageOf(error)));
+      await watch().catch((error: unknown) => isExpired(error) && (history.gap = errorMessageOf(error)));
       await sleep(100);
     }
   };

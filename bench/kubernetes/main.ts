@@ -1,14 +1,14 @@
 /** `make bench-kubernetes`: Flotilla and the real Kubernetes under the same load, in turns. `bench/README.md` has the variables. */
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import { programPath } from '#tools/programs.js';
 import { describeMachine } from '../report.ts';
 import { configMaps } from './configmaps.ts';
 import { type Side, enterOwnNetwork } from './control-planes.ts';
 import { load } from './load.ts';
-import { type Result, keep, keptResults, medianOf, peerName, reportOf } from './report.ts';
+import { type Result, keep, keptResults, medianOfFigure, peerName, formatRowReport } from './report.ts';
 import { burst, large, rollout } from './rollouts.ts';
 import { type Row, type Sample, secondsSince } from './row.ts';
 import { scheduler } from './scheduler.ts';
@@ -39,11 +39,11 @@ async function takeTurn(name: string, row: Row, side: Side): Promise<Sample> {
     scale,
     scaled: (count: number) => Math.ceil(count * scale),
     limitSeconds: numberOf('LIMIT'),
-    earlier: (other: string, key: string) => medianOf(results[other]?.samples[side.name], key),
+    earlier: (other: string, key: string) => medianOfFigure(results[other]?.samples[side.name], key),
   };
   say('starting');
   await withScope((scope) => row.run({ ...turn, scope })).catch((error: unknown) => {
-    sample.problems.push(`failed: ${messageOf(error)}`);
+    sample.problems.push(`failed: ${errorMessageOf(error)}`);
     process.exitCode = 1;
   });
   say([JSON.stringify(sample.figures), ...sample.problems].join('; '));
@@ -76,5 +76,5 @@ for (const [name, row] of Object.entries(rows).filter(([name]) => wanted.include
   const result = await measure(name, row);
   results[name] = result;
   if (scale === 1) keep(name, result);
-  process.stdout.write(reportOf(name, row, result));
+  process.stdout.write(formatRowReport(name, row, result));
 }

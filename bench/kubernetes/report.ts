@@ -1,7 +1,7 @@
 /** Prints the result of a row, and keeps it in `bench/results/kubernetes.json`. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Machine } from '../report.ts';
-import { ratiosOf, summaryOf } from '../statistics.ts';
+import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import type { Quantity, Row, Sample } from './row.ts';
 import type { ProcessUsage } from './usage.ts';
 
@@ -28,8 +28,8 @@ const valuesOf = (samples: readonly Sample[] | undefined, key: string): readonly
   (samples ?? []).map(({ figures }) => figures[key] ?? NaN);
 
 /** Turns without the figure are left out; NaN if none has it. */
-export const medianOf = (samples: readonly Sample[] | undefined, key: string): number =>
-  summaryOf(valuesOf(samples, key).filter(Number.isFinite)).median;
+export const medianOfFigure = (samples: readonly Sample[] | undefined, key: string): number =>
+  summarizeSamples(valuesOf(samples, key).filter(Number.isFinite)).median;
 
 function figure(value: number): string {
   if (!Number.isFinite(value)) return '–';
@@ -39,12 +39,14 @@ function figure(value: number): string {
 function cellsOf(key: string, { title, goal }: Quantity, { samples }: Result): readonly string[] {
   const ours = Object.entries(samples).flatMap(([side, turns]) => (side === peerName ? [] : [turns]));
   const theirs = valuesOf(samples[peerName], key);
-  const ratios = ours.map((turns) => summaryOf(ratiosOf(valuesOf(turns, key), theirs).filter(Number.isFinite)));
-  const judged = goal?.of === 'ratio' ? (ratios[0]?.median ?? NaN) : medianOf(ours[0], key);
+  const ratios = ours.map((turns) =>
+    summarizeSamples(pairwiseRatios(valuesOf(turns, key), theirs).filter(Number.isFinite)),
+  );
+  const judged = goal?.of === 'ratio' ? (ratios[0]?.median ?? NaN) : medianOfFigure(ours[0], key);
   const isMet = goal && (goal.is === 'at least' ? judged >= goal.bound : judged <= goal.bound);
   return [
     title,
-    ...Object.values(samples).map((turns) => figure(medianOf(turns, key))),
+    ...Object.values(samples).map((turns) => figure(medianOfFigure(turns, key))),
     ...(peerName in samples ? ratios : []).map(({ median, min, max }) =>
       min < max ? `${figure(median)} (${figure(min)} to ${figure(max)})` : figure(median),
     ),
@@ -61,7 +63,7 @@ function usageText(processes: readonly ProcessUsage[]): string {
 }
 
 /** A Markdown table of medians; below it, each side's problems, and CPU time and PSS by process in its last turn. */
-export function reportOf(name: string, { quantities }: Row, result: Result): string {
+export function formatRowReport(name: string, { quantities }: Row, result: Result): string {
   const sides = Object.keys(result.samples);
   const ratios = sides.includes(peerName) ? sides.slice(0, -1).map((side) => `${side} ÷ ${peerName}`) : [];
   const head = [name, ...sides, ...ratios, `goal, ${sides[0]}`];

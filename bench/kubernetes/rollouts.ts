@@ -1,7 +1,7 @@
 /** The rows in which many Deployments are created at once, timed until all their pods are Ready. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { pssAloneMiB } from '../proc.ts';
 import { numbered } from '../scheduler/copies.ts';
 import { type ControlPlane, startControlPlane } from './control-planes.ts';
@@ -11,7 +11,7 @@ import {
   callAll,
   connect,
   countEvents,
-  deploymentOf,
+  buildDeployment,
   followReadyPods,
   simulateNodes,
   withRetries,
@@ -49,8 +49,10 @@ async function rollOut(turn: Turn<Common>, { nodes, count, replicas, seconds }: 
   const processes = [...plane.processes(), simulator.process()];
   const [meter, startMs] = [startMeter(processes), performance.now()];
   const create = (name: string): Promise<void> =>
-    withRetries(turn, () => api.resource(deployments).create(deploymentOf({ namespace: 'default', name }, replicas)));
-  callAll(names, create).catch((error: unknown) => sample.problems.push(`a create failed: ${messageOf(error)}`));
+    withRetries(turn, () =>
+      api.resource(deployments).create(buildDeployment({ namespace: 'default', name }, replicas)),
+    );
+  callAll(names, create).catch((error: unknown) => sample.problems.push(`a create failed: ${errorMessageOf(error)}`));
   const awaited = { what: 'pods are Ready', count: ready, total: names.length * replicas };
   const isDone = await reach(turn, { ...awaited, seconds: turn.limitSeconds ?? seconds });
   Object.assign(sample.figures, { ready: ready(), rate: (1000 * ready()) / (performance.now() - startMs) });

@@ -1,5 +1,5 @@
 /** The CPU time and memory of a control plane, and of the load beside it, by process. */
-import { cpuSecondsOf, memoryOfRunning } from '../proc.ts';
+import { readCpuSeconds, memoryOfRunning } from '../proc.ts';
 import { secondsSince } from './row.ts';
 
 export interface Process {
@@ -24,12 +24,12 @@ interface Usage {
 /** @returns a function that reads the usage since this call, and throws if one of the processes has ended */
 export function startMeter(measured: readonly Process[]): () => Usage {
   const all: readonly Process[] = [...measured, { name: 'load client', pid: process.pid, isLoad: true }];
-  const before = all.map((one) => ({ ...one, cpuBefore: cpuSecondsOf(one.pid) }));
+  const before = all.map((one) => ({ ...one, cpuBefore: readCpuSeconds(one.pid) }));
   const startMs = performance.now();
   return () => {
     const seconds = secondsSince(startMs);
     const processes = before
-      .map(({ cpuBefore, ...one }) => ({ ...one, cpuSeconds: cpuSecondsOf(one.pid) - cpuBefore }))
+      .map(({ cpuBefore, ...one }) => ({ ...one, cpuSeconds: readCpuSeconds(one.pid) - cpuBefore }))
       .map(({ pid, ...one }) => ({ ...one, pssMiB: memoryOfRunning(pid)?.pssMiB ?? 0 }));
     const cpuSeconds = processes.reduce((sum, one) => sum + (one.isLoad ? 0 : one.cpuSeconds), 0);
     return { seconds, cpuSeconds, processes };

@@ -14,7 +14,7 @@ import {
 import { createTaskGroup } from '@flotilla/base';
 import { type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
 import { Connection } from '../api/connection.ts';
-import { type ControlPlane, type Program, connectionOptionsOf, startProgram } from './control-planes.ts';
+import { type ControlPlane, type Program, readConnectionOptions, startProgram } from './control-planes.ts';
 import { type Turn, reach } from './row.ts';
 import type { Process } from './usage.ts';
 
@@ -92,7 +92,7 @@ export function followReadyPods(scope: Teardown, api: ApiClient, types: readonly
   return { count: () => count, byWorkload };
 }
 
-export function podTemplateOf(name: string): PodTemplateSpec & { spec: object } {
+export function buildPodTemplate(name: string): PodTemplateSpec & { spec: object } {
   const resources = { requests: { cpu: '10m', memory: '10Mi' } };
   return {
     metadata: { labels: { app: name } },
@@ -100,9 +100,9 @@ export function podTemplateOf(name: string): PodTemplateSpec & { spec: object } 
   };
 }
 
-export function deploymentOf(metadata: { namespace: string; name: string }, replicas: number): Deployment {
+export function buildDeployment(metadata: { namespace: string; name: string }, replicas: number): Deployment {
   const { name } = metadata;
-  const spec = { replicas, selector: { matchLabels: { app: name } }, strategy: {}, template: podTemplateOf(name) };
+  const spec = { replicas, selector: { matchLabels: { app: name } }, strategy: {}, template: buildPodTemplate(name) };
   return { apiVersion: 'apps/v1', kind: 'Deployment', metadata, spec };
 }
 
@@ -135,7 +135,7 @@ export async function withRetries(
 
 /** The Events that are stored. Both sides drop Events that they can't write in time. */
 export async function countEvents({ kubeconfig }: ControlPlane): Promise<number> {
-  const connection = await Connection.open(await connectionOptionsOf(kubeconfig));
+  const connection = await Connection.open(await readConnectionOptions(kubeconfig));
   const { body } = await connection.send('GET', '/api/v1/events?limit=1').finally(() => connection.close());
   // A long answer comes in chunks, and so is no JSON.
   const [, remaining] = /"remainingItemCount":(\d+)/.exec(body().toString()) ?? [];

@@ -6,8 +6,8 @@ import {
   type PodTemplate,
   initialNamespace,
   measuredNamespace,
-  nodeOf,
-  podOf,
+  buildNode,
+  buildPod,
   templates,
 } from './templates.ts';
 
@@ -23,7 +23,7 @@ const atOnce = { gracePeriodSeconds: 0 };
 const mergePatch = (body: unknown) => ({ type: 'application/merge-patch+json', body }) as const;
 
 async function createNode(client: ApiClient, name: string, draft: NodeDraft = {}): Promise<void> {
-  await client.resource(nodes).create(nodeOf(name, 0, draft));
+  await client.resource(nodes).create(buildNode(name, 0, draft));
   // A new node is tainted as not ready; the controller that takes the taint away does not run here.
   await client.resource(nodes).patch({ name }, mergePatch({ spec: { taints: null } }));
 }
@@ -31,7 +31,7 @@ async function createNode(client: ApiClient, name: string, draft: NodeDraft = {}
 export const newPods = (template: PodTemplate, { count = Infinity, perSecond = 5 } = {}): Changes => ({
   count,
   perSecond,
-  make: (client, i) => client.resource(pods).create(podOf(`churn-${i}`, initialNamespace, template)),
+  make: (client, i) => client.resource(pods).create(buildPod(`churn-${i}`, initialNamespace, template)),
 });
 
 /** A node, a pod that fits nowhere and a service come in one second, and go in the next. */
@@ -51,7 +51,7 @@ export const mixedChurn: Changes = {
     const spec = { selector: { app: 'churn' }, ports: [{ port: 80 }] };
     return Promise.all([
       createNode(client, name, { pods: 0 }),
-      client.resource(pods).create(podOf(name, initialNamespace, templates.tooLarge)),
+      client.resource(pods).create(buildPod(name, initialNamespace, templates.tooLarge)),
       client.resource(services).create({ apiVersion: 'v1', kind: 'Service', metadata, spec }),
     ]);
   },

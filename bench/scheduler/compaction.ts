@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Node, Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
-import { type Packer, compact, packerOf, profilesOf, snapshotOf } from '@flotilla/scheduler';
+import { type Packer, compact, createSchedulerPacker, loadProfiles, buildSnapshot } from '@flotilla/scheduler';
 import { parse } from 'yaml';
 import { realPacker } from './real-packer.ts';
 import { endWithScopes } from '#e2e/support/scope.js';
@@ -42,12 +42,12 @@ function readTrace(directory: string): { readonly nodes: readonly Node[]; readon
 }
 
 async function setupOf(file?: string) {
-  return { profiles: await profilesOf(snapshotOf([]), file), randomness: seededRandomness(1) };
+  return { profiles: await loadProfiles(buildSnapshot([]), file), randomness: seededRandomness(1) };
 }
 
 const sides: Readonly<Record<string, Packer>> = {
-  'flotilla-packing': packerOf(await setupOf(packingFile)),
-  'flotilla-default': packerOf(await setupOf()),
+  'flotilla-packing': createSchedulerPacker(await setupOf(packingFile)),
+  'flotilla-default': createSchedulerPacker(await setupOf()),
   'real-default': realPacker(),
   'real-packing': realPacker((parse(readFileSync(packingFile, 'utf8')) as { profiles: unknown }).profiles),
 };

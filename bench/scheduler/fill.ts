@@ -15,13 +15,13 @@ import { type Clients, numbered, storeCopies } from './copies.ts';
 import {
   type NodeDraft,
   type PodTemplate,
-  csiNodeOf,
+  buildCsiNode,
   highClass,
   initialNamespace,
   measuredNamespace,
-  nodeOf,
-  podOf,
-  storageOf,
+  buildNode,
+  buildPod,
+  buildBoundVolumeAndClaim,
   templates,
 } from './templates.ts';
 import type { Workload } from './workloads.ts';
@@ -29,15 +29,15 @@ import type { Workload } from './workloads.ts';
 async function storeNodes(clients: Clients, names: readonly string[], draft: NodeDraft): Promise<void> {
   await storeCopies(clients, nodes, {
     names,
-    model: (name) => nodeOf(name, 0, draft),
+    model: (name) => buildNode(name, 0, draft),
     adjust(copy, index) {
       // The spec of the draft lacks the taint of a node that is not ready yet.
-      const { metadata, spec } = nodeOf(copy.metadata.name, index, draft);
+      const { metadata, spec } = buildNode(copy.metadata.name, index, draft);
       return { ...copy, metadata: { ...copy.metadata, ...metadata }, spec };
     },
   });
   const { csi } = draft;
-  if (csi) await storeCopies(clients, csiNodes, { names, model: (name) => csiNodeOf(name, csi) });
+  if (csi) await storeCopies(clients, csiNodes, { names, model: (name) => buildCsiNode(name, csi) });
 }
 
 interface PodSeries {
@@ -51,13 +51,16 @@ async function storePods(clients: Clients, { namespace, template, ...series }: P
   const { names } = series;
   const { volume: kind } = template;
   if (kind) {
-    await storeCopies(clients, persistentVolumes, { names, model: (name) => storageOf(name, namespace, kind).volume });
+    await storeCopies(clients, persistentVolumes, {
+      names,
+      model: (name) => buildBoundVolumeAndClaim(name, namespace, kind).volume,
+    });
     await storeCopies(clients, persistentVolumeClaims, {
       names,
-      model: (name) => storageOf(name, namespace, kind).claim,
+      model: (name) => buildBoundVolumeAndClaim(name, namespace, kind).claim,
     });
   }
-  await storeCopies(clients, pods, { ...series, model: (name) => podOf(name, namespace, template) });
+  await storeCopies(clients, pods, { ...series, model: (name) => buildPod(name, namespace, template) });
 }
 
 export async function fill(clients: Clients, workload: Workload): Promise<void> {

@@ -7,7 +7,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, loadavg } from 'node:os';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import { type Measured, measure, resized } from './run.ts';
 import { type Workload, workloads } from './workloads.ts';
@@ -46,7 +46,7 @@ async function resultOf(whole: Workload): Promise<Result> {
     const measured = await withScope((scope) => measure(scope, workload, { side, limitSeconds }));
     return { measured, failures: scale === 1 ? missedGoals(workload, measured) : [] };
   } catch (error) {
-    return { measured: undefined, failures: [messageOf(error)] };
+    return { measured: undefined, failures: [errorMessageOf(error)] };
   }
 }
 

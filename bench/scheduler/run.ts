@@ -11,12 +11,12 @@ import type { Teardown } from '#e2e/support/cluster.js';
 import { until } from '#e2e/support/until.js';
 import { type Side, startFlotilla } from '../kubernetes/control-planes.ts';
 import { secondsSince } from '../kubernetes/row.ts';
-import { cpuSecondsOf, peakRssMiB } from '../proc.ts';
+import { readCpuSeconds, peakRssMiB } from '../proc.ts';
 import type { Changes } from './changes.ts';
 import { type Clients, numbered, removeCopies, storeCopies } from './copies.ts';
 import { fill } from './fill.ts';
 import { startScheduler } from './scheduler-process.ts';
-import { initialNamespace, measuredNamespace, podOf, templates } from './templates.ts';
+import { initialNamespace, measuredNamespace, buildPod, templates } from './templates.ts';
 import type { Workload } from './workloads.ts';
 
 export interface Measured {
@@ -59,7 +59,7 @@ export function resized(workload: Workload, scale: number): Workload {
 /** An API server that has bound nothing yet runs code that is not compiled. Upstream's has bound the initial pods by now. */
 async function warmUp(clients: Clients, count: number): Promise<void> {
   const [names, namespace] = [numbered('warm-up', count), measuredNamespace];
-  await storeCopies(clients, pods, { names, model: (name) => podOf(name, namespace, templates.plain) });
+  await storeCopies(clients, pods, { names, model: (name) => buildPod(name, namespace, templates.plain) });
   const batching = clients.client.withBatchedWrites();
   await Promise.all(names.map((name) => bindPod(batching, { pod: { metadata: { namespace, name } }, node: 'none' })));
   await removeCopies(clients, pods, `${namespace}/warm-up-`);
@@ -136,7 +136,7 @@ export async function measure(
     if (blocked) await until('all pods are rejected', async () => (await rejected()) >= measured.count, 100);
     const startMs = blocked ? performance.now() : scheduler.leadsMs;
     const pids = [scheduler.pid, cluster.pidOf('apiserver-1')];
-    const cpuBefore = pids.map(cpuSecondsOf);
+    const cpuBefore = pids.map(readCpuSeconds);
     const isOver = (): boolean => bound.size === measured.count || secondsSince(startMs) > limitSeconds;
     const end = async (): Promise<void> => {
       for (; !isOver(); scheduler.assertRunning()) await sleep(20, undefined, { signal });
@@ -145,7 +145,7 @@ export async function measure(
     const { size } = bound;
     const endMs = size === measured.count ? lastMs : performance.now();
     const [cpuMicros = NaN, serverCpuMicros = NaN] = pids.map(
-      (pid, i) => (1e6 * (cpuSecondsOf(pid) - (cpuBefore[i] ?? NaN))) / size,
+      (pid, i) => (1e6 * (readCpuSeconds(pid) - (cpuBefore[i] ?? NaN))) / size,
     );
     const decisions = 'scheduler_scheduling_algorithm_duration_seconds';
     return {

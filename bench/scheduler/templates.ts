@@ -27,7 +27,7 @@ export interface NodeDraft {
   readonly extended?: Readonly<Record<string, string>>;
 }
 
-export function nodeOf(
+export function buildNode(
   name: string,
   index: number,
   { zones, tainted = false, pods = 110, extended }: NodeDraft = {},
@@ -50,7 +50,7 @@ export function nodeOf(
 
 const driver = 'ebs.csi.aws.com';
 
-export function csiNodeOf(name: string, csi: NonNullable<NodeDraft['csi']>): CSINode {
+export function buildCsiNode(name: string, csi: NonNullable<NodeDraft['csi']>): CSINode {
   const annotations = { 'storage.alpha.kubernetes.io/migrated-plugins': 'kubernetes.io/aws-ebs' };
   return {
     apiVersion: 'storage.k8s.io/v1',
@@ -61,7 +61,7 @@ export function csiNodeOf(name: string, csi: NonNullable<NodeDraft['csi']>): CSI
 }
 
 /** A volume and a claim with the name of their pod, bound to each other. */
-export function storageOf(
+export function buildBoundVolumeAndClaim(
   name: string,
   namespace: string,
   kind: NonNullable<PodTemplate['volume']>,
@@ -97,7 +97,7 @@ export interface PodTemplate {
   readonly requests?: Readonly<Record<string, string>>;
 }
 
-export function podOf(name: string, namespace: string, template: PodTemplate): Pod {
+export function buildPod(name: string, namespace: string, template: PodTemplate): Pod {
   const { labels, finalizers, volume, hostPort, limits, spec, requests = { cpu: '100m', memory: '500Mi' } } = template;
   const container = {
     name: 'pause',

@@ -1,6 +1,6 @@
 /** A CPU profile as `node --cpu-prof` writes it, as a tree of the calls within a span of time. */
 import { readFileSync } from 'node:fs';
-import { type Place, type Stage, stageOf } from './stages.ts';
+import { type Place, type Stage, classifyStage } from './stages.ts';
 
 interface ProfileNode {
   readonly id: number;
@@ -45,7 +45,7 @@ export function readProfile(file: string, { fromMicros, toMicros }: Span): Call 
   const callOf = (id: number, above: Stage): Call => {
     const node = byId.get(id);
     if (!node) throw new Error(`${file} names a node ${id} that it does not hold`);
-    const stage = stageOf(node.callFrame) ?? above;
+    const stage = classifyStage(node.callFrame) ?? above;
     const calls = (node.children ?? [])
       .map((child) => callOf(child, stage))
       .filter(({ totalMicros }) => totalMicros > 0);

@@ -6,7 +6,7 @@
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { type Pass, type ReportedRow, comparedTable, majorOf } from './report.ts';
+import { type Pass, type ReportedRow, comparedTable, parseNodeMajorVersion } from './report.ts';
 import { escapeXml } from './svg.ts';
 import { shortNumber } from './rounds.ts';
 
@@ -89,7 +89,9 @@ function draw(passes: readonly Pass[]): string {
   const names = [...new Set(passes.flatMap(({ rows }) => rows.map(({ name }) => name)))];
   const lines = names.flatMap((name) =>
     passes.flatMap(({ machine: { node }, rows }, i) =>
-      rows.filter((row) => row.name === name).map((row) => ({ name, node: majorOf(node), row, judged: i === 0 })),
+      rows
+        .filter((row) => row.name === name)
+        .map((row) => ({ name, node: parseNodeMajorVersion(node), row, judged: i === 0 })),
     ),
   );
   const height = headHeight + lines.length * rowHeight + legendHeight;

@@ -20,10 +20,10 @@ import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import { type LeanConnection, callLean, connectLean, deferred } from './load/lean-client.ts';
 import { type RangeOf, compactFrame, emptyFrame, paths, putFrame, rangeFrame } from './load/messages.ts';
 import { keyCount, loadMillion, millionKey, prefix, prefixEnd, valueBytes } from './load/million-keys.ts';
-import { valueOf } from './load/preload.ts';
-import { majorOf, markdown } from './report.ts';
+import { generateValue } from './load/preload.ts';
+import { parseNodeMajorVersion, markdown } from './report.ts';
 import { untilServes } from './serving.ts';
-import { type Commands, type Side, leaderOf, revisionOf, startSide } from './sides.ts';
+import { type Commands, type Side, findLeader, readStoreRevision, startSide } from './sides.ts';
 import { type Turns, turnsFile } from './turn-meter.ts';
 import { shortNumber } from './rounds.ts';
 
@@ -45,7 +45,7 @@ class Puts {
 
   constructor(connections: readonly LeanConnection[]) {
     this.#connections = connections;
-    const value = valueOf(valueBytes);
+    const value = generateValue(valueBytes);
     const put = async (connection: LeanConnection): Promise<void> => {
       while (!this.#ending) {
         const key = millionKey(Math.floor(Math.random() * keyCount));
@@ -135,7 +135,7 @@ class Bench {
   }
 
   async #leadership(): Promise<{ readonly index: number; readonly endpoint: string; readonly term: number }> {
-    const { index, endpoint } = await leaderOf(this.side);
+    const { index, endpoint } = await findLeader(this.side);
     const { raftTerm } = await this.side.client.maintenance.status(endpoint);
     return { index, endpoint, term: raftTerm };
   }
@@ -182,7 +182,7 @@ function rangePhase(
 /** A follower is told to stop, misses more than the leader keeps of the log, and comes back. */
 async function catchUp({ side }: Bench, puts: Puts): Promise<void> {
   const { store, client } = side;
-  const leader = await leaderOf(side);
+  const leader = await findLeader(side);
   const index = (leader.index + 1) % store.endpoints.length;
   const pid = store.pidOf(index);
   const endpoint = store.endpoints[index] ?? '';
@@ -206,7 +206,7 @@ async function measure(scope: Teardown, commands: Commands, directory: string): 
   const { side } = bench;
   say('loading a million keys, twice');
   await loadMillion(side);
-  const loaded = await revisionOf(side);
+  const loaded = await readStoreRevision(side);
   await loadMillion(side);
   await bench.phase('puts alone', () => delay(quietMs));
   await bench.phase('all keys, linearizable, 3 times', rangePhase({}, keyCount * valueBytes));
@@ -215,7 +215,7 @@ async function measure(scope: Teardown, commands: Commands, directory: string): 
   await bench.phase('count at an old revision, 3 times', rangePhase({ countOnly: true, revision: loaded }, 1));
   await bench.phase('HashKV', (endpoint) => bytesOfCall(endpoint, paths.hashKv, emptyFrame()));
   await bench.phase('snapshot', (endpoint) => bytesOfCall(endpoint, paths.snapshot, emptyFrame()));
-  const compacted = compactFrame(await revisionOf(side));
+  const compacted = compactFrame(await readStoreRevision(side));
   await bench.phase('compaction of a million versions', (endpoint) => bytesOfCall(endpoint, paths.compact, compacted));
   await bench.phase('a follower catches up', (_, puts) => catchUp(bench, puts));
   return bench.measured;
@@ -260,7 +260,7 @@ async function main(): Promise<void> {
   });
   process.stdout.write(`Turns of the event loop, Node ${node}\n\n${tableOf(measured)}\n`);
   const results = fileURLToPath(new URL('../../results/', import.meta.url));
-  const file = values.out ?? join(results, `turns-node${majorOf(node)}.json`);
+  const file = values.out ?? join(results, `turns-node${parseNodeMajorVersion(node)}.json`);
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, `${JSON.stringify({ machine, measured }, undefined, 1)}\n`);
   say(`kept in ${file}`);

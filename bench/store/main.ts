@@ -6,14 +6,14 @@
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { missingTools } from '#e2e/support/tools.js';
 import { programPath } from '#tools/programs.js';
 import { describeMachine } from '../report.ts';
 import { endWithScopes } from '#e2e/support/scope.js';
 import { catalog } from './catalog.ts';
-import { type Pass, costTable, majorOf, reportedRow, storeTable, writePass } from './report.ts';
-import { commandsOf } from './sides.ts';
+import { type Pass, costTable, parseNodeMajorVersion, reportedRow, storeTable, writePass } from './report.ts';
+import { memberCommands } from './sides.ts';
 
 const resultsDirectory = fileURLToPath(new URL('../../results/', import.meta.url));
 
@@ -67,7 +67,7 @@ function parseOrder(args: readonly string[]): Order {
       out: values.out,
     };
   } catch (error) {
-    throw new OperatingError('BENCH_USAGE', `${messageOf(error)}\n${usage}`, { cause: error });
+    throw new OperatingError('BENCH_USAGE', `${errorMessageOf(error)}\n${usage}`, { cause: error });
   }
 }
 
@@ -91,7 +91,7 @@ function versionOf(node: string): string {
 function oneOfEachMajor(nodes: readonly string[]): readonly string[] {
   const byMajor = new Map<string, string>();
   for (const node of nodes) {
-    const major = majorOf(versionOf(node));
+    const major = parseNodeMajorVersion(versionOf(node));
     if (byMajor.has(major)) say(`${node} is left out: another Node ${major} is measured`);
     else byMajor.set(major, node);
   }
@@ -107,11 +107,11 @@ async function onePass(order: Order, node: string): Promise<Pass> {
     say(name);
     try {
       const benchmark = await catalog[name]?.();
-      const commands = commandsOf({ node, peerEtcd });
+      const commands = memberCommands({ node, peerEtcd });
       const measured = await benchmark?.run({ runs, seconds, commands, say: (line) => say(`  ${line}`) });
-      rows.push(...(measured ?? []).map((row) => reportedRow(name, row, Number(majorOf(machine.node)))));
+      rows.push(...(measured ?? []).map((row) => reportedRow(name, row, Number(parseNodeMajorVersion(machine.node)))));
     } catch (error) {
-      say(`${name} failed: ${messageOf(error)}`);
+      say(`${name} failed: ${errorMessageOf(error)}`);
       process.exitCode = 1;
     }
   }
@@ -120,7 +120,8 @@ async function onePass(order: Order, node: string): Promise<Pass> {
 
 function keep({ names, out }: Order, pass: Pass): void {
   const whole = names.length === Object.keys(catalog).length && process.exitCode === undefined;
-  const file = out ?? (whole ? `${resultsDirectory}store-node${majorOf(pass.machine.node)}.json` : undefined);
+  const file =
+    out ?? (whole ? `${resultsDirectory}store-node${parseNodeMajorVersion(pass.machine.node)}.json` : undefined);
   if (file === undefined) return say('Not kept: only a whole pass without failures is, or what --out names.');
   writePass(file, pass);
   say(`kept in ${file}`);

@@ -20,7 +20,7 @@ import { flameGraph } from './flame-graph.ts';
 import { openGenerator } from './load/generator.ts';
 import { markdown } from './report.ts';
 import { unaryRows } from './rows.ts';
-import { type Side, leaderOf } from './sides.ts';
+import { type Side, findLeader } from './sides.ts';
 import { stages } from './stages.ts';
 
 const rowName = 'put 256 B, 100 in flight';
@@ -49,7 +49,7 @@ async function profileLeader(scope: Teardown, node: string, seconds: number): Pr
   if (!row) throw new Error(`there is no row ${rowName}`);
   const generator = openGenerator(scope, row);
   await generator.load(side, { seconds: warmUpSeconds });
-  const { index } = await leaderOf(side);
+  const { index } = await findLeader(side);
   const fromMicros = nowMicros();
   const { answered } = await generator.load(side, { seconds });
   const span = { fromMicros, toMicros: nowMicros() };

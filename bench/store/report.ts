@@ -2,9 +2,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Machine } from '../report.ts';
-import { type Summary, ratiosOf, summaryOf } from '../statistics.ts';
+import { type Summary, pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import type { SideName, StoreRow } from './row.ts';
-import { type Target, meets, rowsOnNode20, targetOf, targetOnNode20 } from './targets.ts';
+import { type Target, meets, rowsOnNode20, findTarget, targetOnNode20 } from './targets.ts';
 import { shortNumber } from './rounds.ts';
 import type { Usage } from './usage.ts';
 
@@ -27,14 +27,14 @@ export interface Pass {
 
 /** @param nodeMajor of the members: the rows are judged on 24, some are asked of 20 too */
 export function reportedRow(benchmark: string, row: StoreRow, nodeMajor: number): ReportedRow {
-  const flotilla = summaryOf(row.samples.flotilla);
-  const ratio = summaryOf(ratiosOf(row.samples.flotilla, row.samples.etcd));
-  const target = nodeMajor < 24 ? targetOnOldNode(row.name) : targetOf(row.name);
+  const flotilla = summarizeSamples(row.samples.flotilla);
+  const ratio = summarizeSamples(pairwiseRatios(row.samples.flotilla, row.samples.etcd));
+  const target = nodeMajor < 24 ? targetOnOldNode(row.name) : findTarget(row.name);
   const verdict = target && {
     target,
     met: keptUp(row) && meets(target, target.of === 'ratio' ? ratio.median : flotilla.median),
   };
-  return { ...row, benchmark, flotilla, etcd: summaryOf(row.samples.etcd), ratio, ...verdict };
+  return { ...row, benchmark, flotilla, etcd: summarizeSamples(row.samples.etcd), ratio, ...verdict };
 }
 
 /** A latency at a rate that was not kept says nothing good. */
@@ -52,7 +52,9 @@ export function storeTable(passes: readonly Pass[]): string {
   const names = [...new Set(passes.flatMap(({ rows }) => rows.map(({ name }) => name)))];
   const lines = names.flatMap((name) =>
     passes.flatMap(({ machine, rows }) =>
-      rows.filter((row) => row.name === name).map((row) => [name, majorOf(machine.node), ...cellsOf(row)]),
+      rows
+        .filter((row) => row.name === name)
+        .map((row) => [name, parseNodeMajorVersion(machine.node), ...cellsOf(row)]),
     ),
   );
   return markdown([head, ...lines], new Set([2, 3]));
@@ -60,7 +62,7 @@ export function storeTable(passes: readonly Pass[]): string {
 
 /** One line a row: the figures of the first pass, which is the one that is judged, and the ratios of the others beside them. */
 export function comparedTable([judged, ...others]: readonly [Pass, ...Pass[]]): string {
-  const nodes = others.map(({ machine }) => `ratio on Node ${majorOf(machine.node)}`);
+  const nodes = others.map(({ machine }) => `ratio on Node ${parseNodeMajorVersion(machine.node)}`);
   const head = ['row', 'Flotilla', 'etcd', 'unit', 'ratio (min to max)', 'target', '', ...nodes];
   const ratioIn = ({ rows }: Pass, name: string): string =>
     rows.find((row) => row.name === name)?.ratio.median.toFixed(2) ?? '';
@@ -68,7 +70,7 @@ export function comparedTable([judged, ...others]: readonly [Pass, ...Pass[]]): 
   return markdown([head, ...lines], new Set([1, 2]));
 }
 
-export function majorOf(version: string): string {
+export function parseNodeMajorVersion(version: string): string {
   return /^v?(\d+)/.exec(version)?.[1] ?? version;
 }
 
@@ -108,12 +110,12 @@ export function costTable({ rows }: Pass): string {
 }
 
 function generatorOf({ generatorCpuSeconds }: StoreRow, side: SideName): string {
-  return generatorCpuSeconds ? summaryOf(generatorCpuSeconds[side]).median.toFixed(2) : '';
+  return generatorCpuSeconds ? summarizeSamples(generatorCpuSeconds[side]).median.toFixed(2) : '';
 }
 
 /** Medians over the rounds. */
 function costsOf(rounds: readonly (readonly Usage[])[]): readonly string[] {
-  const median = (of: (members: readonly Usage[]) => number): number => summaryOf(rounds.map(of)).median;
+  const median = (of: (members: readonly Usage[]) => number): number => summarizeSamples(rounds.map(of)).median;
   const sum = (of: (member: Usage) => number) => (members: readonly Usage[]) =>
     members.reduce((total, member) => total + of(member), 0);
   const leader = (of: (member: Usage) => number) => (members: readonly Usage[]) => (members[0] ? of(members[0]) : NaN);

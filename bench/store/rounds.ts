@@ -1,10 +1,10 @@
 /** Rounds: one side after the other, again and again, each checked; what disturbed a round is said, and the round repeated. */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
 import { deferred } from './load/lean-client.ts';
 import type { SideName, StoreRow } from './row.ts';
-import { type Side, leaderOf, sideNames } from './sides.ts';
+import { type Side, findLeader, sideNames } from './sides.ts';
 import { type Metered, type Usage, metered } from './usage.ts';
 
 export interface Sample {
@@ -103,7 +103,7 @@ export async function inRounds({ rows, runs, sides, say, load }: RoundOptions): 
       try {
         return await oneRound(side, load);
       } catch (error) {
-        say(`${side.name}: ${what}: a round was rejected: ${messageOf(error)}`);
+        say(`${side.name}: ${what}: a round was rejected: ${errorMessageOf(error)}`);
         if (++rejected >= maxAttempts) throw error;
       }
     }
@@ -132,9 +132,9 @@ export async function inRounds({ rows, runs, sides, say, load }: RoundOptions): 
 
 /** Runs a load with its costs, the leader's first. @throws Error when the leader changed meanwhile */
 export async function meteredRound<T>(side: Side, load: () => Promise<T>): Promise<Metered<T>> {
-  const before = await leaderOf(side);
+  const before = await findLeader(side);
   const { result, usage } = await metered(side, load);
-  const after = await leaderOf(side);
+  const after = await findLeader(side);
   if (after.index !== before.index) throw new Error('the leader changed');
   const leader = usage[before.index];
   const others = usage.filter((_, index) => index !== before.index);

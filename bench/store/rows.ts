@@ -1,11 +1,11 @@
 /** The rows of unary calls: what is sent, and how much at once. */
 import { keyAt, keyPrefix, keySpace } from './load/key-rotation.ts';
 import { paths, putExistingFrame, putFrame, rangeFrame } from './load/messages.ts';
-import { valueOf } from './load/preload.ts';
+import { generateValue } from './load/preload.ts';
 import type { UnaryRow } from './load/generator.ts';
 
 const key = keyAt(0);
-const value = valueOf(256);
+const value = generateValue(256);
 const hundred = { connections: 10, inFlight: 10 } as const;
 const put = {
   path: paths.put,
@@ -29,7 +29,7 @@ const puts: readonly UnaryRow[] = [
   { ...put, name: 'put 256 B, 100 in flight', ...hundred },
   { ...put, name: 'put 256 B, 100 in flight, one hot key', ...hundred, keys: 'one' },
   { ...put, name: 'put 256 B, 1,000 in flight', connections: 100, inFlight: 10 },
-  { ...put, name: 'put 4 KiB, 100 in flight', ...hundred, frame: putFrame({ key, value: valueOf(4_096) }) },
+  { ...put, name: 'put 4 KiB, 100 in flight', ...hundred, frame: putFrame({ key, value: generateValue(4_096) }) },
 ];
 
 const txns: readonly UnaryRow[] = [

@@ -9,17 +9,17 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { type Machine, describeMachine } from '../report.ts';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import { type Generator, type UnaryRow, openGenerator } from './load/generator.ts';
 import { keyAt, keySpace } from './load/key-rotation.ts';
 import { paths, putFrame, rangeFrame } from './load/messages.ts';
-import { fill, valueOf } from './load/preload.ts';
-import { majorOf, markdown } from './report.ts';
+import { fill, generateValue } from './load/preload.ts';
+import { parseNodeMajorVersion, markdown } from './report.ts';
 import type { SideName } from './row.ts';
-import { type Commands, type Side, commandsOf, leaderOf, startSides } from './sides.ts';
+import { type Commands, type Side, memberCommands, findLeader, startSides } from './sides.ts';
 import { shortNumber } from './rounds.ts';
 
 interface Point {
@@ -88,7 +88,13 @@ function rowOf(load: Measured['load'], point: Point): UnaryRow {
   // etcd refuses puts while it is more than 5,000 entries behind with applying them.
   const overload = point.connections * point.inFlight > 5_000;
   return load === 'put'
-    ? { ...common, overload, path: paths.put, frame: putFrame({ key, value: valueOf(point.valueBytes) }), writes: true }
+    ? {
+        ...common,
+        overload,
+        path: paths.put,
+        frame: putFrame({ key, value: generateValue(point.valueBytes) }),
+        writes: true,
+      }
     : { ...common, path: paths.range, frame: rangeFrame({ key }), writes: false };
 }
 
@@ -102,7 +108,7 @@ interface Where {
 
 async function measurePoint(scope: Teardown, { axis, at, point }: Where, order: Order): Promise<readonly Measured[]> {
   const sides = await startSides(scope, order.commands, point.members);
-  for (const side of sides) await fill(await leaderOf(side), point);
+  for (const side of sides) await fill(await findLeader(side), point);
   const measured: Measured[] = [];
   for (const load of loads) {
     const callsPerSecond: Partial<Record<SideName, number>> = {};
@@ -136,7 +142,7 @@ async function rateOf({ side, generator, point, seconds }: Attempt): Promise<num
     await generator.load(side, { seconds: secondsAt(point, warmUpSeconds) });
     return (await generator.load(side, { seconds: secondsAt(point, seconds) })).perSecond;
   } catch (error) {
-    return messageOf(error);
+    return errorMessageOf(error);
   }
 }
 
@@ -178,7 +184,7 @@ async function main(): Promise<void> {
   const names = positionals.length > 0 ? positionals : Object.keys(axes);
   const node = spawnSync(values.node, ['--version'], { encoding: 'utf8' }).stdout.trim();
   const machine: Machine = { ...describeMachine(values['peer-etcd']), node };
-  const commands = commandsOf({ node: values.node, peerEtcd: values['peer-etcd'] });
+  const commands = memberCommands({ node: values.node, peerEtcd: values['peer-etcd'] });
   const measured: Measured[] = [];
   for (const axis of names) {
     for (const point of axes[axis]?.points ?? []) {
@@ -189,7 +195,7 @@ async function main(): Promise<void> {
   process.stdout.write(`Calls a second, Node ${node} beside etcd ${machine.etcd}\n`);
   for (const axis of names) process.stdout.write(`\n${tableOf(axis, measured)}\n`);
   const whole = names.length === Object.keys(axes).length;
-  const kept = fileURLToPath(new URL(`../../results/scaling-node${majorOf(node)}.json`, import.meta.url));
+  const kept = fileURLToPath(new URL(`../../results/scaling-node${parseNodeMajorVersion(node)}.json`, import.meta.url));
   const file = values.out ?? (whole ? kept : undefined);
   if (file === undefined) return;
   mkdirSync(dirname(file), { recursive: true });

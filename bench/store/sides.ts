@@ -21,7 +21,7 @@ export interface Commands {
   readonly etcd: MemberCommand;
 }
 
-export function commandsOf({ node, peerEtcd }: { readonly node: string; readonly peerEtcd: string }): Commands {
+export function memberCommands({ node, peerEtcd }: { readonly node: string; readonly peerEtcd: string }): Commands {
   return { flotilla: flotillaBrain(node), etcd: etcd(peerEtcd) };
 }
 
@@ -46,13 +46,13 @@ export interface Leader {
   readonly endpoint: string;
 }
 
-export async function leaderOf({ client, store }: Side): Promise<Leader> {
+export async function findLeader({ client, store }: Side): Promise<Leader> {
   const index = await untilWhole(client);
   return { index, endpoint: store.endpoints[index] ?? '' };
 }
 
 /** The store's revision, read linearizably. */
-export async function revisionOf({ client }: Side): Promise<number> {
+export async function readStoreRevision({ client }: Side): Promise<number> {
   const { header } = await client.kv.range({ key: 'bench', countOnly: true });
   return header.revision;
 }

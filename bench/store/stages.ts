@@ -64,7 +64,7 @@ const isEncoding = ({ functionName, url }: Place): boolean =>
   /writer/.test(url) || /encode|write|finish|fork|ldelim/i.test(functionName);
 
 /** @returns undefined when the code serves whoever calls it, and belongs to its stage */
-export function stageOf(place: Place): Stage | undefined {
+export function classifyStage(place: Place): Stage | undefined {
   const { functionName, url } = place;
   const special = byFunction[functionName];
   if (special) return special;

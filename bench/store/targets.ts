@@ -45,7 +45,7 @@ const latencySuffixes: Readonly<Record<string, Target>> = {
   ': event latency p99': ratioAtMost(0.8),
 };
 
-export function targetOf(row: string): Target | undefined {
+export function findTarget(row: string): Target | undefined {
   const suffix = Object.keys(latencySuffixes).find((ending) => row.endsWith(ending));
   return targets[row] ?? (suffix === undefined ? undefined : latencySuffixes[suffix]);
 }

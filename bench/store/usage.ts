@@ -1,7 +1,7 @@
 /**
  * Measures the cost of a load for the members, by the kernel and by their own metrics: CPU, peak memory, bytes written, syncs of the log.
  */
-import { cpuSecondsOf, peakRssMiB, resetPeakRss, writtenMiB } from '../proc.ts';
+import { readCpuSeconds, peakRssMiB, resetPeakRss, writtenMiB } from '../proc.ts';
 import type { Side } from './sides.ts';
 
 /** The cost of one member over one round. */
@@ -33,7 +33,7 @@ async function readingOf({ store }: Side): Promise<Reading> {
   const members = await Promise.all(
     store.endpoints.map(async (endpoint, index) => {
       const pid = store.pidOf(index);
-      return { cpuSeconds: cpuSecondsOf(pid), writtenMiB: writtenMiB(pid), syncs: await syncsOf(endpoint) };
+      return { cpuSeconds: readCpuSeconds(pid), writtenMiB: writtenMiB(pid), syncs: await syncsOf(endpoint) };
     }),
   );
   return { atMs: performance.now(), members };

@@ -4,13 +4,13 @@ import { deployments } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import { type Teardown, longTimeouts, smallCluster, startCluster } from '#e2e/support/cluster.js';
-import { activityOf } from '#e2e/support/processes.js';
+import { readProcessActivity } from '#e2e/support/processes.js';
 import { until } from '#e2e/support/until.js';
 import type { Row } from '../benchmark.ts';
 import { startSimulatedCluster } from '../controllers/simulated-cluster.ts';
-import { callAll, deploymentOf, followReadyPods } from '../kubernetes/workloads.ts';
+import { callAll, buildDeployment, followReadyPods } from '../kubernetes/workloads.ts';
 import { flotillaBrain, startMembers } from '../members.ts';
-import { memoryOf } from '../proc.ts';
+import { readProcessMemory } from '../proc.ts';
 import { numbered } from '../scheduler/copies.ts';
 
 /** One measured quantity. Less is better for all of them. */
@@ -21,12 +21,12 @@ const sum = (values: readonly number[]): number => values.reduce((total, value) 
 
 /** Returns the CPU time that the processes spend during `work`, and their anonymous memory after it. */
 async function measureCost(pids: readonly number[], work: () => Promise<unknown>): Promise<readonly Figure[]> {
-  const readCpuMs = (): number => sum(pids.map((pid) => activityOf(pid).cpuMs));
+  const readCpuMs = (): number => sum(pids.map((pid) => readProcessActivity(pid).cpuMs));
   const beforeMs = readCpuMs();
   await work();
   return [
     { name: 'CPU', unit: 'ms', value: readCpuMs() - beforeMs },
-    { name: 'memory', unit: 'MiB', value: sum(pids.map((pid) => memoryOf(pid).anonymousMiB)) },
+    { name: 'memory', unit: 'MiB', value: sum(pids.map((pid) => readProcessMemory(pid).anonymousMiB)) },
   ];
 }
 
@@ -61,7 +61,7 @@ export function puts({ count, valueBytes }: { readonly count: number; readonly v
 async function rollOut(
   scope: Teardown,
   api: ApiClient,
-  objects: readonly ReturnType<typeof deploymentOf>[],
+  objects: readonly ReturnType<typeof buildDeployment>[],
 ): Promise<void> {
   const ready = followReadyPods(scope, api, [deployments]);
   await callAll(objects, (object) => api.resource(deployments).create(object));
@@ -77,7 +77,7 @@ export const controlPlaneRollout: Workload = async (scope, env) => {
     .processes.flatMap(({ component, pid }) =>
       ['brain', 'apiserver', 'scheduler', 'controllers'].includes(component) ? (pid ?? []) : [],
     );
-  const objects = numbered('load', 200).map((name) => deploymentOf({ namespace: 'default', name }, 15));
+  const objects = numbered('load', 200).map((name) => buildDeployment({ namespace: 'default', name }, 15));
   return measureCost(pids, () => rollOut(scope, api, objects));
 };
 
@@ -86,7 +86,7 @@ export const kubeletBurst: Workload = async (scope, env) => {
   const cluster = await startCluster(scope, { ...smallCluster, ...longTimeouts, processes: 'separate', env });
   const api = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'rest' });
   scope.teardown(() => api.close());
-  const idle = deploymentOf({ namespace: 'default', name: 'idle' }, 110);
+  const idle = buildDeployment({ namespace: 'default', name: 'idle' }, 110);
   const containers = [{ name: 'main', image: 'none', command: ['sleep', '86399'] }];
   const template = { ...idle.spec.template, spec: { containers, terminationGracePeriodSeconds: 0 } };
   return measureCost([cluster.pidOf('node-1')], async () => {

@@ -7,7 +7,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { gzipSync } from 'node:zlib';
-import { tarOf } from '@flotilla/oci/test/support/image-bench';
+import { packTar } from '@flotilla/oci/test/support/image-bench';
 import type { Files } from '@flotilla/oci/test/support/build-files';
 
 export interface Project {
@@ -30,7 +30,7 @@ const sources: Files = {
   [`src/${'long-name-'.repeat(12)}`]: 'long',
 };
 
-const archive = await tarOf([
+const archive = await packTar([
   { name: 'pkg/', uid: 7, gid: 8, mode: 0o750 },
   { name: 'pkg/tool', text: 'tool', uid: 7, gid: 8, mode: 0o4755 },
   { name: 'pkg/same', type: 'link', linkname: 'pkg/tool', uid: 7, gid: 8, mode: 0o4755 },

@@ -13,7 +13,7 @@ import {
   type LayerEntry,
   busyboxEntries,
   readImage,
-  tarOf,
+  packTar,
   writeImageArchive,
 } from '@flotilla/oci/test/support/image-bench';
 import type { Teardown } from '../e2e/support/cluster.ts';
@@ -39,7 +39,7 @@ export function baseEntries(): readonly LayerEntry[] {
 
 /** Writes the image `base`. */
 export async function writeBaseArchive(file: string): Promise<void> {
-  await writeImageArchive(file, [{ name: 'base', layers: [await tarOf(baseEntries())] }]);
+  await writeImageArchive(file, [{ name: 'base', layers: [await packTar(baseEntries())] }]);
 }
 
 export interface BuildResult extends ImageContent {

@@ -5,7 +5,7 @@
 import type { Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import { type Cluster, type Teardown, exampleManifest, startCluster } from '../e2e/support/cluster.ts';
-import { isReady, leaderOf, leadingBrain, podsOf, untilReady } from '../e2e/support/objects.ts';
+import { isReady, readLeaseHolder, leadingBrain, listPods, untilReady } from '../e2e/support/objects.ts';
 import { watchPods } from '../e2e/support/pod-history.ts';
 import { until } from '../e2e/support/until.ts';
 import { pause } from './pause.ts';
@@ -29,8 +29,8 @@ const replicas = 3;
 
 const leaders: readonly ((cluster: Cluster) => Promise<string>)[] = [
   leadingBrain,
-  (cluster) => leaderOf(cluster, 'kube-scheduler'),
-  (cluster) => leaderOf(cluster, 'kube-controller-manager'),
+  (cluster) => readLeaseHolder(cluster, 'kube-scheduler'),
+  (cluster) => readLeaseHolder(cluster, 'kube-controller-manager'),
 ];
 
 export async function runRolling(t: Teardown, { seed, rollouts, killsEach }: RollingOptions): Promise<RollingReport> {
@@ -49,7 +49,7 @@ export async function runRolling(t: Teardown, { seed, rollouts, killsEach }: Rol
       const leader = await leaders[killed.length % leaders.length]?.(cluster);
       if (leader !== undefined && killOne(cluster, leader)) killed.push(leader);
     }
-    await until(`rollout ${rollout} is complete`, async () => isComplete(await podsOf(cluster), rollout));
+    await until(`rollout ${rollout} is complete`, async () => isComplete(await listPods(cluster), rollout));
     longestRolloutMs = Math.max(longestRolloutMs, performance.now() - beganMs);
   }
   await history.catchUp();

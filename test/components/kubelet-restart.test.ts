@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type Pod, nodes, pods } from '@flotilla/api';
-import { kubeconfigOf } from '@flotilla/api-client';
+import { buildKubeconfig } from '@flotilla/api-client';
 import {
   cgroupJoinFiles,
-  cgroupOf,
+  readProcessCgroup,
   childCgroup,
   childCgroupNames,
   createCgroup,
@@ -26,7 +26,7 @@ import t, { type Test } from 'tap';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
 import { selfSigned, startTestApiServer, tokens } from './api-server.ts';
 
-const hierarchies = cgroupOf('self').filter(
+const hierarchies = readProcessCgroup('self').filter(
   (own) => mayManageCgroup(own) && (own.version === 2 || own.controllers.some((one) => /systemd|pids/.test(one))),
 );
 const asRoot = process.getuid?.() === 0 && hierarchies.length > 0 ? false : 'needs root, and cgroups';
@@ -50,7 +50,7 @@ function openService(t: Test, nodeName: string, own: Flags) {
   const common = {
     kubeconfig: file(
       'kubeconfig',
-      JSON.stringify(kubeconfigOf({ ...server, user: 'admin', credential: { token: tokens.admin } })),
+      JSON.stringify(buildKubeconfig({ ...server, user: 'admin', credential: { token: tokens.admin } })),
     ),
     'hostname-override': nodeName,
     'root-dir': join(directory, 'root'),

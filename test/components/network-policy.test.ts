@@ -12,7 +12,16 @@ import { type PolicyInput, compilePolicies, policyRuleset } from '@flotilla/prox
 import { type Actor, addPod, nodeAddress, openServiceNetwork, podRanges } from '../e2e/support/service-network.ts';
 import { missingTools } from '../e2e/support/tools.ts';
 import { interpretRules } from './policy-interpreter.ts';
-import { type Scene, askedPorts, mayPass, outsider, packetText, packetsOf, podPlaces, scene } from './policy-model.ts';
+import {
+  type Scene,
+  askedPorts,
+  mayPass,
+  outsider,
+  packetText,
+  enumeratePackets,
+  podPlaces,
+  scene,
+} from './policy-model.ts';
 
 const rounds = Number(process.env['ROUNDS'] ?? sized({ small: 2, full: 40 }));
 
@@ -24,7 +33,7 @@ t.test('the rules allow what policies allow, and nothing else', async () => {
       const nodes = await Promise.all(
         ['n0', 'n1'].map(async (nodeName) => interpretRules(await rulesFor({ ...drawn, nodeName, family }))),
       );
-      for (const packet of packetsOf(drawn).filter((one) => one.family === family)) {
+      for (const packet of enumeratePackets(drawn).filter((one) => one.family === family)) {
         assert.equal(
           nodes.every((passes) => passes(packet)),
           mayPass(drawn, packet),
@@ -58,7 +67,7 @@ let firstPatienceMs = patience.minMs;
 async function wrongPackets(actors: ReadonlyMap<string, Actor>, drawn: Scene): Promise<readonly string[]> {
   let wrong: readonly string[] = [];
   for (let patienceMs = firstPatienceMs; patienceMs <= patience.maxMs; patienceMs *= 2) {
-    const asking = packetsOf(drawn).map(async (packet) => {
+    const asking = enumeratePackets(drawn).map(async (packet) => {
       const host = packet.to.addresses[packet.family];
       const place = { transport: packet.protocol, host, port: packet.port };
       const answer = String(await actors.get(packet.from.name)?.follow({ what: 'ask', place, patienceMs }));
@@ -280,7 +289,7 @@ t.test('the kernel lets pass what policies allow, and nothing else', { skip }, a
     t.same(await wrongPackets(actors, large), []);
   });
 
-  const closed = scenes.find((drawn) => packetsOf(drawn).some((packet) => !mayPass(drawn, packet)));
+  const closed = scenes.find((drawn) => enumeratePackets(drawn).some((packet) => !mayPass(drawn, packet)));
   if (!closed) throw new Error('no scene forbids anything');
   await publish(closed);
   t.same(await wrongPackets(actors, closed), []);

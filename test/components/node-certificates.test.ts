@@ -13,7 +13,7 @@ import {
   nodes,
   secrets,
 } from '@flotilla/api';
-import { type ApiClient, createInformer, createRenewableClient, kubeconfigOf } from '@flotilla/api-client';
+import { type ApiClient, createInformer, createRenewableClient, buildKubeconfig } from '@flotilla/api-client';
 import { createTaskGroup, silentLogger, systemClock } from '@flotilla/base';
 import { type KeyPair, makeCertificate } from '@flotilla/base/certificate';
 import { standardComponents, startComponent } from '@flotilla/cluster';
@@ -86,7 +86,7 @@ t.test('a machine joins with a bootstrap token, and comes and serves with certif
   });
 
   const [bootstrap, kubeconfig, ca] = ['bootstrap', 'kubeconfig', 'ca.crt'].map((name) => join(directory, name));
-  const content = kubeconfigOf({
+  const content = buildKubeconfig({
     clusterName: 'test',
     server: server.url,
     authority: server.authority,

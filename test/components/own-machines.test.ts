@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Pod, clusterRoleBindings, clusterRoles, nodes, pods } from '@flotilla/api';
-import { kubeconfigOf } from '@flotilla/api-client';
+import { buildKubeconfig } from '@flotilla/api-client';
 import { enterNetwork, nodeNetwork, openClusterNamespaces, trySandbox } from '@flotilla/runtime';
 import t, { type Test } from 'tap';
 import { flotillaCommand, runCommand } from '../e2e/support/cluster.ts';
@@ -102,7 +102,7 @@ async function openMachines(t: Test) {
     name: Machine,
     more: Readonly<Record<string, string | boolean>> = { 'end-pods-when-killed': true },
   ) => {
-    const kubeconfig = kubeconfigOf({
+    const kubeconfig = buildKubeconfig({
       clusterName: 'test',
       server: 'https://192.0.2.1:6443',
       authority: api.authority,

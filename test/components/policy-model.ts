@@ -163,7 +163,7 @@ export const scene: fc.Arbitrary<Scene> = fc
   }));
 
 /** The packets from each party to each other one, in both families, to all of `askedPorts`. */
-export function packetsOf({ pods }: Scene): readonly Packet[] {
+export function enumeratePackets({ pods }: Scene): readonly Packet[] {
   const parties = [outsider, ...podPlaces.map((place, i) => ({ ...place, ...(pods[i] && { pod: pods[i] }) }))];
   const pairs = parties.flatMap((from) => parties.filter((to) => to !== from).map((to) => ({ from, to })));
   return pairs.flatMap((pair) =>

@@ -1,7 +1,7 @@
 /** The controller of StackServices beside the real controllers, on the in-memory API server with a manual clock. */
 import t from 'tap';
 import { daemonSets, deployments, jobs, nodes, services } from '@flotilla/api';
-import { type StackService, manifestsOf, problemsOf, stackServices } from '@flotilla/compose';
+import { type StackService, buildManifests, findSpecProblems, stackServices } from '@flotilla/compose';
 import { namespace, startStack } from './stack-cluster.ts';
 
 for (const condition of ['any', 'on-failure'] as const) {
@@ -237,7 +237,7 @@ await t.test('plain manifests are valid, and what they lose is named', async (t)
       dependsOn: [{ service: 'disk', condition: 'started' }],
     },
   };
-  const { objects, warnings } = manifestsOf([service]);
+  const { objects, warnings } = buildManifests([service]);
   t.same(
     objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`),
     ['NetworkPolicy db', 'Service db', 'Service sql', 'Deployment db'],
@@ -246,7 +246,7 @@ await t.test('plain manifests are valid, and what they lose is named', async (t)
   const { spec } = await client.resource(deployments).create(objects.at(-1) as never);
   t.same(spec.template.spec?.containers[0]?.resources, { limits: { cpu: '500m' }, requests: { cpu: '0' } });
   const twice = { type: 'tmpfs', target: '/tmp' } as const;
-  t.same(problemsOf({ task: { image: 'db', mounts: [twice, twice], entrypoint: [] } }), [
+  t.same(findSpecProblems({ task: { image: 'db', mounts: [twice, twice], entrypoint: [] } }), [
     '/tmp is mounted twice',
     'an empty entrypoint needs a command',
   ]);

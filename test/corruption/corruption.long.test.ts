@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
 import { sampled, sampledTests, seed, sized } from '@flotilla/base/test/support/test-run';
-import { contentEndOf, damagesOf, filesUnder, shortKeysOf } from './damage.ts';
+import { findContentEnd, enumerateDamages, filesUnder, shortKeyDamages } from './damage.ts';
 import { type Image, type Past, makePast } from './image.ts';
 import { damagedMembersComeBack, rolledBackMembersAreStopped } from './rejoin.ts';
 import { type LoneStart, type Started, startAlone } from './lone-start.ts';
@@ -71,10 +71,13 @@ t.test('a member whose files were damaged starts without a loss, or refuses', as
       const counts = { started: 0, refused: 0, shortKeys: 0 };
       for (const name of names) {
         const content = await readFile(join(image.directory, name));
-        const contentEnd = contentEndOf(content);
-        const shortKeys = name.endsWith('.ldb') ? shortKeysOf(content) : [];
+        const contentEnd = findContentEnd(content);
+        const shortKeys = name.endsWith('.ldb') ? shortKeyDamages(content) : [];
         counts.shortKeys += shortKeys.length;
-        for (const damage of [...shortKeys, ...sampled(damagesOf(content.length, { random, more, contentEnd }), 3)]) {
+        for (const damage of [
+          ...shortKeys,
+          ...sampled(enumerateDamages(content.length, { random, more, contentEnd }), 3),
+        ]) {
           await cp(image.directory, directory, { recursive: true });
           await damage.apply(join(directory, name));
           const start = await startAlone(image.plan, directory);

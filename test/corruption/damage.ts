@@ -19,7 +19,7 @@ export async function filesUnder(directory: string): Promise<readonly string[]> 
  * Damages of a file of `size` bytes: at places where formats have their seams, and at `more` others.
  * @param random in [0, 1)
  */
-export function damagesOf(
+export function enumerateDamages(
   size: number,
   { random, more, contentEnd }: { readonly random: () => number; readonly more: number; readonly contentEnd: number },
 ): readonly Damage[] {
@@ -55,13 +55,13 @@ export function flip(offset: number, mask: number): Damage {
  * writes, and at which it ends the process. A first key shares nothing with one before; in front of it are, of a compressed block,
  * its length and how the block goes on.
  */
-export function shortKeysOf(table: Uint8Array): readonly Damage[] {
+export function shortKeyDamages(table: Uint8Array): readonly Damage[] {
   const at = table.subarray(0, 8).findIndex((byte, i) => byte === 0 && table[i + 1]! >= 8 && table[i + 1]! < 16);
   return at === -1 ? [] : [flip(at + 1, 8)];
 }
 
 /** Behind the last byte that is not zero. */
-export function contentEndOf(content: Uint8Array): number {
+export function findContentEnd(content: Uint8Array): number {
   let end = content.length;
   while (end > 0 && content[end - 1] === 0) end--;
   return end;

@@ -1,5 +1,5 @@
 /** Starts a member on a directory while no other member can be reached, and tells what it believes. */
-import { codeOf, createManualClock, messageOf, seededRandomness, silentLogger } from '@flotilla/base';
+import { errorCodeOf, createManualClock, errorMessageOf, seededRandomness, silentLogger } from '@flotilla/base';
 import {
   type MemberEnvironment,
   brainSettings,
@@ -61,7 +61,7 @@ export async function startAlone(plan: MemberPlan, directory: string): Promise<L
     if (failures[0]) throw failures[0];
     return { kind: 'started', ...told, ...believed(found) };
   } catch (error) {
-    return { kind: 'refused', code: codeOf(error), message: messageOf(error) };
+    return { kind: 'refused', code: errorCodeOf(error), message: errorMessageOf(error) };
   }
 }
 

@@ -14,7 +14,7 @@ import {
   spawnMember,
   stopProcess,
 } from '@flotilla/brain/test/support/cluster';
-import { contentEndOf, deletion, filesUnder, flip } from './damage.ts';
+import { findContentEnd, deletion, filesUnder, flip } from './damage.ts';
 import { type Past, equalState } from './image.ts';
 
 /** A member of a running cluster that is stopped, damaged and started again. */
@@ -105,7 +105,7 @@ export async function damagedMembersComeBack(t: Test, past: Past): Promise<void>
     // Named anew: each start may have replaced files.
     const name = (await kindsOfFiles(victim.dataDir))[turn >>> 1] as string;
     const path = join(victim.dataDir, name);
-    const damage = turn % 2 === 0 ? flip(contentEndOf(await readFile(path)) >>> 1, 4) : deletion;
+    const damage = turn % 2 === 0 ? flip(findContentEnd(await readFile(path)) >>> 1, 4) : deletion;
     await damage.apply(path);
     await put(clients[0] as TestClient, 20);
     counts[await comesBack(t, stage, `${damage.name} ${name}`)]++;

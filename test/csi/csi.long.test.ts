@@ -25,7 +25,7 @@ import { recordedTranscript, removeDrivers, runScenario } from './scenario.ts';
 import {
   type CsiNode,
   attach,
-  callsOf,
+  readDriverCalls,
   createDriverObjects,
   createWorkload,
   merge,
@@ -111,7 +111,7 @@ void t.test('CSI volumes', { skip }, async (t) => {
     writeFileSync(join(driverDirectory, `fail-${method}`), String(status));
     return () => rmSync(join(driverDirectory, `fail-${method}`));
   };
-  const countOf = (method: string): number => callsOf(node).filter((call) => call.method === method).length;
+  const countOf = (method: string): number => readDriverCalls(node).filter((call) => call.method === method).length;
   const remove = (name: string) => api.resource(pods).delete({ namespace, name });
   const mounts = () => machineMounts().filter(({ point }) => isBelow(point, kubeletDirectory));
   const inline = { source: { csi: { driver: 'scratch.test' } }, script: 'true' };
@@ -176,7 +176,7 @@ void t.test('CSI volumes', { skip }, async (t) => {
     const before = countOf('NodePublishVolume');
     await touchPod(node, 'measured');
     await until('the volume is published again', () => countOf('NodePublishVolume') > before);
-    const { request } = callsOf(node).findLast(({ method }) => method === 'NodePublishVolume') ?? {};
+    const { request } = readDriverCalls(node).findLast(({ method }) => method === 'NodePublishVolume') ?? {};
     t.match(request?.['secrets'], { 'csi.storage.k8s.io/serviceAccount.tokens': /"vault"/ });
     t.notMatch(JSON.stringify(request?.['volume_context']), /tokens/);
   });

@@ -14,8 +14,8 @@ import {
   type CsiNode,
   type Workload,
   attach,
-  attachmentsOf,
-  callsOf,
+  readAttachments,
+  readDriverCalls,
   createClaim,
   createDriverPod,
   createNamespace,
@@ -47,7 +47,7 @@ export async function runScenario(t: Test, node: CsiNode): Promise<Transcript> {
     [namespace, 'NODE'],
   ]);
   const transcript: Record<string, readonly Call[]> = {};
-  const calls = (): readonly Call[] => callsOf(node).filter(({ method }) => !/Capabilities|Stats/.test(method));
+  const calls = (): readonly Call[] => readDriverCalls(node).filter(({ method }) => !/Capabilities|Stats/.test(method));
   let seen = 0;
   /** @param awaited the methods that end the step */
   const step = async (title: string, awaited: readonly string[], run: () => Promise<unknown>): Promise<void> => {
@@ -127,7 +127,7 @@ export async function runScenario(t: Test, node: CsiNode): Promise<Transcript> {
   await step('the first pod is deleted while no kubelet runs', [...registrations, 'NodeUnstageVolume'], () =>
     node.restartKubelet(() => api.resource(pods).delete({ namespace, name: 'first' }, { gracePeriodSeconds: 0 })),
   );
-  await until('the volume is detached', async () => (await attachmentsOf(node)).length === 0);
+  await until('the volume is detached', async () => (await readAttachments(node)).length === 0);
   t.same(await inUse(), []);
   t.equal(readFileSync(file, 'utf8'), 'hello\n', 'the data outlives the pods');
 

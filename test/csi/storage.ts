@@ -45,7 +45,7 @@ export interface Call {
 export const repository = fileURLToPath(new URL('../../', import.meta.url));
 export const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
 
-export function callsOf({ path, driverDirectory }: CsiNode): readonly Call[] {
+export function readDriverCalls({ path, driverDirectory }: CsiNode): readonly Call[] {
   const file = path(join(driverDirectory, 'calls'));
   const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1) : [];
   return lines.map((line) => JSON.parse(line) as Call);
@@ -164,15 +164,15 @@ export function podReaches(node: CsiNode, name: string, phase: 'Running' | 'Succ
   );
 }
 
-export async function attachmentsOf({ api, name }: CsiNode) {
+export async function readAttachments({ api, name }: CsiNode) {
   return (await api.resource(volumeAttachments).list()).items.filter(({ spec }) => spec.nodeName === name);
 }
 
 /** Stands in for the driver's attacher. */
 export async function attach(node: CsiNode): Promise<void> {
-  await until('the controller asks for an attachment', async () => (await attachmentsOf(node)).length > 0);
+  await until('the controller asks for an attachment', async () => (await readAttachments(node)).length > 0);
   const status = { attached: true, attachmentMetadata: { device: '/dev/test' } };
-  for (const { metadata } of await attachmentsOf(node)) {
+  for (const { metadata } of await readAttachments(node)) {
     await node.api
       .resource(volumeAttachments)
       .patch({ name: metadata.name }, merge({ status }), { subresource: 'status' });

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { cpSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { kubeconfigOf } from '@flotilla/api-client';
-import { busyboxEntries, tarOf } from '@flotilla/oci/test/support/image-bench';
+import { buildKubeconfig } from '@flotilla/api-client';
+import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { trySandbox } from '@flotilla/runtime';
 import { configMaps, createApiClient, events, leases, loadKubeconfig, pods, serviceAccounts } from 'flotilla/client';
 import type { ApiClient } from 'flotilla/client';
@@ -141,7 +141,7 @@ t.test('on Flotilla', { skip }, async (t) => {
 
   await step('it runs as a Deployment, from a built image and with the documented roles', async () => {
     const node = realpathSync(process.execPath);
-    const layers = [await tarOf([...busyboxEntries(), ...programEntries(node)])];
+    const layers = [await packTar([...busyboxEntries(), ...programEntries(node)])];
     await loadImages(cluster, [{ name: 'node:22', layers, config: { Env: [`PATH=/bin:${dirname(node)}`] } }]);
     await run(commandsWith('image build'));
     await untilGreeted(client, 'Hello, Edsger!');
@@ -182,7 +182,7 @@ t.test(
       user: 'greeter',
       credential: { token: status.token },
     };
-    writeFileSync(join(project, 'account'), JSON.stringify(kubeconfigOf(content)));
+    writeFileSync(join(project, 'account'), JSON.stringify(buildKubeconfig(content)));
 
     await run(logs.map((log) => `: > ${log}; KUBECONFIG=account node greeter.js 2> ${log} &`).join('\n'));
     await untilGreeted(client, 'Hello, Ada!');

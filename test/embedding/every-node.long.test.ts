@@ -4,7 +4,7 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
-import { missingTools, nodeOf } from '../e2e/support/tools.ts';
+import { missingTools, nodeBinaryPath } from '../e2e/support/tools.ts';
 import { doorsWork, moduleSystems, runDoors } from './entry-points.ts';
 import { installPackage, repository, upAndDown } from './installed-package.ts';
 
@@ -24,7 +24,7 @@ await t.test('the older releases of Node', fullSizeOnly, async (t) => {
 });
 
 async function testRelease(t: Test, release: string): Promise<void> {
-  const node = nodeOf(release);
+  const node = nodeBinaryPath(release);
   await t.test(`programs start a store and a cluster on Node ${release}`, async (t) => {
     for (const system of moduleSystems) t.equal(await runDoors({ directory, system, node }), doorsWork, system);
   });

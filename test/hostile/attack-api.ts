@@ -9,7 +9,14 @@ import { type Answered, call, send } from './api-calls.ts';
 import { type ApiVictim, startApiVictim } from './target-api-server.ts';
 import { type ForgedCall, forgeCall } from './forge-calls.ts';
 import { acceptedObject, pick } from './forge-objects.ts';
-import { type ForgedRequest, bytesOf, collectionPath, forgeRead, forgeWrite, seedName } from './forge-requests.ts';
+import {
+  type ForgedRequest,
+  encodeMessage,
+  collectionPath,
+  forgeRead,
+  forgeWrite,
+  seedName,
+} from './forge-requests.ts';
 import type { Teardown } from './target-member.ts';
 
 export interface Attack {
@@ -123,13 +130,13 @@ function plainRequest(bytes: number): ForgedRequest {
     method: 'POST',
     path: '/api/v1/namespaces/default/configmaps?dryRun=All',
     headers: { 'content-type': jsonType },
-    body: bytesOf(jsonType, { metadata: { name: 'plain' }, data }),
+    body: encodeMessage(jsonType, { metadata: { name: 'plain' }, data }),
   };
 }
 
 /** Something that patches and updates find. */
 async function store(victim: ApiVictim, kind: Kind): Promise<void> {
-  const body = bytesOf(jsonType, acceptedObject(kind, seedName));
+  const body = encodeMessage(jsonType, acceptedObject(kind, seedName));
   const { status, text } = await send(victim, {
     method: 'POST',
     path: collectionPath(kind),

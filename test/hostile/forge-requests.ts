@@ -47,11 +47,11 @@ const protobufType = 'application/vnd.kubernetes.protobuf';
 
 function encoded(random: Random, object: unknown): Pick<ForgedRequest, 'headers' | 'body'> {
   const type = pick(random, [jsonType, jsonType, yamlType, protobufType]);
-  const body = bytesOf(type, object);
+  const body = encodeMessage(type, object);
   return { headers: { 'content-type': type }, body: random() < 0.12 ? damaged(random, body) : body };
 }
 
-export function bytesOf(type: string, object: unknown): Buffer {
+export function encodeMessage(type: string, object: unknown): Buffer {
   // JSON is YAML; after a comment it is read as such.
   if (type === yamlType) return Buffer.from(`# YAML\n${JSON.stringify(object)}`);
   if (type === protobufType && typeof object === 'object' && object !== null && hasProtobuf(object))

@@ -66,7 +66,7 @@ function startDaemon([file = '', ...args]: readonly string[], env: NodeJS.Proces
   });
   const hasExited = (): boolean => isOver;
   const pid = (): number | undefined =>
-    (child.exitCode ?? child.signalCode) === null ? childOf(child.pid) : undefined;
+    (child.exitCode ?? child.signalCode) === null ? findFirstChild(child.pid) : undefined;
   return {
     output: () => output,
     exited,
@@ -90,7 +90,7 @@ function startDaemon([file = '', ...args]: readonly string[], env: NodeJS.Proces
 }
 
 /** The first child of a running process. */
-export function childOf(pid: number | undefined): number | undefined {
+export function findFirstChild(pid: number | undefined): number | undefined {
   const [first] = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').split(' ');
   return first ? Number(first) : undefined;
 }

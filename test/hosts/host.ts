@@ -7,7 +7,7 @@ import type { ProgramResult } from '@flotilla/base/child-process';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
 import { until } from '../e2e/support/until.ts';
 import { cpuSecondsIn, inCgroups, makeCgroup, pidsIn } from './cgroups.ts';
-import { type Commands, type Daemon, childOf, commandsIn, sourceFile } from './commands.ts';
+import { type Commands, type Daemon, findFirstChild, commandsIn, sourceFile } from './commands.ts';
 import { type Heal, segments } from './network.ts';
 
 export interface HostOptions {
@@ -110,7 +110,7 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
         directory,
       ]);
       await boot.printed(/^started$/m);
-      running = { boot, init: childOf(boot.pid()) ?? 0 };
+      running = { boot, init: findFirstChild(boot.pid()) ?? 0 };
       const mac = `02:00:00:00:0${segment}:${number.toString(16).padStart(2, '0')}`;
       const [, pidOnRouter] = /^NSpid:.*\s(\d+)\s+1$/m.exec(readFileSync(`/proc/${init()}/status`, 'utf8')) ?? [];
       await outside.sh(`ip link add name ${name} up type veth peer name eth0 address ${mac} netns ${pidOnRouter}`);

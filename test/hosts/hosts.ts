@@ -16,7 +16,7 @@ import { spawn } from '@flotilla/base/child-process';
 import type { Teardown } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
 import { makeCgroup, ownCgroups, weighForHosts } from './cgroups.ts';
-import { type Daemon, childOf, commandsIn, sourceFile } from './commands.ts';
+import { type Daemon, findFirstChild, commandsIn, sourceFile } from './commands.ts';
 import { buildBusyboxArchive, startContainerd } from './containers.ts';
 import { type Host, type HostOptions, createHost } from './host.ts';
 import { type Network, openNetwork } from './network.ts';
@@ -57,7 +57,7 @@ export async function openHosts(t: Teardown): Promise<Hosts> {
     weighForHosts(cgroup);
   }
   await once(keeper.stdout, 'readable');
-  const router = childOf(childOf(keeper.pid));
+  const router = findFirstChild(findFirstChild(keeper.pid));
   const enterOutside = ['nsenter', `--target=${router}`, '--net', '--mount', '--pid'];
   const outside = commandsIn(() => enterOutside, { ...process.env, PATH: `${process.env['PATH']}:/usr/sbin:/sbin` });
   const network = await openNetwork(outside, `/proc/${router}/ns/net`);

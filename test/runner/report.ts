@@ -16,7 +16,7 @@ const section = (title: string, rows: readonly string[]): string =>
   rows.length === 0 ? '' : lines([`${title}:`, ...rows.map((row) => `  ${row.slice(0, 300)}`)]);
 
 /** Returns the TAP of a failed file without its passed assertions, and the stderr of any file. */
-export function outputOf({ failures, stdout, stderr }: FileResult): string {
+export function formatFileOutput({ failures, stdout, stderr }: FileResult): string {
   return (failures.length === 0 ? '' : stdout.replaceAll(/^ *ok \d+\b.*\n/gm, '')) + stderr;
 }
 

@@ -43,7 +43,7 @@ export const repositoryFile = (path: string): string => fileURLToPath(new URL(`.
 const rightsManifest = repositoryFile('examples/rights-on-kubernetes.yaml');
 
 /** With the default Lease, a leader exits when the machine stalls for 10 s. */
-export function flagsOf(part: Part, maker: Maker): readonly string[] {
+export function componentFlags(part: Part, maker: Maker): readonly string[] {
   if (part === 'store') return [];
   if (part === 'apiserver') return ['--audit-policy-file=/etc/audit.json', `--audit-log-path=${auditLog}`];
   const duration = '--leader-elect-lease-duration=300s';
@@ -54,7 +54,7 @@ export function flagsOf(part: Part, maker: Maker): readonly string[] {
 export async function startMixedCluster(t: Test, cell: Cell): Promise<MixedCluster> {
   const plane = await startControlPlane(t, { store: cell.store });
   const { hosts, host, api } = plane;
-  const start = (part: Part): Promise<Daemon> => plane.start(part, cell[part], flagsOf(part, cell[part]));
+  const start = (part: Part): Promise<Daemon> => plane.start(part, cell[part], componentFlags(part, cell[part]));
   const sh: MixedCluster['sh'] = (script, ...args) =>
     host.sh(`export PATH=${kubernetesProgram('')}:$PATH KUBECONFIG=${adminKubeconfig}\n${script}`, ...args);
   writeFileSync(host.path('/etc/audit.json'), JSON.stringify(auditPolicy));
@@ -81,7 +81,7 @@ export async function startMixedCluster(t: Test, cell: Cell): Promise<MixedClust
   return cluster;
 }
 
-export function daemonsOf({ plane, worker, network }: MixedCluster): readonly (readonly [string, Daemon])[] {
+export function listDaemons({ plane, worker, network }: MixedCluster): readonly (readonly [string, Daemon])[] {
   return Object.entries({ ...plane.daemons, kubelet: worker.kubelet, ...network });
 }
 
@@ -113,7 +113,7 @@ export function forbiddenRequests(cluster: MixedCluster): readonly string[] {
 
 /** `LOGS=DIRECTORY` keeps all logs. Else a failing test shows their ends. */
 function keepLogs(t: Test, cluster: MixedCluster): void {
-  const logs = daemonsOf(cluster).map(([name, daemon]) => [name, daemon.output()] as const);
+  const logs = listDaemons(cluster).map(([name, daemon]) => [name, daemon.output()] as const);
   const root = process.env['LOGS'];
   if (root === undefined) {
     if (!t.passing()) for (const [name, text] of logs) console.error(`--- ${name}\n${text.slice(-2000)}`);

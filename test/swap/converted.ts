@@ -5,7 +5,7 @@ import type { Test } from 'tap';
 import { busyboxImage } from '../hosts/containers.ts';
 import { allReal } from './cells.ts';
 import { repositoryFile, startMixedCluster } from './cluster.ts';
-import { checksOf } from './workload.ts';
+import { createChecks } from './workload.ts';
 
 const project = `
 name: plain
@@ -37,7 +37,7 @@ export async function runConverted(t: Test): Promise<void> {
     'WORD="sesame " flotilla compose -f "$1" convert | kubectl apply --validate=strict --warnings-as-errors -f -';
   await sh(apply, file);
   const log = () => sh('kubectl logs -n plain -l compose.flotilla.dev/service=client');
-  await checksOf(t, cluster).gives(
+  await createChecks(t, cluster).gives(
     'a job reads a secret and a config by name and undeclared port',
     log,
     'sesame hello',

@@ -1,7 +1,7 @@
 /** The effects of kubeadm's flags on who the components are, and on whom they believe. */
 import type { Test } from 'tap';
 import { type MixedCluster, auditEvents } from './cluster.ts';
-import { checksOf } from './workload.ts';
+import { createChecks } from './workload.ts';
 
 const pki = '/etc/kubernetes/pki';
 
@@ -26,7 +26,11 @@ export async function checkIdentities(t: Test, cluster: MixedCluster): Promise<v
       );
     const [proxy, other] = [`${pki}/front-proxy-client`, `${pki}/apiserver-etcd-client`];
     const [user, group] = ['X-Remote-User: jane', 'X-Remote-Group: system:monitoring'];
-    await checksOf(t, cluster).gives(`port ${port} believes a front proxy`, () => statusAs(proxy, user, group), '200');
+    await createChecks(t, cluster).gives(
+      `port ${port} believes a front proxy`,
+      () => statusAs(proxy, user, group),
+      '200',
+    );
     const refusals = [await statusAs(proxy, user), await statusAs(proxy), await statusAs(other, user, group)];
     t.same(
       refusals,

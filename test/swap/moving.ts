@@ -7,9 +7,18 @@ import { type ControlPlane, type Maker, untilHealthy } from '../control-plane/co
 import { staticContainer } from '../control-plane/kubeadm-files.ts';
 import { until } from '../e2e/support/until.ts';
 import { allOurs, allReal, withoutAddOns } from './cells.ts';
-import { type MixedCluster, flagsOf, startMixedCluster } from './cluster.ts';
+import { type MixedCluster, componentFlags, startMixedCluster } from './cluster.ts';
 import { startProxy } from './network-parts.ts';
-import { checkRevisions, checkTraffic, checksOf, deploy, namespace, podsOf, remove, roll } from './workload.ts';
+import {
+  checkRevisions,
+  checkTraffic,
+  createChecks,
+  deploy,
+  namespace,
+  listWorkloadPods,
+  remove,
+  roll,
+} from './workload.ts';
 
 const pki = '/etc/kubernetes/pki/etcd';
 const etcdctl = [
@@ -64,7 +73,7 @@ export async function replaceApiServer(
   t: Test,
   plane: ControlPlane,
   maker: Maker,
-  flags = flagsOf('apiserver', maker),
+  flags = componentFlags('apiserver', maker),
 ): Promise<void> {
   const before = [...(await inventory(plane))].filter(([, { kind }]) => kind !== 'APIService');
   await plane.daemons.apiserver?.stop('SIGKILL');
@@ -90,7 +99,7 @@ async function replaceStore(cluster: MixedCluster, maker: Maker, apiserver: Make
   await (maker === 'flotilla' ? restoreSnapshot(cluster) : mirror(cluster));
   await plane.daemons.store?.stop();
   await plane.start('store', maker, [newDataDirectory]);
-  await plane.start('apiserver', apiserver, flagsOf('apiserver', apiserver));
+  await plane.start('apiserver', apiserver, componentFlags('apiserver', apiserver));
 }
 
 /** Deleting the Lease spares the successor the wait. */
@@ -101,12 +110,12 @@ async function replaceLeaders({ plane }: MixedCluster, maker: Maker): Promise<vo
   ] as const) {
     await plane.daemons[part]?.stop();
     await unlessNotFound(plane.api.resource(leases).delete({ namespace: 'kube-system', name }));
-    await plane.start(part, maker, flagsOf(part, maker));
+    await plane.start(part, maker, componentFlags(part, maker));
   }
 }
 
 async function podStates(cluster: MixedCluster): Promise<readonly unknown[]> {
-  const all = (await Promise.all(['web', 'db', 'agent'].map((app) => podsOf(cluster, app)))).flat();
+  const all = (await Promise.all(['web', 'db', 'agent'].map((app) => listWorkloadPods(cluster, app)))).flat();
   return all.map(({ metadata, status }) => [
     metadata.name,
     metadata.deletionTimestamp,
@@ -123,7 +132,7 @@ async function untilAdopted(t: Test, cluster: MixedCluster): Promise<void> {
     const patch = { type: 'application/merge-patch+json', body: { spec: { minReadySeconds: 1 } } } as const;
     const { metadata } = await cluster.plane.api.resource(type).patch({ namespace, name }, patch);
     const isObserved = ({ status }: Workload): boolean => status?.observedGeneration === metadata.generation;
-    await checksOf(t, cluster).has(`the new controller has the ${type.kind}`, type, name, isObserved);
+    await createChecks(t, cluster).has(`the new controller has the ${type.kind}`, type, name, isObserved);
   }
 }
 

@@ -8,17 +8,17 @@ import { seededRandomness } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import { adminKubeconfig, startControlPlane } from '../control-plane/control-plane.ts';
-import { diceOf, editDrawer } from '../differential/requests/draw-edits.ts';
+import { createDice, editDrawer } from '../differential/requests/draw-edits.ts';
 import { edited } from '../differential/requests/edits.ts';
 import { type Seed, definitions, seeds } from '../differential/requests/seeds.ts';
 import { until } from '../e2e/support/until.ts';
-import { flagsOf } from './cluster.ts';
+import { componentFlags } from './cluster.ts';
 import { addNode, untilWorkIsDone } from './leases.ts';
 import { replaceApiServer } from './moving.ts';
 
 const triesPerSeed = 12;
 
-const dice = diceOf(seededRandomness(seed));
+const dice = createDice(seededRandomness(seed));
 const drawEdit = editDrawer(dice, { has: () => true, choices: () => [] });
 
 /** Returns undefined if the server rejects the write, or hangs up after a panic. */
@@ -57,7 +57,10 @@ const isInTheWay = ({ object }: Seed): boolean =>
   object.kind === 'PriorityClass';
 
 export async function storeOddObjects(t: Test): Promise<void> {
-  const flags = { controllers: flagsOf('controllers', 'flotilla'), scheduler: flagsOf('scheduler', 'flotilla') };
+  const flags = {
+    controllers: componentFlags('controllers', 'flotilla'),
+    scheduler: componentFlags('scheduler', 'flotilla'),
+  };
   const parts = { store: 'real', apiserver: 'real', controllers: 'flotilla', scheduler: 'flotilla' } as const;
   const plane = await startControlPlane(t, { ...parts, flags });
   const { api, host } = plane;

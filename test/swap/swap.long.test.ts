@@ -11,7 +11,7 @@ import { takeTurns } from './leases.ts';
 import { move, moveApiServerIn } from './moving.ts';
 import { storeOddObjects } from './odd-objects.ts';
 import { checkStreams } from './streams.ts';
-import { addServiceCidr, checkRevisions, checkTraffic, deploy, podsOf, remove, roll } from './workload.ts';
+import { addServiceCidr, checkRevisions, checkTraffic, deploy, listWorkloadPods, remove, roll } from './workload.ts';
 
 const skip = controlPlaneMissing();
 const skipVariant = fullSizeOnly.skip || skip;
@@ -26,7 +26,8 @@ for (const [name, cell] of Object.entries(cells)) {
       await deploy(t, cluster);
       await roll(t, cluster, 'second');
       await checkTraffic(t, cluster);
-      const podOf = async (app: string): Promise<string> => (await podsOf(cluster, app))[0]?.metadata.name ?? '';
+      const podOf = async (app: string): Promise<string> =>
+        (await listWorkloadPods(cluster, app))[0]?.metadata.name ?? '';
       await checkStreams(t, cluster, { web: await podOf('web'), agent: await podOf('agent') });
       await checkRevisions(t, cluster);
       await checkIdentities(t, cluster);

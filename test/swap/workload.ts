@@ -20,10 +20,10 @@ import {
   statefulSets,
 } from '@flotilla/api';
 import { type ResourceType, unlessNotFound } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { Test } from 'tap';
 import { until } from '../e2e/support/until.ts';
-import { type MixedCluster, daemonsOf, repositoryFile } from './cluster.ts';
+import { type MixedCluster, listDaemons, repositoryFile } from './cluster.ts';
 import { exec } from './streams.ts';
 
 export const namespace = 'shop';
@@ -37,21 +37,21 @@ export const boats: ResourceType<KubeObject & { readonly spec: { readonly masts?
 };
 
 /** Returns the checks of a test. They fail at once if a part has exited, and else show what they saw last. */
-export function checksOf(t: Test, cluster: MixedCluster) {
+export function createChecks(t: Test, cluster: MixedCluster) {
   async function sees<T>(what: string, look: () => Promise<T>, holds: (seen: T) => boolean): Promise<T> {
     let last: { readonly seen: T } | undefined;
     let problem = '';
     const attempt = async (): Promise<boolean> => {
-      const [name, daemon] = daemonsOf(cluster).find(([, one]) => one.hasExited()) ?? [];
+      const [name, daemon] = listDaemons(cluster).find(([, one]) => one.hasExited()) ?? [];
       if (daemon) throw new Error(`${name} has exited:\n${daemon.output().slice(-4000)}`);
       last = await look().then(
         (seen) => ({ seen }),
-        (error: unknown) => void (problem = messageOf(error)),
+        (error: unknown) => void (problem = errorMessageOf(error)),
       );
       return last !== undefined && holds(last.seen);
     };
     await until(what, attempt, 500).catch((error: unknown) => {
-      throw new Error(`${messageOf(error)}: ${last ? JSON.stringify(last.seen) : problem}`);
+      throw new Error(`${errorMessageOf(error)}: ${last ? JSON.stringify(last.seen) : problem}`);
     });
     t.comment(what);
     return last?.seen as T;
@@ -73,12 +73,12 @@ export function checksOf(t: Test, cluster: MixedCluster) {
   };
 }
 
-export async function podsOf({ plane }: MixedCluster, app: string): Promise<readonly Pod[]> {
+export async function listWorkloadPods({ plane }: MixedCluster, app: string): Promise<readonly Pod[]> {
   return (await plane.api.resource(pods).list({ namespace, labelSelector: `app=${app}` })).items;
 }
 
 export async function deploy(t: Test, cluster: MixedCluster): Promise<void> {
-  const { sees, has } = checksOf(t, cluster);
+  const { sees, has } = createChecks(t, cluster);
   const { api } = cluster.plane;
   await cluster.worker.host.sh('mkdir -p /var/lib/disk');
   await cluster.sh('kubectl apply -f "$1"', repositoryFile('test/swap/workload.yaml'));
@@ -107,17 +107,17 @@ export async function addServiceCidr(t: Test, cluster: MixedCluster): Promise<vo
   const [metadata, spec] = [{ name: 'more' }, { cidrs: ['10.200.0.0/24'] }];
   await ranges.create({ apiVersion: 'networking.k8s.io/v1', kind: 'ServiceCIDR', metadata, spec });
   const readiness = async () => (await ranges.get(metadata)).status?.conditions?.[0]?.status;
-  await checksOf(t, cluster).gives('a new ServiceCIDR becomes Ready', readiness, 'True');
+  await createChecks(t, cluster).gives('a new ServiceCIDR becomes Ready', readiness, 'True');
 }
 
 /** Replaces the pod of the Deployment. */
 export async function roll(t: Test, cluster: MixedCluster, round: string): Promise<void> {
-  const { sees } = checksOf(t, cluster);
+  const { sees } = createChecks(t, cluster);
   const { api } = cluster.plane;
   await cluster.sh('kubectl -n shop set env deployment/web ROUND="$1"', round);
   const [pod] = await sees(
     'the Deployment rolls',
-    () => podsOf(cluster, 'web'),
+    () => listWorkloadPods(cluster, 'web'),
     (all) => all.length === 1 && all[0]?.spec.containers[0]?.env?.some(({ value }) => value === round) === true,
   );
   await sees(
@@ -132,7 +132,7 @@ export async function roll(t: Test, cluster: MixedCluster, round: string): Promi
 }
 
 export async function checkTraffic(t: Test, cluster: MixedCluster): Promise<void> {
-  const { gives, has } = checksOf(t, cluster);
+  const { gives, has } = createChecks(t, cluster);
   const { cell, plane, worker, sh } = cluster;
   const { clusterIP } = (await plane.api.resource(services).get({ namespace, name: 'web' })).spec;
   const { address } = worker.host;
@@ -169,12 +169,12 @@ export async function checkRevisions(t: Test, { plane }: MixedCluster): Promise<
 }
 
 export async function remove(t: Test, cluster: MixedCluster): Promise<void> {
-  const { has, isGone } = checksOf(t, cluster);
+  const { has, isGone } = createChecks(t, cluster);
   const { api } = cluster.plane;
   await api.resource(boats).delete({ namespace, name: 'ship' });
   await api.resource(deployments).delete({ namespace, name: 'web' }, { propagationPolicy: 'Foreground' });
   await isGone('the Deployment is deleted in the foreground', deployments, 'web');
-  t.same(await podsOf(cluster, 'web'), []);
+  t.same(await listWorkloadPods(cluster, 'web'), []);
   await isGone('the garbage of a custom resource is collected', configMaps, 'cargo');
   await api.resource(namespaces).delete({ name: namespace });
   await isGone('the namespace is deleted', namespaces, namespace);

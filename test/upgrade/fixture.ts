@@ -6,7 +6,7 @@ import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { type BrainOptionValues, brainSettings, startBrain } from '@flotilla/brain';
 import { connect } from '@flotilla/brain/test/support/cluster';
-import { type KeyRow, rowOf } from '@flotilla/simulator';
+import { type KeyRow, toKeyRow } from '@flotilla/simulator';
 import { fromId, toId } from '@flotilla/wire';
 
 /** The version of the format of all files on disk. */
@@ -70,7 +70,7 @@ export async function withMember<T>(directory: string, use: (client: Client) => 
   }
 }
 
-export async function contentsOf({ kv, lease, auth, maintenance }: Client): Promise<Contents> {
+export async function readStoreContents({ kv, lease, auth, maintenance }: Client): Promise<Contents> {
   const { header, kvs } = await kv.Range({ key: Buffer.of(0), range_end: Buffer.of(0) });
   const { hash, compact_revision } = await maintenance.HashKV({});
   const { leases } = await lease.LeaseLeases({});
@@ -86,7 +86,7 @@ export async function contentsOf({ kv, lease, auth, maintenance }: Client): Prom
     revision: header?.revision?.toString() ?? '',
     compactRevision: compact_revision.toString(),
     hash,
-    rows: kvs.map(rowOf),
+    rows: kvs.map(toKeyRow),
     leases: described.sort(([a], [b]) => (a < b ? -1 : 1)),
     users: (await auth.UserList({})).users,
     roles: (await auth.RoleList({})).roles,

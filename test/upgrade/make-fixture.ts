@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fromId } from '@flotilla/wire';
-import { type Client, contentsOf, fixturePath, withMember } from './fixture.ts';
+import { type Client, readStoreContents, fixturePath, withMember } from './fixture.ts';
 
 const [, , name] = process.argv;
 if (name === undefined) throw new Error('make-fixture.js NAME: such as format-3, or 0.2.0');
@@ -46,7 +46,7 @@ try {
   for (const from of [0, 100, 200]) await withMember(directory, (client) => fill(client, from));
   const files = readdirSync(directory, { recursive: true }).map(String);
   if (!files.some((file) => file.endsWith('.values'))) throw new Error('no large value has a file: try again');
-  const contents = await withMember(directory, contentsOf);
+  const contents = await withMember(directory, readStoreContents);
   writeFileSync(fixturePath(name, 'json'), `${JSON.stringify(contents, undefined, 2)}\n`);
   const packed = spawnSync('tar', ['-czf', archive, '--exclude=LOG', '--exclude=LOG.old', '-C', parent, 'data'], {
     stdio: 'inherit',

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { crc32 } from '@flotilla/base';
 import { openDiskDatabase } from '@flotilla/store';
-import { type Contents, contentsOf, fixtureNames, fixturePath, formatVersion, withMember } from './fixture.ts';
+import { type Contents, readStoreContents, fixtureNames, fixturePath, formatVersion, withMember } from './fixture.ts';
 
 /** A copy of a fixture's directory. */
 function unpacked(t: Test, name: string): string {
@@ -27,13 +27,13 @@ for (const name of fixtureNames) {
   t.test(`a directory of ${name} is opened with everything in it`, async (t) => {
     const directory = unpacked(t, name);
     const expected = JSON.parse(readFileSync(fixturePath(name, 'json'), 'utf8')) as Contents;
-    t.strictSame(await withMember(directory, contentsOf), expected);
+    t.strictSame(await withMember(directory, readStoreContents), expected);
     const written = await withMember(directory, async (client) => {
       await client.kv.Put({ key: Buffer.from('later'), value: Buffer.from('written') });
-      return contentsOf(client);
+      return readStoreContents(client);
     });
     t.equal(written.revision, String(Number(expected.revision) + 1));
-    t.strictSame(await withMember(directory, contentsOf), written, 'it goes on from there');
+    t.strictSame(await withMember(directory, readStoreContents), written, 'it goes on from there');
   });
 }
 

@@ -12,8 +12,8 @@ import type { Teardown } from '#e2e/support/cluster.js';
 import { type LoadResult, type LoadShape, runH2load } from './h2load.ts';
 import { keyAt, rotateKeys } from './key-rotation.ts';
 import { callLean, connectLean } from './lean-client.ts';
-import { offsetsOf } from './messages.ts';
-import { type Leader, type Side, leaderOf, revisionOf } from '../sides.ts';
+import { findKeyOffsets } from './messages.ts';
+import { type Leader, type Side, findLeader, readStoreRevision } from '../sides.ts';
 
 export interface UnaryRow extends LoadShape {
   readonly name: string;
@@ -77,14 +77,14 @@ interface CheckedLoad {
 }
 
 async function checkedLoad(scope: Teardown, { side, row, bodyFile, ...load }: CheckedLoad): Promise<LoadResult> {
-  const leader = await leaderOf(side);
+  const leader = await findLeader(side);
   const bytesBefore = await wholeAnswerBytes(leader, row);
-  const before = await revisionOf(side);
+  const before = await readStoreRevision(side);
   const { path, connections } = row;
   const inFlight = load.rate === undefined ? row.inFlight : inFlightAtRate(row);
   const result = await runH2load(scope, { endpoint: leader.endpoint, path, bodyFile, connections, inFlight, ...load });
   const open = connections * inFlight;
-  const risen = (await revisionOf(side)) - before;
+  const risen = (await readStoreRevision(side)) - before;
   if (row.overload === true && row.writes) {
     const effective = Math.min(risen, result.answered);
     return { ...result, answered: effective, perSecond: (result.perSecond * effective) / result.answered };
@@ -117,6 +117,6 @@ async function wholeAnswerBytes({ endpoint }: Leader, { path, frame, keys, keyCo
 
 function withKey(frame: Buffer, index: number): Buffer {
   const copy = Buffer.from(frame);
-  for (const offset of offsetsOf(frame, keyAt(0))) copy.write(keyAt(index), offset, 'latin1');
+  for (const offset of findKeyOffsets(frame, keyAt(0))) copy.write(keyAt(index), offset, 'latin1');
   return copy;
 }

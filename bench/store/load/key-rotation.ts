@@ -1,6 +1,6 @@
 /** Rewrites the key in a request's file all the time, so that a generator which reads the file each time sends different keys. */
 import { closeSync, openSync, writeSync } from 'node:fs';
-import { offsetsOf } from './messages.ts';
+import { findKeyOffsets } from './messages.ts';
 
 /** Keys of all loads: `bench/k/` and six digits. */
 export const keyPrefix = 'bench/k/';
@@ -27,7 +27,7 @@ interface Rotation {
  * @returns what ends it
  */
 export function rotateKeys(file: string, { frame, keyCount }: Rotation): () => void {
-  const offsets = offsetsOf(frame, keyAt(0)).map((offset) => offset + keyPrefix.length);
+  const offsets = findKeyOffsets(frame, keyAt(0)).map((offset) => offset + keyPrefix.length);
   const descriptor = openSync(file, 'r+');
   let index = 0;
   const timer = setInterval(() => {

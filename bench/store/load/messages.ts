@@ -116,7 +116,7 @@ export function unlockFrame(key: Buffer): Buffer {
 }
 
 /** Returns each offset at which the frame holds the key. */
-export function offsetsOf(frame: Buffer, key: string): readonly number[] {
+export function findKeyOffsets(frame: Buffer, key: string): readonly number[] {
   const offsets: number[] = [];
   for (let at = frame.indexOf(key); at >= 0; at = frame.indexOf(key, at + 1)) offsets.push(at);
   return offsets;

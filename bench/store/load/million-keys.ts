@@ -1,8 +1,8 @@
 /** A million keys of 256 B, loaded through the leader in transactions of 100 puts, 16 in flight. */
 import { callLean, connectLean } from './lean-client.ts';
 import { paths, putAllFrame } from './messages.ts';
-import { valueOf } from './preload.ts';
-import { type Side, leaderOf, revisionOf } from '../sides.ts';
+import { generateValue } from './preload.ts';
+import { type Side, findLeader, readStoreRevision } from '../sides.ts';
 
 export const keyCount = 1_000_000;
 export const valueBytes = 256;
@@ -22,10 +22,10 @@ export function millionKey(index: number): string {
  * @returns keys a second
  */
 export async function loadMillion(side: Side): Promise<number> {
-  const { endpoint } = await leaderOf(side);
+  const { endpoint } = await findLeader(side);
   const connections = await Promise.all(Array.from({ length: connectionCount }, () => connectLean(endpoint)));
-  const value = valueOf(valueBytes);
-  const before = await revisionOf(side);
+  const value = generateValue(valueBytes);
+  const before = await readStoreRevision(side);
   let next = 0;
   const startMs = performance.now();
   const putSome = async (_: unknown, worker: number): Promise<void> => {
@@ -43,7 +43,7 @@ export async function loadMillion(side: Side): Promise<number> {
     for (const connection of connections) connection.close();
   }
   const seconds = (performance.now() - startMs) / 1000;
-  const risen = (await revisionOf(side)) - before;
+  const risen = (await readStoreRevision(side)) - before;
   if (risen !== keyCount / keysInTxn)
     throw new Error(`${keyCount / keysInTxn} transactions raised the revision by ${risen}`);
   return keyCount / seconds;

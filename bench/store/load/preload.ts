@@ -9,7 +9,7 @@ const keysInTxn = 100;
 const inFlight = 8;
 
 /** Not zeros and not one letter: a value that compresses like a value. */
-export function valueOf(bytes: number): Buffer {
+export function generateValue(bytes: number): Buffer {
   const value = Buffer.alloc(bytes);
   for (let i = 0, state = 1; i < bytes; i++) {
     state = (state * 48_271) % 2_147_483_647;
@@ -24,7 +24,7 @@ export interface Filling {
 }
 
 export async function fill({ endpoint }: Leader, { keyCount, valueBytes }: Filling): Promise<void> {
-  const value = valueOf(valueBytes);
+  const value = generateValue(valueBytes);
   const inTxn = Math.max(1, Math.min(keysInTxn, Math.floor(1_000_000 / (valueBytes + 100))));
   const connection = await connectLean(endpoint);
   let next = 0;

@@ -12,9 +12,9 @@ import type { Teardown } from '#e2e/support/cluster.js';
 import { keyAt } from '../load/key-rotation.ts';
 import { type LeanConnection, callLean, connectLean } from '../load/lean-client.ts';
 import { paths, putFrame, rangeFrame } from '../load/messages.ts';
-import { fill, valueOf } from '../load/preload.ts';
+import { fill, generateValue } from '../load/preload.ts';
 import type { SideName, StoreBenchmark } from '../row.ts';
-import { type Commands, type Side, leaderOf, revisionOf, startSide } from '../sides.ts';
+import { type Commands, type Side, findLeader, readStoreRevision, startSide } from '../sides.ts';
 import { inFreshRounds, percentile } from '../rounds.ts';
 
 const keyCount = 20_000;
@@ -27,7 +27,7 @@ const enoughLatencies = 800;
 const settleMs = 1_500;
 const compactionTimeoutMs = 60_000;
 
-const value = valueOf(valueBytes);
+const value = generateValue(valueBytes);
 const kinds = ['puts', 'reads'] as const;
 type Latencies = Record<(typeof kinds)[number], number[]>;
 
@@ -75,7 +75,7 @@ class SteadyLoad {
 }
 
 async function overwrite(side: Side): Promise<void> {
-  const leader = await leaderOf(side);
+  const leader = await findLeader(side);
   for (let i = 0; i < versions; i++) await fill(leader, { keyCount, valueBytes });
   await delay(settleMs);
 }
@@ -87,7 +87,7 @@ async function measure(
   seconds: number,
 ): Promise<readonly number[]> {
   const side = await startSide(scope, name, commands);
-  const { endpoint } = await leaderOf(side);
+  const { endpoint } = await findLeader(side);
   const connection = await connectLean(endpoint);
   scope.teardown(() => connection.close());
   const atRest: Latencies = { puts: [], reads: [] };
@@ -99,7 +99,7 @@ async function measure(
     const rest = new SteadyLoad(connection);
     await delay(seconds * 1000);
     add(atRest, await rest.end());
-    const revision = await revisionOf(side);
+    const revision = await readStoreRevision(side);
     const load = new SteadyLoad(connection);
     const beganMs = performance.now();
     await side.client.kv.compact({ revision, physical: true }, { timeoutMs: compactionTimeoutMs });

@@ -6,9 +6,9 @@ import { withScope } from '#e2e/support/scope.js';
 import { keyAt } from '../load/key-rotation.ts';
 import { callLean, connectLean } from '../load/lean-client.ts';
 import { paths, putFrame } from '../load/messages.ts';
-import { valueOf } from '../load/preload.ts';
+import { generateValue } from '../load/preload.ts';
 import type { StoreBenchmark } from '../row.ts';
-import { leaderOf, revisionOf, startSide } from '../sides.ts';
+import { findLeader, readStoreRevision, startSide } from '../sides.ts';
 import { inFreshRounds } from '../rounds.ts';
 
 const puts = 500;
@@ -23,15 +23,15 @@ export const benchmark: StoreBenchmark = {
       measure: (_, name) =>
         withScope(async (scope) => {
           const side = await startSide(scope, name, commands);
-          const { endpoint } = await leaderOf(side);
-          const before = await revisionOf(side);
+          const { endpoint } = await findLeader(side);
+          const before = await readStoreRevision(side);
           const connection = await connectLean(endpoint);
           scope.teardown(() => connection.close());
-          const value = valueOf(valueBytes);
+          const value = generateValue(valueBytes);
           const startMs = performance.now();
           for (let i = 0; i < puts; i++) await callLean(connection, paths.put, putFrame({ key: keyAt(i), value }));
           const seconds = (performance.now() - startMs) / 1000;
-          if ((await revisionOf(side)) - before !== puts) throw new Error('not every put took effect');
+          if ((await readStoreRevision(side)) - before !== puts) throw new Error('not every put took effect');
           return { values: [puts / seconds] };
         }),
     }),

@@ -7,7 +7,7 @@ import { withScope } from '#e2e/support/scope.js';
 import { type LeanConnection, connectLean } from '../load/lean-client.ts';
 import { FieldReader, keepAliveFrame, paths } from '../load/messages.ts';
 import type { StoreBenchmark, StoreRow } from '../row.ts';
-import { type Side, leaderOf, startSides } from '../sides.ts';
+import { type Side, findLeader, startSides } from '../sides.ts';
 import { type Sample, inRounds } from '../rounds.ts';
 
 const connectionCount = 10;
@@ -59,7 +59,7 @@ interface KeepAlive extends Pick<Way, 'streamEach' | 'through'> {
 }
 
 async function endpointOf(side: Side, through: Way['through']): Promise<string> {
-  const { endpoint, index } = await leaderOf(side);
+  const { endpoint, index } = await findLeader(side);
   const { endpoints } = side.store;
   return through === 'leader' ? endpoint : (endpoints[(index + 1) % endpoints.length] ?? '');
 }

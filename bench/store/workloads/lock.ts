@@ -14,14 +14,14 @@ import {
   rangeFrame,
   unlockFrame,
 } from '../load/messages.ts';
-import { valueOf } from '../load/preload.ts';
+import { generateValue } from '../load/preload.ts';
 import type { StoreBenchmark } from '../row.ts';
-import { type Side, leaderOf, revisionOf, startSides } from '../sides.ts';
+import { type Side, findLeader, readStoreRevision, startSides } from '../sides.ts';
 import { type Sample, inRounds } from '../rounds.ts';
 
 /** Not the beginning of a key: whatever lies below the name stands in the lock's line. */
 const lockName = 'lock';
-const pair = { key: keyAt(0), value: valueOf(256) };
+const pair = { key: keyAt(0), value: generateValue(256) };
 /** Longer than any measurement. */
 const ttlSeconds = 3_600;
 const warmUpSeconds = 6;
@@ -42,18 +42,18 @@ async function transact(connection: LeanConnection, lease: bigint): Promise<void
 }
 
 async function load(side: Side, lease: bigint, seconds: number): Promise<Sample> {
-  const { endpoint } = await leaderOf(side);
+  const { endpoint } = await findLeader(side);
   const connection = await connectLean(endpoint);
   try {
     await callLean(connection, paths.put, putFrame(pair));
-    const before = await revisionOf(side);
+    const before = await readStoreRevision(side);
     const cpuBefore = process.cpuUsage();
     const startMs = performance.now();
     let done = 0;
     for (; performance.now() - startMs < seconds * 1000; done++) await transact(connection, lease);
     const elapsed = (performance.now() - startMs) / 1000;
     const { user, system } = process.cpuUsage(cpuBefore);
-    if ((await revisionOf(side)) - before !== done * revisionsEach)
+    if ((await readStoreRevision(side)) - before !== done * revisionsEach)
       throw new Error('not every transaction took effect');
     return { values: [done / elapsed], generatorCpuSeconds: (user + system) / 1e6 };
   } finally {

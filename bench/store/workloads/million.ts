@@ -8,11 +8,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import type { Teardown } from '#e2e/support/cluster.js';
-import { memoryOf } from '../../proc.ts';
+import { readProcessMemory } from '../../proc.ts';
 import { keyCount, loadMillion, prefix, prefixEnd } from '../load/million-keys.ts';
 import type { SideName, StoreBenchmark } from '../row.ts';
 import { untilServes } from '../serving.ts';
-import { type Commands, type Side, leaderOf, startSide } from '../sides.ts';
+import { type Commands, type Side, findLeader, startSide } from '../sides.ts';
 import { inFreshRounds, meteredRound } from '../rounds.ts';
 import type { Usage } from '../usage.ts';
 
@@ -54,10 +54,10 @@ async function measure(scope: Teardown, name: SideName, commands: Commands): Pro
   const cpuBefore = process.cpuUsage();
   const { result: keysPerSecond, usage } = await meteredRound(side, () => loadMillion(side));
   const { user, system } = process.cpuUsage(cpuBefore);
-  const leader = await leaderOf(side);
+  const leader = await findLeader(side);
   await checkCount(leader.endpoint);
   await delay(settleMs);
-  const { rssMiB } = memoryOf(side.store.pidOf(leader.index));
+  const { rssMiB } = readProcessMemory(side.store.pidOf(leader.index));
   const restartMs = await restartFollower(side, leader.index);
   return { values: [keysPerSecond, restartMs, rssMiB], generatorCpuSeconds: (user + system) / 1e6, usage };
 }

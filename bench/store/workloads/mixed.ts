@@ -7,10 +7,10 @@ import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
 import { keyAt, keyPrefix, keySpace } from '../load/key-rotation.ts';
 import { type LeanConnection, connectLean } from '../load/lean-client.ts';
-import { offsetsOf, paths, putFrame, rangeFrame } from '../load/messages.ts';
-import { fill, valueOf } from '../load/preload.ts';
+import { findKeyOffsets, paths, putFrame, rangeFrame } from '../load/messages.ts';
+import { fill, generateValue } from '../load/preload.ts';
 import type { StoreBenchmark, StoreContext, StoreRow } from '../row.ts';
-import { type Side, leaderOf, revisionOf, startSides } from '../sides.ts';
+import { type Side, findLeader, readStoreRevision, startSides } from '../sides.ts';
 import { type Driven, throughputThenLatency } from './throughput.ts';
 
 const name = 'mixed 80 % reads, 20 % puts, all members';
@@ -31,10 +31,10 @@ interface Template {
 }
 
 function templateOf(path: string, frame: Buffer): Template {
-  return { path, frame, offset: (offsetsOf(frame, keyAt(0))[0] ?? 0) + keyPrefix.length };
+  return { path, frame, offset: (findKeyOffsets(frame, keyAt(0))[0] ?? 0) + keyPrefix.length };
 }
 
-const put = templateOf(paths.put, putFrame({ key: keyAt(0), value: valueOf(valueBytes) }));
+const put = templateOf(paths.put, putFrame({ key: keyAt(0), value: generateValue(valueBytes) }));
 const range = templateOf(paths.range, rangeFrame({ key: keyAt(0) }));
 
 /** Sends calls and counts what comes of them. */
@@ -131,7 +131,7 @@ async function checkedLoad(side: Side, seconds: number, rate?: number): Promise<
     Array.from({ length: connectionCount }, (_, i) => connectLean(endpoints[i % endpoints.length] ?? '')),
   );
   try {
-    const before = await revisionOf(side);
+    const before = await readStoreRevision(side);
     const load = new MixedLoad();
     const cpuBefore = process.cpuUsage();
     const answered = await (rate === undefined
@@ -139,7 +139,7 @@ async function checkedLoad(side: Side, seconds: number, rate?: number): Promise<
       : runAtRate(load, connections, { rate, seconds }));
     const { user, system } = process.cpuUsage(cpuBefore);
     if (load.failed > 0) throw new Error(`${load.failed} of ${load.calls} calls failed`);
-    const risen = (await revisionOf(side)) - before;
+    const risen = (await readStoreRevision(side)) - before;
     if (risen !== load.puts) throw new Error(`${load.puts} puts, but the revision rose by ${risen}`);
     const latenciesMs = load.latenciesMs.sort((a, b) => a - b);
     return { perSecond: answered / seconds, latenciesMs, generatorCpuSeconds: (user + system) / 1e6 };
@@ -152,7 +152,7 @@ async function measure(scope: Teardown, context: StoreContext): Promise<readonly
   const { runs, seconds, say, commands } = context;
   const sides = await startSides(scope, commands);
   for (const side of sides) {
-    await fill(await leaderOf(side), { keyCount: keySpace, valueBytes });
+    await fill(await findLeader(side), { keyCount: keySpace, valueBytes });
     await checkedLoad(side, warmUpSeconds);
   }
   return throughputThenLatency({

@@ -2,7 +2,7 @@
  * The two rows of a load of calls: throughput first, then the p99 latency of the same calls at 70 % of what etcd reached, the
  * same rate offered to both. A side that falls behind the rate is said to: its latency is of fewer calls than were asked for.
  */
-import { summaryOf } from '../../statistics.ts';
+import { summarizeSamples } from '../../statistics.ts';
 import type { StoreRow } from '../row.ts';
 import type { Side } from '../sides.ts';
 import { type RoundsOfBoth, inRounds, percentile } from '../rounds.ts';
@@ -35,7 +35,7 @@ export async function throughputThenLatency({ name, drive, ...rounds }: Driving)
     },
   });
   if (!throughput) throw new Error(`${name} was not measured`);
-  const rate = offeredShare * summaryOf(throughput.samples.etcd).median;
+  const rate = offeredShare * summarizeSamples(throughput.samples.etcd).median;
   const [p99, share] = await inRounds({
     ...rounds,
     rows: [

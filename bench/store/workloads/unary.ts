@@ -4,7 +4,7 @@ import { withScope } from '#e2e/support/scope.js';
 import { type UnaryRow, openGenerator } from '../load/generator.ts';
 import { fill } from '../load/preload.ts';
 import type { StoreBenchmark, StoreContext, StoreRow } from '../row.ts';
-import { leaderOf, startSides } from '../sides.ts';
+import { findLeader, startSides } from '../sides.ts';
 import { throughputThenLatency } from './throughput.ts';
 
 /** Until V8 has compiled what a member does for a call. */
@@ -27,7 +27,7 @@ export function unaryBenchmark(rows: readonly UnaryRow[]): StoreBenchmark {
 async function measureRow(scope: Teardown, row: UnaryRow, context: StoreContext): Promise<readonly StoreRow[]> {
   const { runs, seconds, say, commands } = context;
   const sides = await startSides(scope, commands);
-  for (const side of sides) await fill(await leaderOf(side), row);
+  for (const side of sides) await fill(await findLeader(side), row);
   const generator = openGenerator(scope, row);
   const isOne = row.connections * row.inFlight === 1;
   for (const side of sides) await generator.load(side, { seconds: isOne ? warmUpSecondsOfOne : warmUpSeconds });

@@ -7,15 +7,15 @@
  * catching-up of slow watches and not in more events. It is the only writer, so each watch must get the revisions one by one;
  * a gap, a repetition or a missing event rejects the round.
  */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
 import { keyAt, keyPrefix, keyPrefixEnd, keySpace } from '../load/key-rotation.ts';
 import { type LeanConnection, callLean, connectLean, deferred } from '../load/lean-client.ts';
 import { FieldReader, paths, putFrame, watchFrame } from '../load/messages.ts';
-import { valueOf } from '../load/preload.ts';
+import { generateValue } from '../load/preload.ts';
 import type { StoreBenchmark, StoreContext, StoreRow } from '../row.ts';
-import { type Side, leaderOf, startSides } from '../sides.ts';
+import { type Side, findLeader, startSides } from '../sides.ts';
 import { inRounds, percentile } from '../rounds.ts';
 
 const watches = 1_000;
@@ -135,7 +135,7 @@ interface Writing {
 }
 
 async function watchedRound(side: Side, streams: number, writing: Writing): Promise<WatchedRound> {
-  const { endpoint } = await leaderOf(side);
+  const { endpoint } = await findLeader(side);
   const connections = await Promise.all(Array.from({ length: connectionCount + 1 }, () => connectLean(endpoint)));
   const [writer, ...readers] = connections;
   if (!writer) throw new Error('there is no writer');
@@ -172,7 +172,7 @@ async function writeAndFollow(
   open: Watches,
   { seconds, putsPerSecond }: Writing,
 ): Promise<WatchedRound> {
-  const value = valueOf(valueBytes);
+  const value = generateValue(valueBytes);
   /** When each key was last sent. */
   const sentMs = new Float64Array(keySpace);
   const latencies: number[] = [];
@@ -184,7 +184,7 @@ async function writeAndFollow(
     try {
       await callLean(writer, paths.put, putFrame({ key: keyAt(key), value }));
     } catch (error) {
-      open.fail(messageOf(error));
+      open.fail(errorMessageOf(error));
     }
   };
   const cpuBefore = process.cpuUsage();

@@ -19,7 +19,7 @@ import { daemons } from '@flotilla/cluster/daemon';
 import { machineCatalog } from '@flotilla/machines';
 import { build } from 'esbuild';
 import { typeLibraries, writeEntryTypes } from './entry-types.js';
-import { licensesOf } from './licenses.js';
+import { collectLicenses } from './licenses.js';
 import { root, workspaces } from './workspaces.js';
 import * as x509 from './x509.js';
 
@@ -305,7 +305,7 @@ if (isComplete) {
   writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
   writeFileSync(
     `${outdir}.new/LICENSES.txt`,
-    licensesOf(
+    collectLicenses(
       [...built.flatMap(({ metafile }) => Object.keys(metafile.inputs)), ...Object.values(typeLibraries)],
       root,
     ),

@@ -5,7 +5,7 @@ import { readFileSync, readdirSync } from 'node:fs';
  * @param inputs paths of all bundled files, from the repository's root
  * @returns a text with a section for each library
  */
-export function licensesOf(inputs, root) {
+export function collectLicenses(inputs, root) {
   const directories = inputs.map((path) => /^(?:[^:]*:)?(.*node_modules[/](?:@[^/]+[/])?[^/]+)[/]/.exec(path)?.[1]);
   const sections = [...new Set(directories)].filter(Boolean).map((directory) => {
     const { name, version, license } = JSON.parse(readFileSync(`${root}${directory}/package.json`, 'utf8'));

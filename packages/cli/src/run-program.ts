@@ -1,5 +1,5 @@
 /** Runs a command that people typed: gives it the terminal, ends it on a signal, and turns errors into one sentence. */
-import { OperatingError, codeOf, systemClock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, systemClock } from '@flotilla/base';
 import { CommanderError } from 'commander';
 import { isForKubectl, kubectlHint, kubectlOnlyVerbs, withKubectlSyntax } from './kubectl-hint.ts';
 import { tellParent } from './local-cluster/detached.ts';
@@ -54,7 +54,7 @@ export async function runCommand(args: readonly string[], context: ProgramContex
       return error.exitCode;
     }
     // An interrupted `init` or `join` says what it has undone, and a build where it was.
-    if (signal.aborted && !['SET_UP_FAILED', 'BUILD_FAILED'].includes(codeOf(error) ?? ''))
+    if (signal.aborted && !['SET_UP_FAILED', 'BUILD_FAILED'].includes(errorCodeOf(error) ?? ''))
       return mustFinish.includes(word) ? 130 : 0;
     const message = failureText(error);
     process.stderr.write(`flotilla: ${message}\n`);
@@ -68,7 +68,7 @@ function ownScreen(isStoppingPods: () => boolean): Screen {
     // The terminal was closed, or Ctrl-C has also ended the `tee` behind a pipe. The pods still get their time.
     if (isStoppingPods()) return;
     // The reader of the output has left: `flotilla get pods | head -1`.
-    if (codeOf(error) !== 'EPIPE') throw error;
+    if (errorCodeOf(error) !== 'EPIPE') throw error;
     process.exit(0);
   });
   return createStreamScreen(process.stdout, (text) => void tellParent({ type: 'output', text }));

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { processIdentity } from '@flotilla/cluster';
 import t from 'tap';
 import { parse, stringify } from 'yaml';
@@ -162,7 +162,7 @@ function supervise(t: Tap, place: Place, ...args: readonly string[]): Supervisor
           return output.includes(text);
         });
       } catch (error) {
-        throw new Error(`${messageOf(error)}\n${output}\n${endsOfLogs(place.state('logs'))}`, { cause: error });
+        throw new Error(`${errorMessageOf(error)}\n${output}\n${endsOfLogs(place.state('logs'))}`, { cause: error });
       }
     },
     ended,

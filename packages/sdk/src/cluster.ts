@@ -28,9 +28,9 @@ export async function startCluster(options: StartClusterOptions = {}): Promise<C
     throw new OperatingError('INVALID_OPTIONS', `pods: ${pods} is neither 'simulated' nor 'real'`);
   }
   // The methods need the typed client. Its code loads while the cluster starts in another thread.
-  const [host, { clusterOf }] = await Promise.all([
+  const [host, { buildClusterHandle }] = await Promise.all([
     (replicated ? startProcess : hosts[pods])({ nodes, pods, imageFallback, replicated }),
     import('./test-cluster/methods.ts'),
   ]);
-  return clusterOf(host);
+  return buildClusterHandle(host);
 }

@@ -15,7 +15,7 @@ import {
   type OptionValues,
   endAll,
   markHandled,
-  messageOf,
+  errorMessageOf,
 } from '@flotilla/base';
 import { apiServer } from '@flotilla/cluster/apiserver';
 import type { Daemon } from '@flotilla/cluster/daemon';
@@ -124,7 +124,7 @@ async function startWhenNeeded(
     });
   } catch (cause) {
     if (signal.aborted) return undefined;
-    throw new OperatingError('COMPONENT_FAILED', `the controllers did not start: ${messageOf(cause)}`, { cause });
+    throw new OperatingError('COMPONENT_FAILED', `the controllers did not start: ${errorMessageOf(cause)}`, { cause });
   }
 }
 

@@ -1,5 +1,5 @@
 /** Ways of clients to the members, whoever is one at the moment. */
-import { type TestClient, clientOf } from '@flotilla/brain/test/support/cluster';
+import { type TestClient, createTestClient } from '@flotilla/brain/test/support/cluster';
 import { openChannel, largestMessageBytes } from '@flotilla/wire';
 import type { ChannelTarget } from '../network/network.ts';
 import type { Stage } from '../testbed/testbed.ts';
@@ -49,5 +49,5 @@ export class Callers {
 export function openClient(target: ChannelTarget): TestClient {
   // Pings as of any client: a killed member whose last words were lost on a cut line would be waited for without end. Members are
   // soon there again, and so are their clients.
-  return clientOf(openChannel({ ...target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 500 }));
+  return createTestClient(openChannel({ ...target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 500 }));
 }

@@ -106,7 +106,8 @@ function pastOf(memory: Memory): Past {
       : isPreviousRight &&
         row.version === (before?.version ?? 0) + 1 &&
         row.createRevision === (before?.createRevision ?? row.modRevision);
-    if (!expected) contradictions.push(`${eventText(event)} does not follow ${formatRow(before && { key, ...before })}`);
+    if (!expected)
+      contradictions.push(`${eventText(event)} does not follow ${formatRow(before && { key, ...before })}`);
     if (deleted) keys.delete(key);
     else keys.set(key, row);
     // Revisions that change nothing do not exist; a later event of the same one replaces what stands there.

@@ -1,5 +1,5 @@
 /** Watchers of everything that go on where they were when a stream breaks, at another member if theirs is gone. */
-import { rowOf } from '@flotilla/simulator';
+import { toKeyRow } from '@flotilla/simulator';
 import { clampInteger, type etcdserverpb } from '@flotilla/wire';
 import { attempt } from './attempts.ts';
 import type { Callers } from './callers.ts';
@@ -74,8 +74,8 @@ function take(answer: etcdserverpb.WatchResponse, { watch, memory }: Notebook): 
 }
 
 function eventOf({ type, kv, prev_kv }: etcdserverpb.WatchResponse['events'][number]): SeenEvent {
-  const row = rowOf(kv ?? {});
-  return { key: row.key, row, deleted: Number(type) === 1, previous: prev_kv ? rowOf(prev_kv) : undefined };
+  const row = toKeyRow(kv ?? {});
+  return { key: row.key, row, deleted: Number(type) === 1, previous: prev_kv ? toKeyRow(prev_kv) : undefined };
 }
 
 async function* everythingFrom(

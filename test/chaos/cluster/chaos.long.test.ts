@@ -5,7 +5,7 @@ import { lostRows } from './database.ts';
 import { runtimes } from './fleet.ts';
 import { deposedWrites, lostWrites } from './history.ts';
 import { duplicates } from './instances.ts';
-import { faultKinds, kindOf, planOf } from './plan.ts';
+import { faultKinds, faultKindForSeed, planRound } from './plan.ts';
 import { chaosMissing, runRounds } from './rounds.ts';
 
 void t.test('a write that is missing, and a revision that is given twice, are found', (t) => {
@@ -34,8 +34,8 @@ void t.test('a committed row that is missing is found, unless it came after the 
 
 void t.test('a seed always has the same plan, and consecutive seeds have every kind of fault', (t) => {
   const seeds = faultKinds.map((_, index) => 4711 + index);
-  t.same(seeds.map(planOf), seeds.map(planOf));
-  t.same(seeds.map(kindOf).toSorted(), faultKinds.toSorted());
+  t.same(seeds.map(planRound), seeds.map(planRound));
+  t.same(seeds.map(faultKindForSeed).toSorted(), faultKinds.toSorted());
   t.end();
 });
 

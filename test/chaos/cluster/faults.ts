@@ -6,12 +6,12 @@ import { until } from '../../e2e/support/until.ts';
 import type { Daemon } from '../../hosts/commands.ts';
 import { type ChaosMachine, type Fleet, joinAll, tokenFor } from './fleet.ts';
 import { beginOutage, boot, cutPower } from './outages.ts';
-import { type Disaster, type Interruption, type Outage, type Replacement, planOf } from './plan.ts';
+import { type Disaster, type Interruption, type Outage, type Replacement, planRound } from './plan.ts';
 import { operateOnVolume } from './volume-operations.ts';
 import { type Workload, loadImage } from './workload.ts';
 
 export async function inject(seed: number, fleet: Fleet, workload: Workload): Promise<void> {
-  const plan = planOf(seed);
+  const plan = planRound(seed);
   if ('fault' in plan) return await operateOnVolume(plan, fleet, workload.database);
   if (plan.kind !== 'outages') return await ('join' in plan ? replace(plan, fleet) : startOver(plan, fleet, workload));
   const suffer = async (outage: Outage, index: number): Promise<void> => {

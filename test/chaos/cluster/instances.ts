@@ -1,6 +1,6 @@
 /** Finds the processes of StatefulSets' pods on the hosts. The API is not asked: it can't see a machine that is cut off. */
 import { readFileSync } from 'node:fs';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import type { Fleet } from './fleet.ts';
 
 /** Never forks, because nothing connects to it. The kubelet expands the pod's name. */
@@ -43,7 +43,7 @@ function unlessGone<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (['ENOENT', 'ESRCH', 'ENODEV'].includes(codeOf(error) ?? '')) return undefined;
+    if (['ENOENT', 'ESRCH', 'ENODEV'].includes(errorCodeOf(error) ?? '')) return undefined;
     throw error;
   }
 }

@@ -76,9 +76,9 @@ export type Plan =
 const day = 86_400;
 
 /** Consecutive seeds take the kinds in turn, so that fifteen rounds have them all. */
-export function planOf(seed: number): Plan {
+export function planRound(seed: number): Plan {
   const random = seededRandomness(seed);
-  const kind = kindOf(seed);
+  const kind = faultKindForSeed(seed);
   if (kind === 'restore' || kind === 'recover') return { kind, machine: pick(random, serverNames) };
   if (kind === 'move' || kind === 'backup' || kind === 'destroy') return drawVolumeOperation(random, kind);
   const machine = pick(random, machineNames);
@@ -95,7 +95,7 @@ export function planOf(seed: number): Plan {
   return { kind: 'outages', outages: [first, drawOutage(random, pick(random, kinds), pick(random, others))] };
 }
 
-export function kindOf(seed: number): FaultKind {
+export function faultKindForSeed(seed: number): FaultKind {
   return faultKinds[seed % faultKinds.length] ?? 'power';
 }
 

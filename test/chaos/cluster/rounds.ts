@@ -3,7 +3,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { kubectlOn } from '../../e2e/machines/web-workload.ts';
 import { withScope } from '../../e2e/support/scope.ts';
 import { missingTools } from '../../e2e/support/tools.ts';
@@ -12,7 +12,7 @@ import { postgresMissing } from '../../e2e/workloads/postgres.ts';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { inject } from './faults.ts';
 import { type Fleet, type Runtime, startFleet } from './fleet.ts';
-import { planOf, planText } from './plan.ts';
+import { planRound, planText } from './plan.ts';
 import { Workload } from './workload.ts';
 
 export interface RoundsOptions {
@@ -77,13 +77,13 @@ async function runRound(
     const requests = `${load.failures.length - before.failures} of ${load.requests() - before.requests} requests failed`;
     figures = `; ${writes - before.writes} writes, ${database.acknowledged().length - before.rows} rows, ${terms - before.terms} new leaders, ${requests}, ${convergence}`;
   } catch (error) {
-    wrong.push(messageOf(error));
+    wrong.push(errorMessageOf(error));
   }
   check('runs twice', workload.duplicates());
   check('empty database', database.emptyStarts());
   check('deposed leader', writers.deposed());
   return {
-    summary: `seed ${seed} ${wrong.length === 0 ? 'holds' : 'FAILS'}: ${planText(planOf(seed))}${figures}`,
+    summary: `seed ${seed} ${wrong.length === 0 ? 'holds' : 'FAILS'}: ${planText(planRound(seed))}${figures}`,
     wrong,
   };
 }
@@ -119,7 +119,7 @@ async function saveLogs({ machines, servers }: Fleet, seed: number): Promise<str
     '--output=yaml',
     '--request-timeout=10s',
   ];
-  const objects = await Promise.any(servers.map(({ host }) => kubectlOn(host)(...get))).catch(messageOf);
+  const objects = await Promise.any(servers.map(({ host }) => kubectlOn(host)(...get))).catch(errorMessageOf);
   writeFileSync(join(directory, 'objects.yaml'), objects);
   return directory;
 }

@@ -3,9 +3,9 @@
  * `db` with volumes, the StatefulSet `free`, whose pods have no volume that ties them to a machine, and the PostgreSQL `pg`.
  */
 import { type Node, type Pod, isTerminating, nodes, pods } from '@flotilla/api';
-import { type Randomness, messageOf, timeoutSignal } from '@flotilla/base';
+import { type Randomness, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { type HttpLoad, startHttpLoad } from '../../e2e/machines/http-load.ts';
-import { isReady, membersOf } from '../../e2e/machines/machines.ts';
+import { isReady, describeMembers } from '../../e2e/machines/machines.ts';
 import { kubectlOn, namespace, readyPods, webObjects } from '../../e2e/machines/web-workload.ts';
 import type { Teardown } from '../../e2e/support/cluster.ts';
 import { writePostgresArchive } from '../../e2e/workloads/postgres.ts';
@@ -104,10 +104,10 @@ export class Workload {
     try {
       problems.push(...(await this.#unsettledObjects()));
       if (problems.length > 0) return problems;
-      const members = (await membersOf(this.#fleet.machine('a'))).join();
+      const members = (await describeMembers(this.#fleet.machine('a'))).join();
       return members === serverNames.map((name) => `${name} voter`).join() ? [] : [`the members are ${members}`];
     } catch (error) {
-      return [...problems, messageOf(error)];
+      return [...problems, errorMessageOf(error)];
     }
   }
 

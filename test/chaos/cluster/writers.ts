@@ -8,7 +8,7 @@ import {
   createApiClient,
   createLeaderElector,
   isLeaderFenced,
-  revisionOf,
+  parseResourceVersion,
 } from '@flotilla/api-client';
 import { timeoutSignal } from '@flotilla/base';
 import { stateDirectory } from '../../e2e/machines/machines.ts';
@@ -132,7 +132,7 @@ async function patchData(api: ApiClient, name: string, data: Record<string, stri
   const { metadata } = await api
     .resource(configMaps)
     .patch({ namespace, name }, patch, { signal: timeoutSignal(timeoutMs) });
-  return revisionOf(metadata.resourceVersion);
+  return parseResourceVersion(metadata.resourceVersion);
 }
 
 /** Fenced elections need gRPC. */

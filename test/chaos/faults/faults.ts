@@ -1,7 +1,7 @@
 /** The faults of members. Each begins, lasts a while, and is undone. */
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { contentEndOf, cut, deletion, filesUnder, flip } from '../../corruption/damage.ts';
+import { findContentEnd, cut, deletion, filesUnder, flip } from '../../corruption/damage.ts';
 import type { CableFaults } from '../network/network.ts';
 import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
@@ -197,7 +197,7 @@ async function damageFile(context: FaultContext): Promise<Undo> {
   await cp(directory, saved, { recursive: true });
   const names = await filesUnder(directory);
   const name = names[below(context, names.length)] ?? '';
-  const size = contentEndOf(await readFile(join(directory, name)));
+  const size = findContentEnd(await readFile(join(directory, name)));
   const damages = [flip(below(context, size), 1 << below(context, 8)), cut(below(context, size)), deletion];
   await damages[Math.floor(random() * damages.length)]?.apply(join(directory, name));
   stage.excuse(member);

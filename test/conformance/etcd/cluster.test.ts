@@ -7,7 +7,7 @@ import {
   addLearner,
   initialClusterFor,
   listed,
-  membersOf,
+  listMembers,
   remove,
   whenHealthy,
 } from './support/members.ts';
@@ -33,7 +33,7 @@ async function startLearner(
 ): Promise<Newcomer> {
   const place = await server.place('learner');
   const id = await addLearner(client, place.peerUrl);
-  const member = await server.join(place, initialClusterFor(place, await membersOf(client)));
+  const member = await server.join(place, initialClusterFor(place, await listMembers(client)));
   const learner = connect(place.target);
   t.teardown(() => learner.close());
   await until(async () => {
@@ -85,7 +85,7 @@ conformance('Cluster', ({ rule }) => {
   });
 
   rule('a peer URL belongs to one member', async ({ t, client }) => {
-    const [first] = await membersOf(client);
+    const [first] = await listMembers(client);
     const peerURLs = [elsewhere, first?.peerUrls[0] ?? ''];
     t.equal(await whenHealthy(() => client.cluster.MemberAdd({ peerURLs })), '9 etcdserver: Peer URLs already exists');
     t.equal(
@@ -106,7 +106,7 @@ conformance('Cluster', ({ rule }) => {
   });
 
   rule('a learner is added, and there is one at a time', async ({ t, server, client }) => {
-    const before = await membersOf(client);
+    const before = await listMembers(client);
     const peerURLs = ['http://127.0.0.1:3', 'http://127.0.0.1:2'];
     let answer: etcdserverpb.MemberAddResponse | undefined;
     t.equal(
@@ -119,7 +119,7 @@ conformance('Cluster', ({ rule }) => {
     t.ok(expected.id > 0n);
     const byId = (a: Listed, b: Listed): number => (a.id < b.id ? -1 : 1);
     t.strictSame(listed(answer?.members), [...before, expected].toSorted(byId));
-    t.strictSame(await membersOf(client), [...before, expected].toSorted(byId));
+    t.strictSame(await listMembers(client), [...before, expected].toSorted(byId));
     t.strictSame([number(answer?.header?.revision), number(answer?.header?.raft_term) > 0], [0, true]);
 
     const second = client.cluster.MemberAdd({ peerURLs: [elsewhere], isLearner: true });
@@ -145,12 +145,12 @@ conformance('Cluster', ({ rule }) => {
   });
 
   rule('a voter is not promoted', async ({ t, client }) => {
-    const [first] = await membersOf(client);
+    const [first] = await listMembers(client);
     t.equal(await refusal(promote(client, first?.id ?? 0n)), '9 etcdserver: can only promote a learner member');
   });
 
   rule('the only voter stays', async ({ t, server, client }) => {
-    const [only] = await membersOf(client);
+    const [only] = await listMembers(client);
     if (server.targets.length > 1) return;
     const text = '2 etcdserver: re-configuration failed due to not enough started members';
     t.equal(await refusal(remove(client, only?.id ?? 0n)), text);
@@ -225,11 +225,11 @@ conformance('Cluster', ({ rule }) => {
         (await client.kv.Range({ key: key('a') })).kvs.map(({ value }) => text(value)),
         ['2'],
       );
-      t.strictSame((await membersOf(own)).filter(({ isLearner }) => !isLearner).length, others + 1);
+      t.strictSame((await listMembers(own)).filter(({ isLearner }) => !isLearner).length, others + 1);
 
       t.equal(await whenHealthy(() => remove(client, learner.id)), 'answered');
       t.equal(await learner.member.ended, true, 'a member that was removed stops by itself');
-      t.equal((await membersOf(client)).length, others);
+      t.equal((await listMembers(client)).length, others);
       const again = await server
         .join(learner.place, `${learner.place.name}=${learner.place.peerUrl}`)
         .catch(() => undefined);
@@ -256,6 +256,6 @@ conformance('Cluster', ({ rule }) => {
     if (server.isOurs || answer !== '14 etcdserver: server stopped') t.equal(answer, 'answered');
     t.equal(await member.ended, true);
     await client.kv.Put({ key: key('a'), value: bytes('2') });
-    t.equal((await membersOf(client)).length, server.targets.length);
+    t.equal((await listMembers(client)).length, server.targets.length);
   });
 });

@@ -17,7 +17,7 @@ import {
   timestamp,
   trackUpdate,
 } from '@flotilla/api';
-import { messageOf, seededRandomness } from '@flotilla/base';
+import { errorMessageOf, seededRandomness } from '@flotilla/base';
 import { seed as firstSeed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type Apimachinery, startApimachinery } from '../../tools/apimachinery.ts';
@@ -87,7 +87,7 @@ function ours(kind: TestedKind, { way, manager, force, live, object }: Step): Ou
         : trackUpdate(write, decode(kind.model as Model<Pod>, object).object, managersOfWrite(live, object));
     return { object: comparable(kind, written) };
   } catch (error) {
-    return { refusal: withoutTime(messageOf(error)) };
+    return { refusal: withoutTime(errorMessageOf(error)) };
   }
 }
 
@@ -110,7 +110,7 @@ async function theirs(
     const next = await machinery.ask(way, { live, object, manager, force, resetFields: [['status']] });
     return { object: comparable(kind, next), next: decode(kind.model as Model<Pod>, next).object };
   } catch (error) {
-    return { refusal: withoutTime(messageOf(error)) };
+    return { refusal: withoutTime(errorMessageOf(error)) };
   }
 }
 

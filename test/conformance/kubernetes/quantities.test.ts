@@ -1,6 +1,6 @@
 /** Some thousand quantities are read and written as apimachinery does; `SEED` draws others. */
 import { addQuantities, compareQuantities, formatQuantity, parseQuantity, subtractQuantities } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 import t from 'tap';
@@ -29,12 +29,12 @@ function read(text: string): string {
   try {
     return formatQuantity(parseQuantity(text));
   } catch (error) {
-    return messageOf(error);
+    return errorMessageOf(error);
   }
 }
 
 async function readThere(machinery: Apimachinery, text: string): Promise<string> {
-  return machinery.ask('quantity', { text }).then((result) => result.text, messageOf);
+  return machinery.ask('quantity', { text }).then((result) => result.text, errorMessageOf);
 }
 
 t.test('a quantity has the same canonical text, or is refused with the same words', { skip }, async (t) => {

@@ -13,7 +13,7 @@ type Json = Readonly<Record<string, unknown>>;
 export const scalar = (...values: readonly unknown[]): Shape => ({ type: 'scalar', values });
 export const fields = (of: Readonly<Record<string, Shape>>): Shape => ({ type: 'fields', fields: of });
 export const list = (items: Shape): Shape => ({ type: 'list', items });
-export const setOf = (...values: readonly string[]): Shape => ({ type: 'set', values });
+export const enumShape = (...values: readonly string[]): Shape => ({ type: 'set', values });
 /** Objects that are told apart by `key`. */
 export const keyed = (key: string, keys: readonly unknown[], others: Readonly<Record<string, Shape>>): Shape => ({
   type: 'list',

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { type Apimachinery, startApimachinery } from '../../tools/apimachinery.ts';
 import { skipWithout } from '../../tools/programs.ts';
-import { fields, keyed, list, objects, patches, scalar, setOf, type Shape } from './shapes.ts';
+import { fields, keyed, list, objects, patches, scalar, enumShape, type Shape } from './shapes.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -31,7 +31,7 @@ const podSpec = fields({
 });
 const metadata = fields({
   labels: map,
-  finalizers: setOf('f/a', 'f/b', 'f/c'),
+  finalizers: enumShape('f/a', 'f/b', 'f/c'),
   ownerReferences: keyed('uid', ['1', '2'], { name: text }),
 });
 const strategy = fields({

@@ -27,9 +27,9 @@ import {
   setTemplate,
   together,
 } from './steps.ts';
-import { type History, claimSpec, jobTemplate, selector, templateOf, yearlyCronJob } from './subjects.ts';
+import { type History, claimSpec, jobTemplate, selector, buildPodTemplate, yearlyCronJob } from './subjects.ts';
 
-const template = templateOf('one');
+const template = buildPodTemplate('one');
 const deployment = (spec: object): Step => create(deployments, 'web', { spec: { selector, template, ...spec } });
 const statefulSet = (spec: object): Step =>
   create(statefulSets, 'web', { spec: { replicas: 3, serviceName: 'web', selector, template, ...spec } });
@@ -44,10 +44,12 @@ const steps: Record<string, History['stepsIn']> = {
   'terminating pods are counted': () => [deployment({ replicas: 2 }), onPod('terminate slowly', 0), endTermination],
   'a rollout exceeds its deadline': () => [
     deployment({ replicas: 1, minReadySeconds: 1, progressDeadlineSeconds: 3 }),
-    setTemplate(deployments, 'web', templateOf('never-ready')),
+    setTemplate(deployments, 'web', buildPodTemplate('never-ready')),
   ],
   'pods need their ServiceAccount': () => [
-    create(replicaSets, 'web', { spec: { selector, template: templateOf('one', { serviceAccountName: 'absent' }) } }),
+    create(replicaSets, 'web', {
+      spec: { selector, template: buildPodTemplate('one', { serviceAccountName: 'absent' }) },
+    }),
   ],
   'a CronJob replaces its Job without a warning': () => {
     const { made, run } = yearlyCronJob({ concurrencyPolicy: 'Replace' });
@@ -72,14 +74,14 @@ const steps: Record<string, History['stepsIn']> = {
       { name: 'numbered', port: 90 },
     ];
     const variants = ['one', 'two', 'portless', 'never-ready'] as const;
-    const added = variants.map((variant) => create(pods, variant, templateOf(variant)));
+    const added = variants.map((variant) => create(pods, variant, buildPodTemplate(variant)));
     return [together(...added), create(services, 'web', { spec: { selector: selector.matchLabels, ports } })];
   },
   'a DaemonSet is not updated while its surge pods are unready': () => {
     const updateStrategy = { rollingUpdate: { maxSurge: '100%', maxUnavailable: 0 } };
     return [
       create(daemonSets, 'web', { spec: { selector, template, updateStrategy } }),
-      setTemplate(daemonSets, 'web', templateOf('never-ready')),
+      setTemplate(daemonSets, 'web', buildPodTemplate('never-ready')),
     ];
   },
   'a DaemonSet counts a terminating pod': () => [
@@ -89,11 +91,11 @@ const steps: Record<string, History['stepsIn']> = {
   'a parallel StatefulSet replaces its unready members in order': () => [
     statefulSet({ podManagementPolicy: 'Parallel' }),
     onPod('lose readiness', 0),
-    setTemplate(statefulSets, 'web', templateOf('never-ready')),
+    setTemplate(statefulSets, 'web', buildPodTemplate('never-ready')),
   ],
   'a member keeps its template while an update without a partition stalls': () => [
     statefulSet({ updateStrategy: { type: 'RollingUpdate' } }),
-    setTemplate(statefulSets, 'web', templateOf('never-ready')),
+    setTemplate(statefulSets, 'web', buildPodTemplate('never-ready')),
     onPod('delete', 0),
   ],
   'a claim warns that its class has no provisioner': ({ namespace }) => [
@@ -127,14 +129,14 @@ const steps: Record<string, History['stepsIn']> = {
   ],
   'a Deployment without replicas is rolled back': () => [
     deployment({ replicas: 0 }),
-    setTemplate(deployments, 'web', templateOf('two')),
+    setTemplate(deployments, 'web', buildPodTemplate('two')),
     setTemplate(deployments, 'web', template),
   ],
   'a pod lacks its claim': () => [
     create(
       pods,
       'web',
-      templateOf('one', { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'absent' } }] }),
+      buildPodTemplate('one', { volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'absent' } }] }),
     ),
   ],
 };

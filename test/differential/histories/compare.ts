@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ApiError, type KubeObject, namespaces } from '@flotilla/api';
 import { isUnreachable } from '@flotilla/api-client';
 import type { Observation } from '../accepted.ts';
-import { describe, differencesOf, toObservation } from './differences.ts';
+import { describe, findDifferences, toObservation } from './differences.ts';
 import type { Both, Plane } from './planes.ts';
 import { restless } from './rest.ts';
 import { type Scene, type Step, create } from './steps.ts';
@@ -152,6 +152,6 @@ function objectionsTo({ viewers, accept }: Watched): readonly string[] {
     const object = restless(objectsIn(view));
     return object ? [`${object.kind} ${object.metadata.name} is not at rest on the ${maker} plane`] : [];
   });
-  const unaccepted = differencesOf(views).filter((difference) => !accept(toObservation(difference)));
+  const unaccepted = findDifferences(views).filter((difference) => !accept(toObservation(difference)));
   return [...unaccepted.map(describe), ...unrest];
 }

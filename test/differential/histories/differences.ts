@@ -24,7 +24,7 @@ function isLostRace({ object, path, flotilla }: Difference): boolean {
   return batchingFields.some((one) => one.test(field)) || (flotilla === undefined && eventsOfLostRaces.test(field));
 }
 
-export function differencesOf({ real, flotilla }: Both<View>): readonly Difference[] {
+export function findDifferences({ real, flotilla }: Both<View>): readonly Difference[] {
   return keysOf(real, flotilla)
     .flatMap((object): readonly Difference[] => {
       const [theirs, ours] = [real.get(object)?.fields, flotilla.get(object)?.fields];

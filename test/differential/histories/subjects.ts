@@ -64,7 +64,7 @@ export const selector = { matchLabels: labels };
 /** The image names the template: the comparison puts it in place of the template's hash. */
 const variants = ['one', 'two', 'portless', 'never-ready', 'huge'] as const;
 
-export function templateOf(variant: (typeof variants)[number], spec: object = {}) {
+export function buildPodTemplate(variant: (typeof variants)[number], spec: object = {}) {
   const container = {
     name: 'main',
     image: variant,
@@ -77,7 +77,7 @@ export function templateOf(variant: (typeof variants)[number], spec: object = {}
   };
 }
 
-export const jobTemplate = templateOf('one', { restartPolicy: 'Never' });
+export const jobTemplate = buildPodTemplate('one', { restartPolicy: 'Never' });
 
 const podEdit =
   (pick: Pick, ...verbs: readonly PodVerb[]): Edit =>
@@ -138,8 +138,8 @@ const deployment: Subject = (pick) => {
     { rollingUpdate: { maxSurge: 1, maxUnavailable: 2 } },
   );
   const spec = { replicas: pick(1, 2, 3), selector, strategy, revisionHistoryLimit: pick(0, 1, 10) };
-  const made = create(deployments, 'web', { spec: { ...spec, template: templateOf('one') } });
-  const roll: Edit = () => setTemplate(deployments, 'web', templateOf(pick(...variants)));
+  const made = create(deployments, 'web', { spec: { ...spec, template: buildPodTemplate('one') } });
+  const roll: Edit = () => setTemplate(deployments, 'web', buildPodTemplate(pick(...variants)));
   return {
     first: [made, together(service(pick), budget(pick))],
     edits: [
@@ -159,7 +159,7 @@ const deployment: Subject = (pick) => {
 const replicated =
   (type: ResourceType): Subject =>
   (pick) => {
-    const template = templateOf(pick('one', 'one', 'portless', 'never-ready'));
+    const template = buildPodTemplate(pick('one', 'one', 'portless', 'never-ready'));
     const spec = { replicas: pick(1, 2, 3), selector: type === replicaSets ? selector : labels, template };
     const made = create(type, 'web', { spec });
     const cost = { 'controller.kubernetes.io/pod-deletion-cost': pick('-1', '1') };
@@ -222,9 +222,9 @@ const statefulSet: Subject = (pick, place) => {
     revisionHistoryLimit: pick(0, 10),
     ...(hasClaims ? claims : { ordinals: { start: pick(0, 0, 2) } }),
   };
-  const made = create(statefulSets, 'web', { spec: { ...spec, template: templateOf('one') } });
+  const made = create(statefulSets, 'web', { spec: { ...spec, template: buildPodTemplate('one') } });
   const resize = scaleUnderBudget(pick, statefulSets);
-  const roll: Edit = () => setTemplate(statefulSets, 'web', templateOf(pick(...variants)));
+  const roll: Edit = () => setTemplate(statefulSets, 'web', buildPodTemplate(pick(...variants)));
   return {
     first: [...(hasClaims ? [together(...volumes)] : []), made, together(service(pick), budget(pick))],
     edits: [
@@ -250,9 +250,14 @@ const daemonSet: Subject = (pick, { namespace }) => {
   );
   // Kubernetes replaces the pods in a random order, so a rollout may get stuck only if it takes all nodes at once.
   const usable = JSON.stringify(updateStrategy).includes('100%') ? variants : variants.slice(0, 3);
-  const spec = { selector, updateStrategy, revisionHistoryLimit: pick(0, 10), template: templateOf('one', placement) };
+  const spec = {
+    selector,
+    updateStrategy,
+    revisionHistoryLimit: pick(0, 10),
+    template: buildPodTemplate('one', placement),
+  };
   const made = create(daemonSets, 'web', { spec });
-  const roll: Edit = () => setTemplate(daemonSets, 'web', templateOf(pick(...usable), placement));
+  const roll: Edit = () => setTemplate(daemonSets, 'web', buildPodTemplate(pick(...usable), placement));
   return {
     first: [together(...nodeNames.slice(1).map((name) => labelNode(name, 'yes'))), made, budget(pick)],
     edits: [
@@ -344,7 +349,7 @@ const quota: Subject = (pick) => {
     'count/replicasets.apps': '1',
     'services.nodeports': '1',
   });
-  const made = create(replicaSets, 'web', { spec: { replicas: 1, selector, template: templateOf('one') } });
+  const made = create(replicaSets, 'web', { spec: { replicas: 1, selector, template: buildPodTemplate('one') } });
   const nodePort = { spec: { type: 'NodePort', ports: [{ port: 80 }] } };
   let names = 0;
   return {
@@ -377,7 +382,7 @@ const storage: Subject = (pick, place) => {
       spec: { ...claimSpec(namespace, sizes[name]), accessModes: accessModes(name) },
     });
   const addPod = (name = size()): Step =>
-    create(pods, name, templateOf('one', { volumes: [{ name, persistentVolumeClaim: { claimName: name } }] }));
+    create(pods, name, buildPodTemplate('one', { volumes: [{ name, persistentVolumeClaim: { claimName: name } }] }));
   return {
     first: [create(storageClasses, namespace, { provisioner, volumeBindingMode }), addClaim('small')],
     edits: [
@@ -400,9 +405,10 @@ const scheduling: Subject = (pick, { hostPort }) => {
   const port = { containers: [{ name: 'main', image: 'one', ports: [{ containerPort: 80, hostPort }] }] };
   const spread = { ...term, maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule', nodeAffinityPolicy: 'Ignore' };
   let names = 0;
-  const add = (spec: object): Step => create(pods, `pod-${names++}`, templateOf(pick('one', 'one', 'huge'), spec));
+  const add = (spec: object): Step =>
+    create(pods, `pod-${names++}`, buildPodTemplate(pick('one', 'one', 'huge'), spec));
   return {
-    first: [create(pods, 'first', templateOf('one', { ...on('node-0'), ...port }))],
+    first: [create(pods, 'first', buildPodTemplate('one', { ...on('node-0'), ...port }))],
     edits: [
       () => add({ ...on('node-3'), tolerations: pick([], [taint]) }),
       () => add({ ...on('node-0'), ...port }),
@@ -414,7 +420,8 @@ const scheduling: Subject = (pick, { hostPort }) => {
         add({ ...on('node-0'), schedulingGates: [{ name: 'wait' }] }),
         patch(pods, `pod-${names - 1}`, { spec: { schedulingGates: null } }),
       ],
-      () => create(pods, 'urgent', templateOf('one', { ...on('node-0'), ...port, priorityClassName: highPriority })),
+      () =>
+        create(pods, 'urgent', buildPodTemplate('one', { ...on('node-0'), ...port, priorityClassName: highPriority })),
     ],
   };
 };

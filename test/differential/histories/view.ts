@@ -112,7 +112,9 @@ function rankOf(fields: ReadonlyMap<string, string>): string {
 function fieldsOf(value: unknown, path: string): readonly (readonly [string, string])[] {
   if (Array.isArray(value)) {
     const formatItem = (item: unknown): string => fieldsOf(item, `${path}[0]`).join();
-    const items: unknown[] = sets.test(path) ? value.toSorted((a, b) => compareText(formatItem(a), formatItem(b))) : value;
+    const items: unknown[] = sets.test(path)
+      ? value.toSorted((a, b) => compareText(formatItem(a), formatItem(b)))
+      : value;
     const keyOf = (item: unknown, index: number): string =>
       String(path.endsWith('conditions') && isRecord(item) ? item['type'] : index);
     return items.flatMap((item, index) => fieldsOf(item, `${path}[${keyOf(item, index)}]`));

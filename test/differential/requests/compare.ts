@@ -1,5 +1,5 @@
 /** The differences between two answers to one request. Each has a signature, which is the same wherever its cause is. */
-import { type Schema, builtinKinds, deepEqual, inOrder, modelOf } from '@flotilla/api';
+import { type Schema, builtinKinds, deepEqual, inOrder, loadModel } from '@flotilla/api';
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { masked, maskedText } from './chosen-values.ts';
 import { valueAt } from './edits.ts';
@@ -115,7 +115,7 @@ function compareObjects(exchange: Exchange, ours: JsonObject): readonly Differen
   const { answer, empty = [] } = exchange;
   const [a, b] = [answer.body, ours].map((body) => {
     const type = { apiVersion: textOf(body['apiVersion']), kind: textOf(body['kind']) };
-    const model = type.kind === 'Scale' ? modelOf('autoscaling/v1', 'Scale') : builtinKinds.byType(type)?.model;
+    const model = type.kind === 'Scale' ? loadModel('autoscaling/v1', 'Scale') : builtinKinds.byType(type)?.model;
     const { metadata = {}, ...object } = masked(type.kind.endsWith('Review') ? comparableReview(body) : body);
     const {
       managedFields = [],

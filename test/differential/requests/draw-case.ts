@@ -4,7 +4,7 @@
  */
 import { type JsonObject, seededRandomness } from '@flotilla/base';
 import { createCaseWriter } from './case-writer.ts';
-import { type Published, diceOf, editDrawer } from './draw-edits.ts';
+import { type Published, createDice, editDrawer } from './draw-edits.ts';
 import { type Edit, directives, edited } from './edits.ts';
 import type { Case, Send } from './exchange.ts';
 import type { Seed, Version } from './seeds.ts';
@@ -19,7 +19,7 @@ export interface CaseSource {
 }
 
 export async function drawCase({ seed, seeds, writes, published, send }: CaseSource, index: number): Promise<Case> {
-  const dice = diceOf(seededRandomness(Math.imul(seed, 0x9e3779b1) ^ Math.imul(index + 1, 0x85ebca6b)));
+  const dice = createDice(seededRandomness(Math.imul(seed, 0x9e3779b1) ^ Math.imul(index + 1, 0x85ebca6b)));
   const { chance, pick } = dice;
   const drawEdit = editDrawer(dice, published);
   // Each seed once, then the large ones more often: they have more rules.

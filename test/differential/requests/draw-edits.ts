@@ -18,7 +18,7 @@ export interface Dice {
   pick<T>(values: readonly T[]): T;
 }
 
-export function diceOf(random: Randomness): Dice {
+export function createDice(random: Randomness): Dice {
   return {
     chance: (share) => random.next() < share,
     pick: <T>(values: readonly T[]) => values[Math.floor(random.next() * values.length)] as T,

@@ -2,7 +2,7 @@
 import { Agent, type AgentOptions, request as httpsRequest } from 'node:https';
 import type { IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { type JsonObject, codeOf } from '@flotilla/base';
+import { type JsonObject, errorCodeOf } from '@flotilla/base';
 
 export interface Request {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
@@ -59,7 +59,7 @@ export function sender(server: string, tls: AgentOptions): { readonly send: Send
     const headers = { 'user-agent': 'test', 'content-type': contentType, 'content-length': Buffer.byteLength(sent) };
     const response = await new Promise<IncomingMessage | undefined>((resolve, reject) => {
       httpsRequest(server + path, { agent, method, headers }, resolve)
-        .on('error', (error) => (codeOf(error) === 'ECONNRESET' ? resolve(undefined) : reject(error)))
+        .on('error', (error) => (errorCodeOf(error) === 'ECONNRESET' ? resolve(undefined) : reject(error)))
         .end(sent);
     });
     if (!response) return hangUp;

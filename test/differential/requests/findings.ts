@@ -119,7 +119,7 @@ export function describeFindings({ findings }: Outcome, status: Finding['status'
     .map(({ count, kinds, signature, example }) => `${count}× ${[...kinds].join(',')} ${signature}\n    ${example}`);
 }
 
-export function summaryOf({ requests, witnessRequests, succeeded, failed, accepted, findings }: Outcome): string {
+export function formatSummary({ requests, witnessRequests, succeeded, failed, accepted, findings }: Outcome): string {
   const signatures = [...findings.values()].filter(({ status }) => status === 'failure').length;
   return `${witnessRequests} requests of witnesses and ${requests} random ones, of which ${succeeded} were successful: ${failed} differ (${signatures} signatures), and ${accepted} as docs/divergence.md accepts`;
 }

@@ -4,7 +4,7 @@ import { type EndStep, endAll } from '@flotilla/base';
 import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
 import { realCases, record, recordedCases } from './cases.ts';
 import { isEffective } from './exchange.ts';
-import { compareCases, describeFindings, summaryOf } from './findings.ts';
+import { compareCases, describeFindings, formatSummary } from './findings.ts';
 import type { Compared } from './replay-case.ts';
 import { seeds as allSeeds } from './seeds.ts';
 import { startOurServer } from './servers.ts';
@@ -67,7 +67,7 @@ try {
     const { tally } = outcome;
     const listProblems =
       KINDS || CASE ? [] : [...tally.describeUnwitnessed(), ...tally.describeExcesses(outcome.requests)];
-    for (const line of [...listProblems, summaryOf(outcome)]) console.log(line);
+    for (const line of [...listProblems, formatSummary(outcome)]) console.log(line);
     if (outcome.failed > 0 || listProblems.length > 0) process.exitCode = 1;
   }
 } finally {

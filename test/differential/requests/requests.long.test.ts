@@ -3,7 +3,7 @@ import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
 import { realCases } from './cases.ts';
-import { compareCases, describeFindings, summaryOf } from './findings.ts';
+import { compareCases, describeFindings, formatSummary } from './findings.ts';
 import { seeds } from './seeds.ts';
 import { startOurServer } from './servers.ts';
 import { listWitnesses } from './witness-case.ts';
@@ -17,7 +17,7 @@ const selection = sized<{ only?: number[]; writes: number }>({
 void t.test('verdicts, objects and managers are those of Kubernetes', { skip: controlPlaneMissing() }, async (t) => {
   const send = await startOurServer(t, seeds);
   const outcome = await compareCases({ cases: realCases(t, { seed, seeds, ...selection }), send, requests: 100_000 });
-  t.comment(`SEED=${seed}: ${summaryOf(outcome)}`);
+  t.comment(`SEED=${seed}: ${formatSummary(outcome)}`);
   t.same(describeFindings(outcome, 'failure'), [], 'no difference but those in docs/divergence.md');
   t.same(outcome.tally.describeUnwitnessed(), [], 'every accepted difference still exists');
   t.same(outcome.tally.describeExcesses(outcome.requests), [], 'no accepted difference exceeds its share');

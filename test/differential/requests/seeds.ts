@@ -1,6 +1,6 @@
 /** The objects that cases start from, with their schemas: the facts' for built-in kinds, the definition's for custom resources. */
 import { readFileSync } from 'node:fs';
-import { type Field, type Model, type Schema, builtinKinds, modelOf } from '@flotilla/api';
+import { type Field, type Model, type Schema, builtinKinds, loadModel } from '@flotilla/api';
 import type { JsonObject } from '@flotilla/base';
 import { parseAllDocuments } from 'yaml';
 
@@ -60,10 +60,11 @@ function documents<T>(file: string): readonly T[] {
 
 export const definitions = documents<Definition>('definitions.yaml');
 
-export const rootOf = (apiVersion: string): string => `/${apiVersion.includes('/') ? 'apis' : 'api'}/${apiVersion}`;
+export const apiVersionPath = (apiVersion: string): string =>
+  `/${apiVersion.includes('/') ? 'apis' : 'api'}/${apiVersion}`;
 
 function collectionPath(apiVersion: string, place: { plural: string; namespace: string | false }): string {
-  return `${rootOf(apiVersion)}${place.namespace === false ? '' : `/namespaces/${place.namespace}`}/${place.plural}`;
+  return `${apiVersionPath(apiVersion)}${place.namespace === false ? '' : `/namespaces/${place.namespace}`}/${place.plural}`;
 }
 
 function schemaOf(json: JsonSchema, name: string): Schema {
@@ -79,7 +80,7 @@ function schemaOf(json: JsonSchema, name: string): Schema {
 
 function customModel({ properties = {}, required = [] }: JsonSchema, name: string): Model {
   const fields = Object.entries(properties).map(([key, json]): [string, Field] => {
-    const schema = key === 'metadata' ? modelOf('meta/v1', 'ObjectMeta') : schemaOf(json, `${name}.${key}`);
+    const schema = key === 'metadata' ? loadModel('meta/v1', 'ObjectMeta') : schemaOf(json, `${name}.${key}`);
     return [key, { schema, required: required.includes(key), filled: false, merging: {} }];
   });
   return { type: 'model', name, atomic: false, fields: Object.fromEntries(fields) };

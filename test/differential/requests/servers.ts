@@ -8,7 +8,7 @@ import { until } from '../../e2e/support/until.ts';
 import type { Published } from './draw-edits.ts';
 import { valueAt } from './edits.ts';
 import { type Send, isSuccess, sender } from './exchange.ts';
-import { type Seed, definitions, rootOf } from './seeds.ts';
+import { type Seed, definitions, apiVersionPath } from './seeds.ts';
 
 /** With these, the configurations that one case stores would decide about the requests of others. */
 const disabledPlugins = ['MutatingAdmissionWebhook', 'ValidatingAdmissionWebhook', 'ValidatingAdmissionPolicy'];
@@ -110,7 +110,7 @@ async function prepare(send: Send, seeds: readonly Seed[], onCreated?: typeof ma
   await create('/api/v1/namespaces', { metadata: { name: 'apart' } });
   await create('/api/v1/namespaces/default/serviceaccounts', { metadata: { name: 'default' } });
   for (const definition of definitions)
-    await create(`${rootOf(definition.apiVersion)}/customresourcedefinitions`, definition);
+    await create(`${apiVersionPath(definition.apiVersion)}/customresourcedefinitions`, definition);
   for (const { object, versions, life } of seeds) {
     const { status: _, ...wanted } = object;
     if (life === 'standing') await create(versions[0]?.path ?? '', wanted);
@@ -123,7 +123,7 @@ export async function publishedBy(send: Send, seeds: readonly Seed[]): Promise<P
   for (const apiVersion of new Set(seeds.map(({ object }) => object.apiVersion))) {
     if (definitions.some(({ spec }) => apiVersion.startsWith(`${spec.group}/`))) continue;
     await until(`the OpenAPI document of ${apiVersion} is served`, async () => {
-      const answer = await send({ method: 'GET', path: `/openapi/v3${rootOf(apiVersion)}` });
+      const answer = await send({ method: 'GET', path: `/openapi/v3${apiVersionPath(apiVersion)}` });
       Object.assign(schemas, valueAt(answer.body, ['components', 'schemas']));
       return isSuccess(answer);
     });

@@ -12,7 +12,7 @@ import { loadClusterConfig } from '@flotilla/local-cluster';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import t, { type Test } from 'tap';
 import { type Cluster, type ClusterShape, flotillaCommand, startCluster } from '../support/cluster.ts';
-import { clientOf, kubectlOutput, leadingBrain, podsOf, pollApi, untilReady } from '../support/objects.ts';
+import { adminClient, kubectlOutput, leadingBrain, listPods, pollApi, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
@@ -31,7 +31,7 @@ function patternOf(line: string): RegExp {
 }
 
 async function testTwoDeadMembers(t: Test, cluster: Cluster): Promise<void> {
-  const api = await clientOf(cluster);
+  const api = await adminClient(cluster);
   const write = (name: string) =>
     api
       .resource(configMaps)
@@ -73,7 +73,7 @@ await t.test('the cell', { skip: missingTools('kubectl', 'etcdctl') }, async (t)
     t,
     sized<ClusterShape>({ small: { shipped: 'cell', config: small }, full: { shipped: 'cell' } }),
   );
-  const api = await clientOf(cluster);
+  const api = await adminClient(cluster);
 
   await t.test('every example of docs/borg.md prints what the page shows', async (t) => {
     symlinkSync(inPackage('examples'), join(cluster.directory, 'examples'));
@@ -106,7 +106,7 @@ await t.test('the cell', { skip: missingTools('kubectl', 'etcdctl') }, async (t)
     };
     const untilOnly = (...names: readonly string[]): Promise<void> =>
       pollApi(`only ${names.join(', ')} run`, async () => {
-        const bound = (await podsOf(cluster, 'app=bands')).filter(({ spec }) => spec.nodeName);
+        const bound = (await listPods(cluster, 'app=bands')).filter(({ spec }) => spec.nodeName);
         return bound.map(({ metadata }) => metadata.name).join() === names.join();
       });
     const rejectionOf = async (name: string): Promise<string | undefined> => {

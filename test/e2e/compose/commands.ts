@@ -4,7 +4,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { type LayerEntry, busyboxEntries, tarOf } from '@flotilla/oci/test/support/image-bench';
+import { type LayerEntry, busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import type { Cluster } from '../support/cluster.ts';
 import { kubectlOutput, tryFetchText } from '../support/objects.ts';
@@ -17,7 +17,12 @@ export async function loadBusybox(cluster: Cluster): Promise<void> {
     type: 'symlink',
     linkname: 'busybox',
   }));
-  const layer = await tarOf([...busyboxEntries(), ...links, { name: 'data/' }, { name: 'data/runs', text: 'image\n' }]);
+  const layer = await packTar([
+    ...busyboxEntries(),
+    ...links,
+    { name: 'data/' },
+    { name: 'data/runs', text: 'image\n' },
+  ]);
   await loadImages(cluster, [{ name: 'base:1', layers: [layer], config: { Env: ['PATH=/bin'] } }]);
 }
 
@@ -171,7 +176,7 @@ secrets: {outer: {external: true}}`,
   await kubectlOutput(cluster, 'create', 'secret', 'generic', 'outer', '-n', 'failures', '--from-literal=content=x');
   t.match(await project.run('up -d absent'), { code: 1, stderr: /absent:1/ }, 'a missing image');
   await loadImages(cluster, [
-    { name: 'absent:1', layers: [await tarOf(busyboxEntries())], config: { Cmd: ['/bin/echo'] } },
+    { name: 'absent:1', layers: [await packTar(busyboxEntries())], config: { Cmd: ['/bin/echo'] } },
   ]);
   t.match(await project.run('up -d absent'), { code: 0 }, 'the next up does not wait for the backoff');
   t.match(await project.run('up blocked'), { code: 1, stderr: /dependency broken has failed/ }, 'a failed dependency');

@@ -1,7 +1,7 @@
 /** The data that a Compose project keeps and loses, with a real PostgreSQL and a real Redis. */
 import { execFileSync } from 'node:child_process';
 import type { Test } from 'tap';
-import { busyboxEntries, tarOf } from '@flotilla/oci/test/support/image-bench';
+import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { type Cluster, runCommand } from '../support/cluster.ts';
 import { kubectlOutput } from '../support/objects.ts';
@@ -18,7 +18,7 @@ export const dataToolsMissing = postgresMissing || missingTools('newuidmap', 're
 export async function testData(t: Test, cluster: Cluster): Promise<void> {
   const entries = [...busyboxEntries(), ...programEntries('/usr/bin/redis-server'), { name: 'data/' }];
   const config = { Env: ['PATH=/bin:/usr/bin'], WorkingDir: '/data', Volumes: { '/data': {} } };
-  await loadImages(cluster, [await postgresImage(), { name: 'redis:7', layers: [await tarOf(entries)], config }]);
+  await loadImages(cluster, [await postgresImage(), { name: 'redis:7', layers: [await packTar(entries)], config }]);
   await t.test('Redis', (t) => testRedis(t, cluster));
   await t.test('PostgreSQL', (t) => testPostgres(t, cluster));
 }

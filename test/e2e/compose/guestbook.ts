@@ -5,7 +5,7 @@ import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Test } from 'tap';
 import { serviceLabel } from '@flotilla/compose';
-import { type LayerEntry, type RawImage, busyboxEntries, tarOf } from '@flotilla/oci/test/support/image-bench';
+import { type LayerEntry, type RawImage, busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { programPath } from '../../tools/programs.ts';
 import type { Cluster } from '../support/cluster.ts';
@@ -37,7 +37,7 @@ async function standIn(name: string, entries: readonly LayerEntry[], config: obj
     { name: 'etc/passwd', text: lines((user, id) => `${user}:x:${id}:${id}::/tmp:/bin/sh\n`) },
     { name: 'etc/group', text: lines((user, id) => `${user}:x:${id}:\n`) },
   ];
-  return { name, layers: [await tarOf(base), await tarOf(entries)], config };
+  return { name, layers: [await packTar(base), await packTar(entries)], config };
 }
 
 function standIns(): Promise<RawImage[]> {

@@ -2,7 +2,7 @@
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { exampleManifest, longTimeouts, startCluster } from '../support/cluster.ts';
-import { leaderOf, untilReady } from '../support/objects.ts';
+import { readLeaseHolder, untilReady } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
 const elections = ['kube-scheduler', 'kube-controller-manager'];
@@ -18,10 +18,10 @@ t.test("the kubeconfig's one address goes on answering, no leader changes, no po
   await cluster.kubectl('apply', '-f', exampleManifest);
   const before = await untilReady(cluster, 3);
   await until('both elections are led', async () => {
-    const leaders = await Promise.all(elections.map((election) => leaderOf(cluster, election)));
+    const leaders = await Promise.all(elections.map((election) => readLeaseHolder(cluster, election)));
     return leaders.every((leader) => leader !== '');
   });
-  const leaders = await Promise.all(elections.map((election) => leaderOf(cluster, election)));
+  const leaders = await Promise.all(elections.map((election) => readLeaseHolder(cluster, election)));
 
   // One after the other: whichever the components and kubectl use now, it is among them.
   let killedMs = 0;
@@ -38,7 +38,11 @@ t.test("the kubeconfig's one address goes on answering, no leader changes, no po
   const after = await untilReady(cluster, 4);
   // A leader that has not found the other server loses its lease only now.
   await until('a TTL is over', () => performance.now() - killedMs > (ttlSeconds + 1) * 1000);
-  t.same(await Promise.all(elections.map((election) => leaderOf(cluster, election))), leaders, 'no leader changed');
+  t.same(
+    await Promise.all(elections.map((election) => readLeaseHolder(cluster, election))),
+    leaders,
+    'no leader changed',
+  );
   for (const { metadata } of before) {
     const now = after.find((pod) => pod.metadata.uid === metadata.uid);
     t.equal(now?.status?.containerStatuses?.[0]?.restartCount, 0, `${metadata.name} was not restarted`);

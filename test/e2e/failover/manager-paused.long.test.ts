@@ -10,7 +10,7 @@ import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import t, { type Test } from 'tap';
 import { type Cluster, smallCluster, startCluster } from '../support/cluster.ts';
 import { startHoldingProxy } from './holding-proxy.ts';
-import { apply, podsOf, untilReady } from '../support/objects.ts';
+import { apply, listPods, untilReady } from '../support/objects.ts';
 import type { Report } from './reporting-manager.ts';
 import { timeoutMs, until } from '../support/until.ts';
 
@@ -88,7 +88,7 @@ t.test('a write that a paused manager had sent is refused once another leads', a
     const pods = await untilReady(cluster, 3);
     return pods.every(({ metadata }) => metadata.labels?.['version'] === '2');
   });
-  const uids = async () => (await podsOf(cluster)).map(({ metadata }) => metadata.uid);
+  const uids = async () => (await listPods(cluster)).map(({ metadata }) => metadata.uid);
   const complete = await uids();
 
   proxy.release();

@@ -2,7 +2,7 @@
 import type { Pod } from '@flotilla/api';
 import type { Test } from 'tap';
 import { type Cluster, exampleManifest } from '../support/cluster.ts';
-import { fetchText, isReady, podsOf, pollApi, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
+import { fetchText, isReady, listPods, pollApi, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
 import { childProcesses } from '../support/processes.ts';
 import { until } from '../support/until.ts';
 
@@ -16,11 +16,11 @@ export async function testNodeKilled(t: Test, cluster: Cluster): Promise<void> {
     if (victim === undefined) throw new Error(`${name} has no process`);
     process.kill(victim, 'SIGKILL');
     await pollApi('the container has restarted and is ready', async () => {
-      const now = (await podsOf(cluster)).find(({ metadata }) => metadata.name === name);
+      const now = (await listPods(cluster)).find(({ metadata }) => metadata.name === name);
       const status = now?.status?.containerStatuses?.[0];
       return status?.restartCount === 1 && status.ready;
     });
-    const now = (await podsOf(cluster)).find(({ metadata }) => metadata.name === name);
+    const now = (await listPods(cluster)).find(({ metadata }) => metadata.name === name);
     t.equal(now?.metadata.uid, pod?.metadata.uid, 'it is the same pod');
     t.equal(now?.status?.containerStatuses?.[0]?.lastState?.terminated?.exitCode, 128 + 9);
   });
@@ -39,7 +39,7 @@ export async function testNodeKilled(t: Test, cluster: Cluster): Promise<void> {
       const gone = new Set(lost.map(({ metadata }) => metadata.uid));
       let after: readonly Pod[] = [];
       await pollApi('three pods are ready, none of them a lost one', async () => {
-        after = (await podsOf(cluster)).filter(({ metadata }) => !gone.has(metadata.uid));
+        after = (await listPods(cluster)).filter(({ metadata }) => !gone.has(metadata.uid));
         return after.length === 3 && after.every((pod) => pod.spec?.nodeName !== 'node-1' && pod.status?.podIP);
       });
       after = await untilMoved(cluster, gone);
@@ -80,7 +80,7 @@ export async function testNodeKilled(t: Test, cluster: Cluster): Promise<void> {
 async function untilMoved(cluster: Cluster, gone: ReadonlySet<string | undefined>): Promise<readonly Pod[]> {
   let pods: readonly Pod[] = [];
   await pollApi('the moved pods are ready', async () => {
-    pods = await podsOf(cluster);
+    pods = await listPods(cluster);
     return pods.length === 3 && pods.every((pod) => !gone.has(pod.metadata.uid) && isReady(pod));
   });
   return pods;

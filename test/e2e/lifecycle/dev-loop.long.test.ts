@@ -6,7 +6,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
-import { busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
 import { programPath, skipWithout } from '../../tools/programs.ts';
@@ -92,7 +92,7 @@ await t.test('the development loop', whereAllowed, async (t) => {
       // The cluster's user can't read this user's cache directory.
       cpSync(join(programPath('tilt'), 'bin/tilt'), join(home, 'tilt'));
       symlinkSync(flotillaCommand, join(home, 'flotilla'));
-      await writeImageArchive(join(home, 'base.tar'), [{ name: 'busybox', layers: [await tarOf(busyboxEntries())] }]);
+      await writeImageArchive(join(home, 'base.tar'), [{ name: 'busybox', layers: [await packTar(busyboxEntries())] }]);
       await flotilla('image load base.tar');
       const tilt = spawn(join(home, 'tilt'), ['up', '--stream', '--port=0'], {
         ...options,

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
-import { activityOf } from '../support/processes.ts';
+import { readProcessActivity } from '../support/processes.ts';
 import { median } from '../support/timing.ts';
 
 /** About 80 are normal. It is 125 if kubelets and candidates don't coalesce their lease renewals, and members wake between heartbeats. */
@@ -16,7 +16,7 @@ const windows = sized({ small: 9, full: 25 });
 export async function testIdle(t: Test, cluster: Cluster): Promise<void> {
   const { pid, processes } = cluster.running();
   const pids = [pid, ...processes.map(({ name }) => cluster.pidOf(name))];
-  const wakeUps = (): number => pids.reduce((sum, one) => sum + activityOf(one).wakeUps, 0);
+  const wakeUps = (): number => pids.reduce((sum, one) => sum + readProcessActivity(one).wakeUps, 0);
   const rates: number[] = [];
   while (rates.length < windows) {
     const [before, startMs] = [wakeUps(), performance.now()];

@@ -3,7 +3,14 @@ import { nodes } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import { flotillaCommand } from '../support/cluster.ts';
-import { type MachineCluster, eventually, printedJoinString, isReady, membersOf, stateDirectory } from './machines.ts';
+import {
+  type MachineCluster,
+  eventually,
+  printedJoinString,
+  isReady,
+  describeMembers,
+  stateDirectory,
+} from './machines.ts';
 
 export async function testAssembly(t: Test, { hosts, servers, worker, api }: MachineCluster): Promise<void> {
   const [a] = servers;
@@ -19,7 +26,7 @@ export async function testAssembly(t: Test, { hosts, servers, worker, api }: Mac
       labeled.map(({ metadata }) => metadata.name),
       ['a', 'b', 'c'],
     );
-    t.same(await membersOf(a), ['a voter', 'b voter', 'c voter']);
+    t.same(await describeMembers(a), ['a voter', 'b voter', 'c voter']);
     t.match(a.daemon.output(), /using the address 192\.0\.2\.11 of eth0, which has the default route/);
     t.match(servers.map(({ daemon }) => daemon.output()).join(), 'tolerates the failure of 1 server');
   });

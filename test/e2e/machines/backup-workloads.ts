@@ -1,7 +1,7 @@
 /** The workloads of the backup test: the recipes of docs/backups.md, and small ones whose hooks the test controls. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import { postgresImage } from '../workloads/postgres.ts';
 import { programEntries } from '../workloads/program-entries.ts';
 
@@ -15,7 +15,7 @@ while true; do sqlite3 -cmd '.timeout 60000' app.db 'insert into rows values (nu
 /** Writes one archive with the two images that the recipes name, and returns its path. */
 export async function writeRecipeImages(directory: string): Promise<string> {
   const postgres = await postgresImage();
-  const layers = [...postgres.layers, await tarOf(programEntries('/usr/bin/sqlite3'))];
+  const layers = [...postgres.layers, await packTar(programEntries('/usr/bin/sqlite3'))];
   const config = { Entrypoint: ['/bin/sh', '-c', sqliteWriter], Env: ['PATH=/bin:/usr/bin'] };
   const archive = join(directory, 'images.tar');
   await writeImageArchive(archive, [

@@ -9,7 +9,7 @@ import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { skipWithout } from '../../tools/programs.ts';
 import {
-  addressesOf,
+  machineAddresses,
   deployOnAllMachines,
   killLeadersApiServer,
   pauseLeaderAndWorker,
@@ -60,7 +60,7 @@ async function testFaults(t: Test): Promise<void> {
   await t.test(
     'a restart of each machine in turn, then of all servers, restarts no pod and fails no request',
     async (t) => {
-      const load = startHttpLoad(hosts, { addresses: addressesOf(machines) });
+      const load = startHttpLoad(hosts, { addresses: machineAddresses(machines) });
       for (const machine of machines) await restart(machine);
       await Promise.all(servers.map(restart));
       await delay(watchMs);

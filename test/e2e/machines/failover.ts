@@ -45,13 +45,13 @@ export async function restart(machine: Machine): Promise<void> {
 }
 
 /** The server whose controller manager leads. */
-export async function leaderOf({ api, servers }: MachineCluster): Promise<Machine> {
+export async function findLeadingServer({ api, servers }: MachineCluster): Promise<Machine> {
   const { spec } = await api.resource(leases).get({ namespace: 'kube-system', name: 'kube-controller-manager' });
   return servers.find(({ host }) => spec?.holderIdentity === `controllers-${host.name}`) ?? servers[0];
 }
 
 export async function pauseLeaderAndWorker(cluster: MachineCluster): Promise<void> {
-  for (const { host } of [await leaderOf(cluster), cluster.worker]) {
+  for (const { host } of [await findLeadingServer(cluster), cluster.worker]) {
     const resume = await host.pause();
     await delay(5_000);
     await resume();
@@ -59,11 +59,11 @@ export async function pauseLeaderAndWorker(cluster: MachineCluster): Promise<voi
 }
 
 export async function killLeadersApiServer(cluster: MachineCluster): Promise<void> {
-  const victim = await leaderOf(cluster);
+  const victim = await findLeadingServer(cluster);
   await victim.host.sh(`kill -9 ${victim.processOf('control-plane')?.pid}`);
 }
 
-export function addressesOf(machines: readonly Machine[]): readonly string[] {
+export function machineAddresses(machines: readonly Machine[]): readonly string[] {
   return machines.map(({ host }) => host.address);
 }
 
@@ -80,12 +80,12 @@ export interface PowerLoss {
 /** `web` must have a pod on each machine. The victim stays off. */
 export async function cutLeadersPower(cluster: MachineCluster): Promise<PowerLoss> {
   const machines = [...cluster.servers, cluster.worker];
-  const victim = await leaderOf(cluster);
+  const victim = await findLeadingServer(cluster);
   const survivors = machines.filter((machine) => machine !== victim);
   const [survivor = victim] = survivors;
   const api = await adminClient(cluster.hosts, survivor);
   const startMs = performance.now();
-  const load = startHttpLoad(cluster.hosts, { addresses: addressesOf(survivors) });
+  const load = startHttpLoad(cluster.hosts, { addresses: machineAddresses(survivors) });
   try {
     await victim.host.powerOff();
     await eventually('the pods are Ready elsewhere', async () => {

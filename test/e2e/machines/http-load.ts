@@ -1,6 +1,6 @@
 /** Requests from outside the cluster to the LoadBalancer of `web`, each on a new connection. */
 import { get } from 'node:http';
-import { messageOf, timeoutSignal } from '@flotilla/base';
+import { errorMessageOf, timeoutSignal } from '@flotilla/base';
 import type { Hosts } from '../../hosts/hosts.ts';
 import { webPort } from './web-workload.ts';
 
@@ -41,7 +41,7 @@ export function startHttpLoad(
     const atMs = performance.now();
     for (const address of addresses) {
       const request = ask(address).catch((error: unknown) =>
-        failures.push({ address, atMs, reason: messageOf(error) }),
+        failures.push({ address, atMs, reason: errorMessageOf(error) }),
       );
       pending.add(request);
       void request.then(() => pending.delete(request));

@@ -76,7 +76,7 @@ export async function startMachineCluster(hosts: Hosts): Promise<MachineCluster>
 }
 
 /** The store's members as `NAME voter` or `NAME learner`, sorted. One that has not started has no name. */
-export async function membersOf({ host }: Pick<Machine, 'host'>): Promise<readonly string[]> {
+export async function describeMembers({ host }: Pick<Machine, 'host'>): Promise<readonly string[]> {
   const list = await host.sh(`. ${stateDirectory}/etcdctl.env; etcdctl member list -w json`);
   const { members } = JSON.parse(list) as { members: { name?: string; isLearner?: boolean }[] };
   return members.map(({ name = '', isLearner = false }) => `${name} ${isLearner ? 'learner' : 'voter'}`).sort();

@@ -8,7 +8,7 @@ import {
   type MachineCluster,
   eventually,
   isReady,
-  membersOf,
+  describeMembers,
   nodeNames,
   sleeperPid,
   startSleeper,
@@ -44,19 +44,19 @@ export async function testOperations(t: Test, { servers, worker, api }: MachineC
 
   await t.test('with a dead server, only that one can be removed', fullSizeOnly, async (t) => {
     await c.host.powerOff();
-    await eventually('the other two serve', async () => (await membersOf(a)).length === 3);
+    await eventually('the other two serve', async () => (await describeMembers(a)).length === 3);
     t.match(await b.host.flotilla('leave'), { code: 1, stderr: /would depend on c, which does not answer/ });
     t.match(await a.host.flotilla('node', 'remove', 'a'), { code: 1, stderr: /a is this machine/ });
     t.match(await a.host.flotilla('node', 'remove', 'x'), { code: 1, stderr: /there is no node x/ });
     t.match(await a.host.flotilla('node', 'remove', 'c'), { code: 0, stdout: /2 voters, and tolerates no failure/ });
-    t.same(await membersOf(a), ['a voter', 'b voter']);
+    t.same(await describeMembers(a), ['a voter', 'b voter']);
     t.notMatch(await a.host.sh('flotilla get pods'), 'sleeper-c');
   });
 
   await t.test('a server leaves, and the last one only by force', fullSizeOnly, async (t) => {
     t.match(await b.host.flotilla('leave'), { code: 0 });
     t.equal(await tracesOn(b.host), '');
-    t.same(await membersOf(a), ['a voter']);
+    t.same(await describeMembers(a), ['a voter']);
     t.match(await a.host.flotilla('leave'), { code: 1, stderr: /a is the last server/ });
     t.match(await a.host.flotilla('leave', '--force'), { code: 0 });
     t.notOk(existsSync(a.host.path(`${stateDirectory}/pki`)));

@@ -8,7 +8,7 @@ import {
   adminClient,
   eventually,
   isReady,
-  membersOf,
+  describeMembers,
   printedJoinString,
   startMachine,
   stateDirectory,
@@ -113,7 +113,7 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
     const recover = a.host.start(['flotilla', 'recover', '--foreground']);
     const [, keptIn = ''] = await recover.printed(/revocations included[^]*Its old data is in (\S+)\.\n/);
     t.match(await a.host.sh('ls "$1"', keptIn), /log/);
-    t.same(await membersOf(a), ['a voter']);
+    t.same(await describeMembers(a), ['a voter']);
     t.not(await clusterId(a), firstId);
     const recovered = await adminClient(hosts, a);
     t.ok(await has(recovered, 'after-the-backup'));
@@ -126,7 +126,7 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
     await eventually('the old servers have a quorum', async () => (await mark(old, 'in-the-old-cluster')) > 0);
     t.notOk(await has(recovered, 'in-the-old-cluster'));
     t.notOk(await has(old, 'recovered'));
-    t.same(await membersOf(a), ['a voter']);
+    t.same(await describeMembers(a), ['a voter']);
 
     await a.host.powerOff();
     await worker.daemon.stop();

@@ -14,7 +14,7 @@ import {
   adminClient,
   createToken,
   eventually,
-  membersOf,
+  describeMembers,
   nodeNames,
   printedJoinString,
   sleeperPid,
@@ -90,7 +90,7 @@ scenario(
       t.equal(await daemon.exited, 1);
       t.match(daemon.output(), cause);
       t.same(
-        [await membersOf(a), await nodeNames(api), await tracesOn(host)],
+        [await describeMembers(a), await nodeNames(api), await tracesOn(host)],
         [['a voter'], ['a'], ''],
         daemon.output(),
       );
@@ -120,10 +120,10 @@ scenario(
     }
     const b = await started(host, 'join', token);
     t.match(b.daemon.output(), /1 voter and 1 learner, and tolerates no failure/);
-    t.same(await membersOf(a), ['a voter', 'b learner']);
+    t.same(await describeMembers(a), ['a voter', 'b learner']);
 
     t.match(await first.flotilla('leave'), { code: 0 }, 'the only voter hands over to the learner');
-    t.same(await membersOf(b), ['b voter']);
+    t.same(await describeMembers(b), ['b voter']);
   },
 );
 
@@ -155,21 +155,21 @@ scenario('servers whose addresses change come back, and a worker returns by join
   await eventually('the store has its new URL', async () =>
     (await second.sh(`. ${stateDirectory}/etcdctl.env; etcdctl member list`)).includes('https://192.0.2.51:2380'),
   );
-  t.same(await membersOf(b), ['a voter', 'b voter', 'c voter']);
+  t.same(await describeMembers(b), ['a voter', 'b voter', 'c voter']);
 });
 
 scenario('five servers are five voters, and tolerate the loss of two', fullSizeOnly, async (t, hosts) => {
   const a = await started(await hosts.add('a'), 'init');
   const join = async (name: string) => started(await hosts.add(name), 'join', await createToken(a, 'server'));
   const [b] = await Promise.all([join('b'), join('c'), join('d')]);
-  t.equal((await membersOf(a)).filter((member) => member.endsWith('learner')).length, 1, 'four are three voters');
+  t.equal((await describeMembers(a)).filter((member) => member.endsWith('learner')).length, 1, 'four are three voters');
   const e = await join('e');
   t.match(e.daemon.output(), '5 voters, and tolerates the failure of 2 servers');
 
   await Promise.all([a.host.powerOff(), b.host.powerOff()]);
   await eventually('the other three take a write', async () => (await createToken(e, 'server')) !== '');
   for (const name of ['a', 'b']) await e.host.sh('flotilla node remove --force "$1"', name);
-  t.same(await membersOf(e), ['c voter', 'd voter', 'e voter']);
+  t.same(await describeMembers(e), ['c voter', 'd voter', 'e voter']);
 });
 
 scenario('one server', { skip: missingTools('cc') }, async (t, hosts) => {
@@ -256,7 +256,7 @@ scenario('a cluster runs on an existing etcd, over TLS', { skip: missingTools('e
     await first.sh('echo secret >"$2"; flotilla backup "$1" <"$2"', backup, passphrase);
     await first.powerOff();
     const restored = await started(second, 'restore', backup, `--passphrase-file=${passphrase}`);
-    t.same(await membersOf(restored), ['b voter'], 'its backup is restored to a store of its own');
+    t.same(await describeMembers(restored), ['b voter'], 'its backup is restored to a store of its own');
     const { data } = await (await adminClient(hosts, restored)).resource(secrets).get(secret.metadata);
     t.same(data, { password: 'c2VjcmV0' });
   });

@@ -6,7 +6,12 @@ import { pipeline } from 'node:stream';
 import { type Pod, configMaps, nodes, pods, secrets } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { createSocketFactory } from '@flotilla/linux';
-import { busyboxEntries, openPrivateRegistry, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import {
+  busyboxEntries,
+  openPrivateRegistry,
+  packTar,
+  writeImageArchive,
+} from '@flotilla/oci/test/support/image-bench';
 import type { Test } from 'tap';
 import { type Machine, type MachineCluster, eventually, isReady, stateDirectory } from './machines.ts';
 
@@ -17,9 +22,9 @@ const blobs = `${stateDirectory}/shared-images/blobs/sha256`;
 export async function testSharedImages(t: Test, cluster: MachineCluster, onContainerd: Machine): Promise<void> {
   const { servers, worker, api } = cluster;
   const [a, b, c] = servers;
-  const base = await tarOf(busyboxEntries());
+  const base = await packTar(busyboxEntries());
   const load = async ({ host }: Machine, name: string, version: string, ...flags: string[]): Promise<string> => {
-    const layers = [base, await tarOf([{ name: 'version', text: version }])];
+    const layers = [base, await packTar([{ name: 'version', text: version }])];
     await writeImageArchive(host.path('/var/lib/image.tar'), [{ name, layers }]);
     return host.sh('flotilla image load /var/lib/image.tar "$@"', ...flags);
   };

@@ -5,7 +5,7 @@ import { type Pod, configMaps, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { sharedImageKey, sharedImagesMap } from '@flotilla/oci';
-import { busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import { sourceFile } from '../../hosts/commands.ts';
 import { busyboxImage } from '../../hosts/containers.ts';
 import type { Host } from '../../hosts/host.ts';
@@ -56,7 +56,7 @@ async function startSlowPod(api: ApiClient, host: Host) {
  */
 async function testDiskPressure(t: Test, api: ApiClient, host: Host, listImages: () => Promise<string>): Promise<void> {
   const [listed, unlisted] = ['localhost/listed:1', 'localhost/unlisted:1'];
-  const base = await tarOf(busyboxEntries());
+  const base = await packTar(busyboxEntries());
   const images = [listed, unlisted].map((name) => ({ name, layers: [base], config: { Env: [`NAME=${name}`] } }));
   await writeImageArchive(host.path('/var/lib/images.tar'), images);
   await host.sh('flotilla image load /var/lib/images.tar');
@@ -82,7 +82,7 @@ async function testDiskPressure(t: Test, api: ApiClient, host: Host, listImages:
 }
 
 async function writeOwnImage(host: Host): Promise<string> {
-  const layers = [await tarOf([{ name: 'own', text: 'own' }])];
+  const layers = [await packTar([{ name: 'own', text: 'own' }])];
   await writeImageArchive(host.path('/var/lib/own.tar'), [{ name: 'localhost/own:1', layers }]);
   return '/var/lib/own.tar';
 }

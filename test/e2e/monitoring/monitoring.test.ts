@@ -5,7 +5,7 @@ import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { isRoot } from '@flotilla/runtime/test/support/other-users';
 import t from 'tap';
 import { skipWithout } from '../../tools/programs.ts';
-import { clientOf, kubectlOutput, pollApi } from '../support/objects.ts';
+import { adminClient, kubectlOutput, pollApi } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { testPrometheus } from './prometheus.ts';
 import { scrape, startMonitored } from './targets.ts';
@@ -36,7 +36,7 @@ function shapeOf(page: string, name: string) {
 t.test('monitoring', { skip: missingTools('kubectl') }, async (t) => {
   const monitored = await startMonitored(t, sized({ small: 'process', full: 'sandbox' }));
   const { cluster, targets } = monitored;
-  const client = await clientOf(cluster);
+  const client = await adminClient(cluster);
   await pollApi('one Job is complete and the other runs', async () => {
     const { status } = await client.resource(jobs).get({ namespace: 'default', name: 'short' });
     const { items } = await client.resource(pods).list({ fieldSelector: 'status.phase=Running' });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { stringify } from 'yaml';
 import { addOnProgram } from '../../tools/programs.ts';
-import { outputOf, tryFetchText } from '../support/objects.ts';
+import { runScriptInPod, tryFetchText } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 import { usedCgroupSeries, usedSeries } from './kube-prometheus.ts';
 import { type Monitored, freePorts, verifiable } from './targets.ts';
@@ -109,7 +109,7 @@ export async function testPrometheus(t: Test, monitored: Monitored): Promise<voi
   // Rates need activity between two scrapes.
   let round = 0;
   const isComplete = async (): Promise<boolean> => {
-    await outputOf(cluster, `lookup-${round++}`, 'getent ahostsv4 kubernetes.default');
+    await runScriptInPod(cluster, `lookup-${round++}`, 'getent ahostsv4 kubernetes.default');
     await cluster.kubectl('expose', 'pod', `lookup-${round - 1}`, '--port=80');
     missing = await withoutResult();
     return missing.length === 0 || round === 12;

@@ -11,7 +11,7 @@ import { text } from 'node:stream/consumers';
 import { nodes } from '@flotilla/api';
 import { childCgroup, createCgroup, delegatedCgroup, removeCgroup, writeCgroupFile } from '@flotilla/linux';
 import { type Cluster, type Teardown, longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
-import { apply, clientOf, kubectlOutput, serviceUrl } from '../support/objects.ts';
+import { apply, adminClient, kubectlOutput, serviceUrl } from '../support/objects.ts';
 
 export interface Monitored {
   readonly cluster: Cluster;
@@ -125,7 +125,7 @@ export async function startMonitored(t: Teardown, kind: 'process' | 'sandbox' | 
     ? job('long', `${write}; sleep 3600`, [{ name: 'data', mountPath: '/data' }])
     : job('long', 'sleep 3600');
   await apply(cluster, ...rights, definition, ...localVolume(disk ?? cluster.directory), job('short', 'true'), long);
-  const { status } = await (await clientOf(cluster)).resource(nodes).get({ name: 'node-1' });
+  const { status } = await (await adminClient(cluster)).resource(nodes).get({ name: 'node-1' });
   const node = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '';
   const reach = async (name: string, address: string, port = 0): Promise<string> =>
     isSandbox ? publish(cluster, { name, address, port }) : `${address}:${port}`;

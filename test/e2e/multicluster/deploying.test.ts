@@ -41,7 +41,7 @@ const app = (kind: string, metadata: KubeObject['metadata'], spec: object) => ({
   spec,
 });
 const subscription = (name: string, ...feeds: readonly KubeObject[]) =>
-  app('Subscription', { ...web, name }, { subscribers: [{ clusterAffinity: {} }], feeds: feeds.map(apps.feedOf) });
+  app('Subscription', { ...web, name }, { subscribers: [{ clusterAffinity: {} }], feeds: feeds.map(apps.toFeed) });
 const secret = (namespace: string) => ({
   apiVersion: 'v1',
   kind: 'Secret',
@@ -171,7 +171,10 @@ t.test('a parent', { skip: missingTools('kubectl') || skipWithout('kubernetes') 
     await t.rejects(tenant.resource({ ...shadow(clusterRoles), namespaced: true }).list(web), /could not find/);
     await t.rejects(write(subscription('own', secret('bank'))), /outside the Subscription's namespace/);
     await t.rejects(write(subscription('own', secret(''))), /outside the Subscription's namespace/);
-    await t.rejects(write({ ...apps.manifestOf('secrets', secret('bank')), metadata: web }), /belong in the namespace/);
+    await t.rejects(
+      write({ ...apps.buildManifest('secrets', secret('bank')), metadata: web }),
+      /belong in the namespace/,
+    );
     await t.rejects(
       write(subscription('own', { apiVersion: clusterRoles.apiVersion, kind: 'RoleBinding', metadata: web })),
       /RoleBinding, ResourceQuota/,
@@ -265,7 +268,7 @@ t.test('a parent', { skip: missingTools('kubectl') || skipWithout('kubernetes') 
     });
     const values = (value: string) =>
       app('Globalization', web, {
-        feed: apps.feedOf(chart),
+        feed: apps.toFeed(chart),
         overridePolicy: 'ApplyNow',
         overrides: [{ type: 'Helm', value }],
       });

@@ -5,7 +5,7 @@ import { fullSizeOnly, fullSizeOnlyUnless } from '@flotilla/base/test/support/te
 import { listChildren } from '@flotilla/multicluster';
 import t from 'tap';
 import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
-import { eventually, membersOf, stateDirectory } from '../machines/machines.ts';
+import { eventually, describeMembers, stateDirectory } from '../machines/machines.ts';
 import { checkMedianTime } from '../support/timing.ts';
 import { missingTools } from '../support/tools.ts';
 import { type ChildName, type Server, childNames, startFleet, withPods } from './fleet.ts';
@@ -112,7 +112,9 @@ t.test('a parent and three children', { skip: controlPlaneMissing() || missingTo
   });
 
   await t.test('the children move on from a server that loses power, and none is lost', fullSizeOnly, async (t) => {
-    await eventually('all servers vote', async () => (await membersOf(first)).every((one) => one.endsWith('voter')));
+    await eventually('all servers vote', async () =>
+      (await describeMembers(first)).every((one) => one.endsWith('voter')),
+    );
     const before = await generations(second);
     await first.host.powerOff();
     await untilReplicas(second, shares);

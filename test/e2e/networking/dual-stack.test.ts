@@ -4,7 +4,7 @@ import t from 'tap';
 import type { EndpointSlice, Node, Service } from '@flotilla/api';
 import { trySandbox } from '@flotilla/runtime';
 import { exampleManifest, longTimeouts, startCluster } from '../support/cluster.ts';
-import { apply, outputOf, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
+import { apply, runScriptInPod, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
@@ -42,7 +42,7 @@ t.test('a dual-stack cluster', { skip }, async (t) => {
       t.equal(status?.hostIPs?.length, 2);
     }
     const asked = pods.map(({ status }) => `curl -s http://[${status?.podIPs?.[1]?.ip}]:8080/`).join('; ');
-    const answers = await outputOf(cluster, 'visitor', asked);
+    const answers = await runScriptInPod(cluster, 'visitor', asked);
     t.same(
       answers.trim().split('\n'),
       pods.map(({ metadata }) => `hello from ${metadata.name}`),
@@ -63,7 +63,7 @@ t.test('a dual-stack cluster', { skip }, async (t) => {
     });
     const script =
       'until curl -s -6 http://web:8080/; do :; done; curl -s -4 http://web:8080/; getent ahostsv6 web; getent ahostsv4 web';
-    const lines = (await outputOf(cluster, 'asker', script)).trim().split('\n');
+    const lines = (await runScriptInPod(cluster, 'asker', script)).trim().split('\n');
     t.match(lines.slice(0, 2).join(), /^hello from web-[\w-]+,hello from web-[\w-]+$/);
     const found = new Set(lines.slice(2).map((line) => line.split(/\s+/u)[0]));
     t.same(found, new Set([six, four]));
@@ -98,9 +98,9 @@ t.test('a dual-stack cluster', { skip }, async (t) => {
     });
     const places = pods[0]?.status?.podIPs?.map(({ ip }) => (ip.includes(':') ? `[${ip}]` : ip)) ?? [];
     const refused = places.map((place) => `while curl -s -m 1 http://${place}:8080/ >/dev/null; do sleep 0.1; done`);
-    t.equal(await outputOf(cluster, 'stranger', [...refused, 'echo refused'].join('; ')), 'refused\n');
+    t.equal(await runScriptInPod(cluster, 'stranger', [...refused, 'echo refused'].join('; ')), 'refused\n');
     const admitted = places.map((place) => `until curl -s -m 1 http://${place}:8080/; do :; done`);
-    t.match(await outputOf(cluster, 'friend', admitted.join('; ')), /^(hello from web-[\w-]+\n){2}$/);
+    t.match(await runScriptInPod(cluster, 'friend', admitted.join('; ')), /^(hello from web-[\w-]+\n){2}$/);
   });
 
   await t.test('the usual rule for DNS lets a pod ask the servers, although they are no pods', async (t) => {
@@ -120,6 +120,6 @@ t.test('a dual-stack cluster', { skip }, async (t) => {
     });
     // The rules are in force once the API server is out of reach.
     const isolated = 'while curl -sk -m 1 https://$KUBERNETES_SERVICE_HOST/ >/dev/null; do sleep 0.1; done';
-    t.match(await outputOf(cluster, 'confined', `${isolated}; getent ahostsv4 web`), /^10\.\d+\.\d+\.\d+ /);
+    t.match(await runScriptInPod(cluster, 'confined', `${isolated}; getent ahostsv4 web`), /^10\.\d+\.\d+\.\d+ /);
   });
 });

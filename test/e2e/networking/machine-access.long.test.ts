@@ -8,7 +8,7 @@ import { parseAllDocuments } from 'yaml';
 import { trySandbox } from '@flotilla/runtime';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { exampleManifest, longTimeouts, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
-import { outputOf, tryFetchText, untilReady } from '../support/objects.ts';
+import { runScriptInPod, tryFetchText, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
@@ -103,7 +103,7 @@ for name in ["web", "further"]:
     while True:
         try: print(urllib.request.urlopen(f"http://{name}/", timeout=5).read().decode(), end=""); break
         except OSError: time.sleep(0.1)`;
-    t.match(await outputOf(cluster, 'python', `${python} -c '${program}'`), /^(hello from web-[\w-]+\n){2}$/);
+    t.match(await runScriptInPod(cluster, 'python', `${python} -c '${program}'`), /^(hello from web-[\w-]+\n){2}$/);
   });
 
   await t.test('a host port answers on 127.0.0.1 by each pod that holds it, one on each node', async (t) => {

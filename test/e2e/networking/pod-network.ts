@@ -8,7 +8,7 @@ import { networkInterfaces } from 'node:os';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import { type Cluster, exampleManifest } from '../support/cluster.ts';
-import { apply, fetchText, outputOf, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
+import { apply, fetchText, runScriptInPod, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
@@ -28,7 +28,7 @@ export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<
     const places = pods.map(({ spec, status }) => `${spec.nodeName} ${status?.podIP?.replace(/\.\d+$/, '')}`);
     t.same(new Set(places), new Set(['node-1 10.244.0', 'node-2 10.244.1']));
     const asked = pods.map(({ status }) => `curl -s http://${status?.podIP}:8080/`).join('; ');
-    const answers = await outputOf(cluster, 'visitor', asked);
+    const answers = await runScriptInPod(cluster, 'visitor', asked);
     t.same(
       answers.trim().split('\n'),
       pods.map(({ metadata }) => `hello from ${metadata.name}`),
@@ -37,7 +37,7 @@ export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<
 
   await t.test('a pod reaches services and the API server', async (t) => {
     const { stdout: address } = await cluster.kubectl('get', 'service', 'web', '-o', 'jsonpath={.spec.clusterIP}');
-    const output = await outputOf(
+    const output = await runScriptInPod(
       cluster,
       'client',
       `curl -s http://${address}:8080/; curl -sk https://10.96.0.1/healthz`,
@@ -51,17 +51,20 @@ export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<
     await once(server, 'listening');
     t.teardown(() => server.close());
     const { port } = server.address() as AddressInfo;
-    t.equal(await outputOf(cluster, 'egress', `curl -s http://${host}:${port}/`), 'from outside');
+    t.equal(await runScriptInPod(cluster, 'egress', `curl -s http://${host}:${port}/`), 'from outside');
   });
 
   await t.test('a closed port of this machine refuses a pod', needsAddress, async (t) => {
-    t.match(await outputOf(cluster, 'waiter', `bash -c '</dev/tcp/${host}/1' && echo open`), /Connection refused\n$/);
+    t.match(
+      await runScriptInPod(cluster, 'waiter', `bash -c '</dev/tcp/${host}/1' && echo open`),
+      /Connection refused\n$/,
+    );
   });
 
   await t.test('a pod reaches a load balancer at its external IP, and keeps its own loopback', async (t) => {
     const { hostname } = new URL(await serviceUrl(cluster));
     const script = `for at in ${hostname}:8080 ${hostname}:81 127.0.0.1:8080; do curl -s $at; echo $?; done`;
-    t.match(await outputOf(cluster, 'customer', script), /^hello from web-[\w-]+\n0\n7\n7\n$/);
+    t.match(await runScriptInPod(cluster, 'customer', script), /^hello from web-[\w-]+\n0\n7\n7\n$/);
     const overrides = JSON.stringify({ spec: { hostNetwork: true } });
     const command = ['curl', '-s', `${hostname}:8080`];
     await cluster.kubectl(
@@ -86,13 +89,13 @@ export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<
     t.teardown(() => server.close());
     // Another subject has an egress policy, so a new pod's packets are dropped until the proxy knows its address.
     const ask = `exec 3<>/dev/udp/${host}/${server.address().port}; while echo pod; do sleep 0.5; done >&3 & head -c 10 <&3`;
-    t.equal(await outputOf(cluster, 'caller', `bash -c '${ask}'`), 'heard pod\n');
+    t.equal(await runScriptInPod(cluster, 'caller', `bash -c '${ask}'`), 'heard pod\n');
   });
 
   await t.test('a pod finds services by name, and a node port answers on this machine', async (t) => {
     const { stdout: address } = await cluster.kubectl('get', 'service', 'web', '-o', 'jsonpath={.spec.clusterIP}');
     const names = ['web', 'web.default', 'web.default.svc.cluster.local'];
-    const output = await outputOf(
+    const output = await runScriptInPod(
       cluster,
       'asker',
       `for name in ${names.join(' ')}; do getent hosts $name; done; curl -s http://web:8080/; getent hosts nobody || echo nobody`,
@@ -113,7 +116,7 @@ export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<
 
   await t.test('dig finds the port of a service, over UDP and TCP', { skip: missingTools('dig') }, async (t) => {
     const ask = 'dig +short +tries=30 $way SRV _http._tcp.web.default.svc.cluster.local';
-    const output = await outputOf(cluster, 'digger', `for way in +notcp +tcp; do ${ask}; done`);
+    const output = await runScriptInPod(cluster, 'digger', `for way in +notcp +tcp; do ${ask}; done`);
     t.equal(output.match(/ 8080 web\.default\.svc\.cluster\.local\.$/gm)?.length, 2, output);
   });
 
@@ -143,8 +146,11 @@ export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<
     await apply(cluster, policy);
     // Each waits for what is to come: for rules that are not there yet, and for its own address to be let in.
     const refused = 'while curl -s -m 1 http://web:8080/ >/dev/null; do sleep 0.1; done; echo refused';
-    t.equal(await outputOf(cluster, 'stranger', refused), 'refused\n');
-    t.match(await outputOf(cluster, 'friend', 'until curl -s -m 1 http://web:8080/; do :; done'), /^hello from web-/);
+    t.equal(await runScriptInPod(cluster, 'stranger', refused), 'refused\n');
+    t.match(
+      await runScriptInPod(cluster, 'friend', 'until curl -s -m 1 http://web:8080/; do :; done'),
+      /^hello from web-/,
+    );
     await cluster.kubectl('delete', 'networkpolicy', 'friends');
     await untilReady(cluster, 3);
   });

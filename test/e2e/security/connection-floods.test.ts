@@ -10,7 +10,7 @@ import { trySandbox } from '@flotilla/runtime';
 import t, { type Test } from 'tap';
 import { machineAddress } from '../networking/pod-network.ts';
 import { type Cluster, longTimeouts, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
-import { fetchText, kubectlOutput, outputOf, pollApi, serviceUrl, tryFetchText } from '../support/objects.ts';
+import { fetchText, kubectlOutput, runScriptInPod, pollApi, serviceUrl, tryFetchText } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 
 const descriptors = 512;
@@ -42,7 +42,7 @@ async function flood(t: Test, file: string, args: readonly string[]): Promise<nu
 
 async function assertServes(t: Test, cluster: Cluster, name: string): Promise<void> {
   t.ok(readdirSync(`/proc/${cluster.running().pid}/fd`).length < descriptors, 'descriptors are left');
-  t.equal(await outputOf(cluster, name, 'curl -sk https://kubernetes.default/healthz'), 'ok', 'a new pod runs');
+  t.equal(await runScriptInPod(cluster, name, 'curl -sk https://kubernetes.default/healthz'), 'ok', 'a new pod runs');
   t.notMatch(cluster.printed(), 'EMFILE');
 }
 
@@ -117,7 +117,7 @@ t.test('no flood of connections takes the cluster down', { skip }, async (t) => 
     t.equal(held, descriptors / 16, 'the pod has its share of egress');
     await assertServes(t, cluster, 'after-pod');
     t.equal(
-      await outputOf(cluster, 'neighbor', `bash -c '</dev/tcp/${outside.replace(':', '/')}' && echo open`),
+      await runScriptInPod(cluster, 'neighbor', `bash -c '</dev/tcp/${outside.replace(':', '/')}' && echo open`),
       'open\n',
     );
   });

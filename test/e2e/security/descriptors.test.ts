@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
 import { parse, stringify } from 'yaml';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
@@ -72,7 +72,7 @@ function unlessGone<T>(read: () => readonly T[]): readonly T[] {
   try {
     return read();
   } catch (error) {
-    if (['ENOENT', 'ESRCH'].includes(codeOf(error) ?? '')) return [];
+    if (['ENOENT', 'ESRCH'].includes(errorCodeOf(error) ?? '')) return [];
     throw error;
   }
 }

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 
@@ -19,8 +19,8 @@ async function shortcutsAt(address: string, files: Readonly<Record<'certificate'
   await once(socket, 'secureConnect');
   const isResumed = socket.isSessionReused();
   const renegotiation = await new Promise((resolve) => {
-    socket.on('error', (error) => resolve(codeOf(error)));
-    socket.resume().renegotiate({}, (error) => resolve(error ? codeOf(error) : 'done'));
+    socket.on('error', (error) => resolve(errorCodeOf(error)));
+    socket.resume().renegotiate({}, (error) => resolve(error ? errorCodeOf(error) : 'done'));
   });
   for (const one of [first, socket]) one.destroy();
   return { isResumed, renegotiation };

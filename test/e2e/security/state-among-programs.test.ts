@@ -4,7 +4,7 @@ import t from 'tap';
 import { trySandbox } from '@flotilla/runtime';
 import { runAgain } from '@flotilla/runtime/test/support/other-users';
 import { smallCluster, startCluster } from '../support/cluster.ts';
-import { outputOf } from '../support/objects.ts';
+import { runScriptInPod } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 
 /** The test runs again in a mount namespace in which this directory is empty and open to all, and has the Node that runs the test. */
@@ -24,7 +24,7 @@ if (process.env['TMPDIR'] === place) {
     const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', env });
     mkdirSync(`${place}/home/.ssh`, { recursive: true });
     const search = `find ${place} -name '*.key' -o -name kubeconfig -o -name .ssh -o -name e2e.yaml; ls /node`;
-    t.equal(await outputOf(cluster, 'thief', search), `${cluster.directory}/e2e.yaml\nnode\n`);
+    t.equal(await runScriptInPod(cluster, 'thief', search), `${cluster.directory}/e2e.yaml\nnode\n`);
   });
 } else {
   const become = ['unshare', '--mount', 'sh', '-c', prepare, place];

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import type { Test } from 'tap';
 import { type Cluster, exampleManifest, flotillaCommand, runCommand } from '../support/cluster.ts';
 import { untilReady } from '../support/objects.ts';
@@ -20,7 +20,7 @@ async function answers(url: string, options: https.RequestOptions = {}): Promise
     return response.statusCode === 200;
   } catch (error) {
     // A server that is down or mistrusted would prove nothing.
-    if (!/^(ECONNRESET|EPIPE|ERR_SSL_\w*ALERT)/.test(codeOf(error) ?? '')) throw error;
+    if (!/^(ECONNRESET|EPIPE|ERR_SSL_\w*ALERT)/.test(errorCodeOf(error) ?? '')) throw error;
     return false;
   }
 }

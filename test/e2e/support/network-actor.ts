@@ -25,7 +25,7 @@ import {
   services,
 } from '@flotilla/api';
 import { type ResourceType, createMemoryServer } from '@flotilla/api-client';
-import { type Logger, codeOf, silentLogger } from '@flotilla/base';
+import { type Logger, errorCodeOf, silentLogger } from '@flotilla/base';
 import { type Proxy, type ProxyOptions, startProxy } from '@flotilla/proxy';
 import { sctpClient, sctpServer } from './sctp.ts';
 
@@ -142,12 +142,12 @@ async function ask(
   const silence = new Promise<string>((resolve) => setTimeout(resolve, patienceMs, 'silence'));
   if (transport === 'TCP') {
     const socket = connect({ host, port, localPort: clientPort, ...(from !== undefined && { localAddress: from }) });
-    const answer = text(socket).catch((error: unknown) => codeOf(error) ?? String(error));
+    const answer = text(socket).catch((error: unknown) => errorCodeOf(error) ?? String(error));
     return Promise.race([answer, silence]).finally(() => socket.destroy());
   }
   if (transport === 'UDP') {
     const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
-    const answer = once(socket, 'message').then(([message]) => String(message), codeOf);
+    const answer = once(socket, 'message').then(([message]) => String(message), errorCodeOf);
     socket.bind(clientPort).connect(port, host, () => socket.send('who is there?'));
     return Promise.race([answer, silence]).finally(() => socket.close());
   }

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type Pod, leases, pods, services } from '@flotilla/api';
 import { type ApiClient, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
-import { codeOf, timeoutSignal } from '@flotilla/base';
+import { errorCodeOf, timeoutSignal } from '@flotilla/base';
 import type { Cluster } from './cluster.ts';
 import { timeoutMs, until } from './until.ts';
 
@@ -14,7 +14,7 @@ import { timeoutMs, until } from './until.ts';
 const clients = new Map<string, ApiClient>();
 
 /** Returns the administrator's client. */
-export async function clientOf({ kubeconfig }: Cluster): Promise<ApiClient> {
+export async function adminClient({ kubeconfig }: Cluster): Promise<ApiClient> {
   const client =
     clients.get(kubeconfig) ?? createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest', timeoutMs });
   clients.set(kubeconfig, client);
@@ -40,9 +40,9 @@ export async function apply(cluster: Cluster, ...items: readonly object[]): Prom
   await kubectlOutput(cluster, 'apply', '-f', file);
 }
 
-export async function podsOf(cluster: Cluster, labelSelector = 'app=web'): Promise<readonly Pod[]> {
+export async function listPods(cluster: Cluster, labelSelector = 'app=web'): Promise<readonly Pod[]> {
   const { items } = await (
-    await clientOf(cluster)
+    await adminClient(cluster)
   )
     .resource(pods)
     .list({ namespace: cluster.namespace, labelSelector });
@@ -58,14 +58,14 @@ export function isReady({ metadata, status }: Pod): boolean {
 export async function untilReady(cluster: Cluster, count: number, selector?: string): Promise<readonly Pod[]> {
   let found: readonly Pod[] = [];
   await pollApi(`${count} pods are ready`, async () => {
-    found = await podsOf(cluster, selector);
+    found = await listPods(cluster, selector);
     return found.length === count && found.every(isReady);
   });
   return found;
 }
 
 /** The whole output of a pod that runs the script. */
-export async function outputOf(cluster: Cluster, name: string, script: string, image = 'none'): Promise<string> {
+export async function runScriptInPod(cluster: Cluster, name: string, script: string, image = 'none'): Promise<string> {
   await kubectlOutput(
     cluster,
     'run',
@@ -79,7 +79,7 @@ export async function outputOf(cluster: Cluster, name: string, script: string, i
     script,
   );
   await pollApi(`${name} has ended`, async () => {
-    const [pod] = await podsOf(cluster, `run=${name}`);
+    const [pod] = await listPods(cluster, `run=${name}`);
     return pod?.status?.phase === 'Succeeded' || pod?.status?.phase === 'Failed';
   });
   return kubectlOutput(cluster, 'logs', name);
@@ -87,7 +87,7 @@ export async function outputOf(cluster: Cluster, name: string, script: string, i
 
 /** The URL at which the service's load balancer answers on this machine. */
 export async function serviceUrl(cluster: Cluster, name = 'web'): Promise<string> {
-  const client = await clientOf(cluster);
+  const client = await adminClient(cluster);
   let address: string | undefined;
   let port: number | undefined;
   await pollApi('the service has an address', async () => {
@@ -115,14 +115,14 @@ export async function tryFetchText(url: string): Promise<string> {
   try {
     return await fetchText(url);
   } catch (error) {
-    if (['ECONNREFUSED', 'ECONNRESET', 'EPIPE'].includes(codeOf(error) ?? '')) return '';
+    if (['ECONNREFUSED', 'ECONNRESET', 'EPIPE'].includes(errorCodeOf(error) ?? '')) return '';
     throw error;
   }
 }
 
 /** Returns the holder of a component's Lease, or '' if there is none. */
-export async function leaderOf(cluster: Cluster, election: string): Promise<string> {
-  const client = await clientOf(cluster);
+export async function readLeaseHolder(cluster: Cluster, election: string): Promise<string> {
+  const client = await adminClient(cluster);
   try {
     const { spec } = await client.resource(leases).get({ namespace: 'kube-system', name: election });
     return spec?.holderIdentity ?? '';
@@ -136,7 +136,7 @@ export async function leaderOf(cluster: Cluster, election: string): Promise<stri
 export async function untilLed(cluster: Cluster, election: string, otherThan = ''): Promise<string> {
   let leader = '';
   await pollApi(`${election} is led`, async () => {
-    leader = await leaderOf(cluster, election);
+    leader = await readLeaseHolder(cluster, election);
     return leader !== '' && leader !== otherThan;
   });
   return leader;

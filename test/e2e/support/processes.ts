@@ -35,7 +35,7 @@ export interface Activity {
 }
 
 /** Since the process began. Threads that have ended count no more. Linux only. */
-export function activityOf(pid: number): Activity {
+export function readProcessActivity(pid: number): Activity {
   const tasks = `/proc/${pid}/task`;
   const cpuMs = readdirSync(tasks).reduce((sum, thread) => sum + cpuMsOf(`${tasks}/${thread}`), 0);
   const [, wakeUps] = /^voluntary_ctxt_switches:\s+(\d+)$/m.exec(readFileSync(`${tasks}/${pid}/status`, 'utf8')) ?? [];

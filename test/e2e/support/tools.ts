@@ -21,7 +21,7 @@ export function kubectlBinaries(): readonly string[] {
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
 /** The path at which `make` puts a release of Node, such as `24` or `20.15.0`. */
-export function nodeOf(release: string): string {
+export function nodeBinaryPath(release: string): string {
   return join(root, `.node/${release}/bin/node`);
 }
 
@@ -29,6 +29,6 @@ export function nodeOf(release: string): string {
 export function oldestNode(): string | undefined {
   const version = /Node (\d+\.\d+) or newer/.exec(readFileSync(join(root, 'README.md'), 'utf8'))?.[1];
   if (version === undefined) throw new Error('README.md does not say which Node is the oldest');
-  const path = nodeOf(`${version}.0`);
+  const path = nodeBinaryPath(`${version}.0`);
   return existsSync(path) ? path : undefined;
 }

@@ -2,7 +2,7 @@
  * A stream of writes through an etcd client: one in flight, a new key each, the next as soon as the last is answered. Whoever
  * disturbs the store meanwhile learns from it what was acknowledged and how long nothing was.
  */
-import { codeOf, markHandled } from '@flotilla/base';
+import { errorCodeOf, markHandled } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 
 export interface WriteStream {
@@ -44,7 +44,7 @@ export function startWriteStream(client: EtcdClient, options: WriteStreamOptions
         acknowledged.push(key);
         timesMs.push(performance.now());
       } catch (error) {
-        if (!passing.has(codeOf(error))) throw error;
+        if (!passing.has(errorCodeOf(error))) throw error;
         // A refusal may come at once: whoever refuses must not be kept busy by that.
         await new Promise((resolve) => setTimeout(resolve, 1));
       }

@@ -1,12 +1,12 @@
 /** The add-on `capacity` as a user meets it: real pods, metrics, quotas and budgets. `reclamation.ts` has the part that takes hours. */
 import { readFileSync } from 'node:fs';
 import { type Container, type Pod, events, nodes, pods, resourceQuotas } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
-import { batchAmountsIn, recommendationOf, verticalPodAutoscalers } from '@flotilla/capacity';
+import { errorMessageOf } from '@flotilla/base';
+import { batchAmountsIn, findRecommendation, verticalPodAutoscalers } from '@flotilla/capacity';
 import type { Test } from 'tap';
 import { parse } from 'yaml';
 import type { Cluster } from '../support/cluster.ts';
-import { apply, kubectlOutput, clientOf, isReady, podsOf, pollApi, untilReady } from '../support/objects.ts';
+import { apply, kubectlOutput, adminClient, isReady, listPods, pollApi, untilReady } from '../support/objects.ts';
 
 // The node has no images, and the CPU that a pod's start takes must not change its recommendation.
 const guide = readFileSync(new URL('../../../docs/capacity.md', import.meta.url), 'utf8')
@@ -44,7 +44,7 @@ const sized = { requests: { cpu: '25m', memory: '64Mi' }, limits: { cpu: '37m', 
 const batch = { 'kubernetes.io/batch-cpu': '100', 'kubernetes.io/batch-memory': '64Mi' };
 
 export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
-  const client = await clientOf(cluster);
+  const client = await adminClient(cluster);
   const { namespace } = cluster;
   const autoscalers = client.resource(verticalPodAutoscalers);
   const untilEvent = (pattern: RegExp) =>
@@ -54,7 +54,7 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
   const change = (name: string, spec: object) =>
     autoscalers
       .patch({ namespace, name }, { type: 'application/merge-patch+json', body: { spec } })
-      .then(() => 'accepted', messageOf);
+      .then(() => 'accepted', errorMessageOf);
   /** The resources that a new pod would get, or why it is rejected. */
   const admitted = (resources: Container['resources'], { metadata = {}, spec = {} } = {}) =>
     client
@@ -68,7 +68,7 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
         } as Pod,
         { dryRun: true },
       )
-      .then((pod) => pod.spec.containers[0]?.resources, messageOf);
+      .then((pod) => pod.spec.containers[0]?.resources, errorMessageOf);
   const offers = async () =>
     (await client.resource(nodes).list()).items.map(({ status }) => batchAmountsIn(status?.allocatable).memory);
 
@@ -86,12 +86,12 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
   t.match(await cluster.flotilla('addons', 'enable', 'capacity'), { code: 0 });
   await apply(cluster, example('VerticalPodAutoscaler'), autoscaler('bare'), deployment('hog', 1, hog, tiny));
   await pollApi('the hog is OOM-killed', async () =>
-    JSON.stringify(await podsOf(cluster, 'app=hog')).includes('OOMKilled'),
+    JSON.stringify(await listPods(cluster, 'app=hog')).includes('OOMKilled'),
   );
   await apply(cluster, autoscaler('hog', policy({ controlledResources: ['memory'] })));
 
   await t.test('a running pod is resized in place, without a restart', async (t) => {
-    const actual = async () => (await podsOf(cluster))[0]?.status?.containerStatuses?.[0];
+    const actual = async () => (await listPods(cluster))[0]?.status?.containerStatuses?.[0];
     await pollApi('the pod is resized', async () => (await actual())?.resources?.requests?.['cpu'] === '25m');
     t.match(await actual(), { resources: sized, containerID: web?.status?.containerStatuses?.[0]?.containerID });
     t.match(
@@ -118,20 +118,20 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
   });
 
   await t.test('a container that is OOM-killed gets more memory', async (t) => {
-    const [pod] = await podsOf(cluster, 'app=hog');
+    const [pod] = await listPods(cluster, 'app=hog');
     await pollApi(
       'the kill is counted',
       async () => (await autoscalers.get({ namespace, name: 'hog' })).status?.history?.[0]?.oomKilledAtMs !== undefined,
     );
     await pollApi('the pod runs with more', async () => {
-      const [now] = await podsOf(cluster, 'app=hog');
+      const [now] = await listPods(cluster, 'app=hog');
       return (
         !!now &&
         isReady(now) &&
         /^\d{3,}Mi$/.test(now.status?.containerStatuses?.[0]?.resources?.requests?.['memory'] ?? '')
       );
     });
-    t.equal((await podsOf(cluster, 'app=hog'))[0]?.metadata.uid, pod?.metadata.uid);
+    t.equal((await listPods(cluster, 'app=hog'))[0]?.metadata.uid, pod?.metadata.uid);
   });
 
   await t.test('a budget blocks an eviction, and a quota a resize', async (t) => {
@@ -148,7 +148,7 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
     );
     await change('web', policy({ minAllowed: { cpu: '400m' } }));
     await untilEvent(/Failed to update pod web-.*exceeded quota/);
-    t.same((await podsOf(cluster))[0]?.spec.containers[0]?.resources, sized);
+    t.same((await listPods(cluster))[0]?.spec.containers[0]?.resources, sized);
   });
 
   await t.test('the writer is told of what is not honored', async (t) => {
@@ -174,7 +174,7 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
     await apply(cluster, example('Job'));
     await pollApi(
       'the Job has run',
-      async () => (await podsOf(cluster, 'job-name=report'))[0]?.status?.phase === 'Succeeded',
+      async () => (await listPods(cluster, 'job-name=report'))[0]?.status?.phase === 'Succeeded',
     );
   });
 
@@ -182,7 +182,7 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
     t.ok((await offers()).every((bytes) => bytes > 0));
     await cluster.flotilla('addons', 'disable', 'capacity');
     await pollApi('no node offers batch resources', async () => (await offers()).every((bytes) => bytes === 0));
-    t.ok(recommendationOf(await autoscalers.get({ namespace, name: 'hog' }), 'main'));
+    t.ok(findRecommendation(await autoscalers.get({ namespace, name: 'hog' }), 'main'));
   });
 
   // Its budget would block the drains of other subjects.

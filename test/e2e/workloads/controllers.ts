@@ -5,7 +5,7 @@
 import type { Pod } from '@flotilla/api';
 import type { Test } from 'tap';
 import { type Cluster, flotillaCommand, runCommand } from '../support/cluster.ts';
-import { apply, isReady, kubectlOutput, podsOf, untilReady } from '../support/objects.ts';
+import { apply, isReady, kubectlOutput, listPods, untilReady } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
 const members = ['brain-0', 'brain-1', 'brain-2'];
@@ -201,7 +201,7 @@ export async function testStatefulSet(t: Test, cluster: Cluster, others: Promise
       if (code === 0) throw new Error('a second member was evicted');
       return stderr.includes("would violate the pod's disruption budget");
     });
-    t.equal((await podsOf(cluster, 'app=brain')).filter(isReady).length, 2);
+    t.equal((await listPods(cluster, 'app=brain')).filter(isReady).length, 2);
     await write('while drained');
     await kubectl('uncordon', second ?? '', third ?? '');
     await untilWhole();

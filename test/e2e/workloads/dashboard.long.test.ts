@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { kubeconfigOf, loadKubeconfig } from '@flotilla/api-client';
+import { buildKubeconfig, loadKubeconfig } from '@flotilla/api-client';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
@@ -121,7 +121,9 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     const file = join(cluster.directory, 'guest.json');
     writeFileSync(
       file,
-      JSON.stringify(kubeconfigOf({ clusterName: 'e2e', server, authority: tls?.ca ?? '', user: 'guest', credential })),
+      JSON.stringify(
+        buildKubeconfig({ clusterName: 'e2e', server, authority: tls?.ca ?? '', user: 'guest', credential }),
+      ),
     );
     await page.goto(await linkIn(startCommand(t, 'dashboard', '--kubeconfig', file, '-n', 'default')));
     await shows(t, region('Store'), /guest" cannot get path/);

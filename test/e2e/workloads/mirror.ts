@@ -2,14 +2,14 @@
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { busyboxEntries, tarOf, temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
+import { busyboxEntries, packTar, temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 import { serveImage } from '@flotilla/oci/test/support/memory-registry';
 import type { Cluster } from '../support/cluster.ts';
-import { outputOf } from '../support/objects.ts';
+import { runScriptInPod } from '../support/objects.ts';
 
 /** Returns the path of the `registries.yaml`. */
 export async function startMirror(t: Test): Promise<string> {
-  const tar = await tarOf([...busyboxEntries(), { name: 'origin', text: 'mirror' }]);
+  const tar = await packTar([...busyboxEntries(), { name: 'origin', text: 'mirror' }]);
   // Only the file allows this loopback address.
   const host = await serveImage(t, [{ tar }], '127.0.0.2');
   const directory = temporaryDirectory(t);
@@ -20,7 +20,7 @@ export async function startMirror(t: Test): Promise<string> {
 }
 
 export async function testMirror(t: Test, cluster: Cluster): Promise<void> {
-  t.equal(await outputOf(cluster, 'mirrored', 'cat /origin', 'busybox:1'), 'mirror');
+  t.equal(await runScriptInPod(cluster, 'mirrored', 'cat /origin', 'busybox:1'), 'mirror');
   t.match(
     await cluster.flotilla('image', 'pull', 'busybox:2'),
     { code: 0 },

@@ -5,7 +5,7 @@ import {
   type LayerEntry,
   type RawImage,
   busyboxEntries,
-  tarOf,
+  packTar,
   writeImageArchive,
 } from '@flotilla/oci/test/support/image-bench';
 import { postgresEntries, postgresVersion } from './program-entries.ts';
@@ -44,7 +44,7 @@ export async function postgresImage(): Promise<RawImage> {
     .split('\n')
     .map((name): LayerEntry => ({ name: `bin/${name}`, type: 'symlink', linkname: 'busybox' }))
     .filter((link) => !base.some(({ name }) => name === link.name));
-  const layer = await tarOf([
+  const layer = await packTar([
     ...base,
     ...links,
     ...entries,

@@ -21,7 +21,7 @@ import { type Clock, systemClock } from '@flotilla/base';
 import { autoscalerDefinition, batchAmountsIn, startCapacityController } from '@flotilla/capacity';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
-import { apply, clientOf, isReady, kubectlOutput, podsOf, pollApi, untilReady } from '../support/objects.ts';
+import { apply, adminClient, isReady, kubectlOutput, listPods, pollApi, untilReady } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
 const smallNode = { cpu: '1', memory: '400Mi' };
@@ -54,7 +54,7 @@ exec taskset -c $cpu perl -e 'for (;;) {
 }'`;
 
 export async function testReclamation(t: Test, cluster: Cluster): Promise<void> {
-  const client = await clientOf(cluster);
+  const client = await adminClient(cluster);
   const orders = join(cluster.directory, 'orders');
   mkdirSync(orders);
   const pod = (name: string, resources: Container['resources'], priorityClassName?: string) => ({
@@ -110,7 +110,7 @@ export async function testReclamation(t: Test, cluster: Cluster): Promise<void> 
     });
     await pollApi(`${name} is gone`, async () => !(await get(name)));
   };
-  const get = async (name: string): Promise<Pod | undefined> => (await podsOf(cluster, `app=${name}`))[0];
+  const get = async (name: string): Promise<Pod | undefined> => (await listPods(cluster, `app=${name}`))[0];
   const offer = async () => batchAmountsIn((await client.resource(nodes).list()).items[0]?.status?.allocatable);
 
   // The pods of earlier subjects would fill the small node.
@@ -142,7 +142,7 @@ export async function testReclamation(t: Test, cluster: Cluster): Promise<void> 
   const skipUntil = (what: string, condition: () => Promise<boolean>) =>
     pollApi(what, () => ((skippedMs += 600_000), condition()));
 
-  const allRun = async () => (await podsOf(cluster, '')).every(isReady);
+  const allRun = async () => (await listPods(cluster, '')).every(isReady);
   await apply(cluster, pod('steady', batch('870', '32Mi'), 'batch'));
   await pollApi('the node offers what is not requested', async () => (await offer()).memory > 0);
   t.equal((await get('steady'))?.spec.nodeName, undefined, 'a batch pod waits while production may need its request');

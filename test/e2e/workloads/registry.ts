@@ -1,13 +1,13 @@
 /** The add-on `registry`: from `skopeo copy` to a pod. */
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
-import { busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { Test } from 'tap';
 import { openBuildah } from '../../build/buildah.ts';
 import { writeFiles } from '@flotilla/oci/test/support/build-files';
 import { skipWithout } from '../../tools/programs.ts';
 import type { Cluster } from '../support/cluster.ts';
-import { outputOf, tryFetchText } from '../support/objects.ts';
+import { runScriptInPod, tryFetchText } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
 export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
@@ -15,14 +15,14 @@ export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
     cluster.kubectl('get', '--raw', '/api/v1/namespaces/kube-public/configmaps/local-registry-hosting');
   const [host] = /localhost:\d+/.exec((await cluster.flotilla('addons', 'enable', 'registry')).stdout) ?? [];
   t.has(JSON.parse((await hosting()).stdout), { data: { 'localRegistryHosting.v1': `host: "${host}"\n` } });
-  const busybox = await tarOf(busyboxEntries());
+  const busybox = await packTar(busyboxEntries());
   async function pushAndRun(t: Test, text: string, tag: string): Promise<void> {
     const name = `${host}/app:${tag}`;
-    const layers = [busybox, await tarOf([{ name: 'version', text }])];
+    const layers = [busybox, await packTar([{ name: 'version', text }])];
     await writeImageArchive(join(cluster.directory, 'app.tar'), [{ name, layers }]);
     const copy = `skopeo --insecure-policy copy --dest-tls-verify=false docker-archive:app.tar docker://${name}`;
     t.match(await cluster.shell(`XDG_RUNTIME_DIR=$PWD ${copy}`), { code: 0 });
-    t.match(await outputOf(cluster, text, 'cat /version', name), text);
+    t.match(await runScriptInPod(cluster, text, 'cat /version', name), text);
   }
   // The tag `dev` has the pull policy IfNotPresent, and `latest` has Always.
   await pushAndRun(t, 'first', 'dev');
@@ -36,7 +36,7 @@ export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
     const buildah = openBuildah(join(cluster.directory, 'buildah'));
     await buildah('build', '--network=host', '-t', name, context);
     await buildah('push', name);
-    t.match(await outputOf(cluster, 'fourth', 'cat /version', name), 'fourth');
+    t.match(await runScriptInPod(cluster, 'fourth', 'cat /version', name), 'fourth');
   });
 
   await cluster.flotilla('addons', 'disable', 'registry');

@@ -1,6 +1,6 @@
 /** A small web server whose image has what Docker's differ in from Kubernetes': users, a HEALTHCHECK, and files under a mount path. */
 import { join } from 'node:path';
-import { type LayerEntry, busyboxEntries, tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { type LayerEntry, busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 
 export const webImage = 'web:1';
 
@@ -34,6 +34,6 @@ export async function writeWebImage(directory: string): Promise<string> {
     Healthcheck: { Test: ['CMD-SHELL', 'test -e /tmp/healthy'], Interval: 2e9 },
   };
   const file = join(directory, 'web.tar');
-  await writeImageArchive(file, [{ name: webImage, layers: [await tarOf([...busyboxEntries(), ...files])], config }]);
+  await writeImageArchive(file, [{ name: webImage, layers: [await packTar([...busyboxEntries(), ...files])], config }]);
   return file;
 }

@@ -10,7 +10,7 @@ import { generateShapes } from '../shapes.ts';
 import { knownCases } from './known-cases.ts';
 import { type Operation, type Subject, operationsFor, startTrial } from './operations.ts';
 import { type Call, startGrowthServer } from './server.ts';
-import { isRepresentative, subjectsOf, writtenKinds } from './subjects.ts';
+import { isRepresentative, subjectsForShape, writtenKinds } from './subjects.ts';
 
 const server = await startGrowthServer();
 t.teardown(() => server.stop());
@@ -57,7 +57,7 @@ const shapes = sampled(writtenKinds, 12)
   .filter((shape) => isRepresentative(shape) && shape.parts.length < 60);
 
 const tasks = sampled(shapes, 8).flatMap((shape) =>
-  subjectsOf(shape).map((subject): Task => {
+  subjectsForShape(shape).map((subject): Task => {
     const isThorough = (shape.layout === 'siblings' || shape.layout === 'together') && shape.items === 'valid';
     const isChosen = (operation: Operation, at: number): boolean =>
       at === 0 || (isThorough && /strategic|owner|table/u.test(operation));

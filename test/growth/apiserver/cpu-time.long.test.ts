@@ -9,7 +9,7 @@ import type { GeneratedShape } from '../shapes.ts';
 import { knownCases } from './known-cases.ts';
 import { type Operation, type Subject, operationsFor, startTrial } from './operations.ts';
 import { startGrowthServer } from './server.ts';
-import { isRepresentative, shapesFor, subjectsOf, writtenKinds } from './subjects.ts';
+import { isRepresentative, shapesFor, subjectsForShape, writtenKinds } from './subjects.ts';
 
 const server = await startGrowthServer();
 t.teardown(() => server.stop());
@@ -72,7 +72,7 @@ for (const [kind, sample] of sampledTests(writtenKinds, 9)) {
       const problems: string[] = [];
       for (const [index, shape] of sampled(shapesFor(kind), 29).entries()) {
         const size = Math.max(2, Math.round(itemsPerObject / shape.parts.length ** 0.75));
-        for (const subject of subjectsOf(shape))
+        for (const subject of subjectsForShape(shape))
           problems.push(...(await problemsOf(subject, operationsOf(shape, subject, index), size)));
       }
       t.same(problems, []);

@@ -36,7 +36,7 @@ export function shapesFor(kind: Kind): readonly GeneratedShape[] {
 }
 
 /** Returns a subject for each endpoint that writes a part of the shape. */
-export function subjectsOf(shape: Shape): readonly Subject[] {
+export function subjectsForShape(shape: Shape): readonly Subject[] {
   const { kind, name, parts } = shape;
   const endpointOf = (path: string): string => {
     const endpoint = path.startsWith('status.')

@@ -55,7 +55,7 @@ const resourceNames = [...new Set(allKinds.map(resourceName))];
 /** Like a tenant's quota: a component may create this many objects of each resource. */
 const quotaCount = 5;
 
-export function kindOf({ apiVersion, kind }: Sent): Kind {
+export function findKind({ apiVersion, kind }: Sent): Kind {
   const found = allKinds.find((one) => one.apiVersion === apiVersion && one.kind === kind);
   if (!found) throw new Error(`there is no kind ${apiVersion} ${kind}`);
   return found;
@@ -63,7 +63,7 @@ export function kindOf({ apiVersion, kind }: Sent): Kind {
 
 /** Returns the object as the API server would store it. @throws Error if the server would reject it */
 export function accepted(sent: Sent): KubeObject {
-  const { object, errors } = admitObject(kindOf(sent), sent as KubeObject);
+  const { object, errors } = admitObject(findKind(sent), sent as KubeObject);
   if (errors.length > 0) throw new Error(`${sent.kind} ${sent.metadata.name} is invalid: ${errors[0]?.slice(0, 300)}`);
   return withUid(object);
 }
@@ -117,7 +117,7 @@ async function createBench(): Promise<WatchedBench> {
         for (const object of present) if (!uids.has(object.metadata.uid)) bench.put(object, { isDeleted: true });
         for (const [index, object] of wanted.entries()) {
           if (!present.has(object))
-            wanted[index] = server.history.put(resourceName(kindOf(object)), keyOf(object), object) ?? object;
+            wanted[index] = server.history.put(resourceName(findKind(object)), keyOf(object), object) ?? object;
         }
         server.history.compact();
         created.clear();
@@ -127,7 +127,7 @@ async function createBench(): Promise<WatchedBench> {
     client: server.client(),
     clock,
     put(object, { isDeleted } = { isDeleted: false }) {
-      const kind = kindOf(object);
+      const kind = findKind(object);
       server.history.put(resourceName(kind), keyOf(object), isDeleted ? undefined : kind.toStored(object));
     },
     list: <T extends KubeObject>(kind: Kind<T>) =>

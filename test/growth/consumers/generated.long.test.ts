@@ -10,7 +10,7 @@ import { admitObject, growObject } from '../grow-object.ts';
 import { type GeneratedShape, generateShapes } from '../shapes.ts';
 import { type Consumer, type Scenario, findExcessWork, probeConsumer, stopConsumers, withUid } from './bench.ts';
 import { capacity, compose, controllers, multicluster, scheduler } from './control-plane.ts';
-import { baseOf } from './neighbors.ts';
+import { smallBaseObject } from './neighbors.ts';
 import { dns, ingress, kubelet, proxy } from './node-agent.ts';
 
 const consumers = [scheduler, controllers, kubelet, proxy, dns, ingress, capacity, compose, multicluster];
@@ -58,7 +58,7 @@ const ordered = [...subjects].sort(([, a], [, b]) => Number(b.kind.namespaced) -
 
 for (const [[name, subject], sample] of sampledTests(ordered, 8)) {
   await t.test(`the work on a ${name} grows linearly with each of its lists and maps`, sample, async (t) => {
-    const base = baseOf(subject.kind, subject);
+    const base = smallBaseObject(subject.kind, subject);
     t.same(admitObject(subject.kind, base as KubeObject).errors, [], 'the small object is valid');
     const shapes = generateShapes(subject.kind, { base }).filter((shape) => isChosen(shape, subject.kind));
     for (const shape of sampled(shapes, 32)) {

@@ -143,7 +143,7 @@ const customFields: Readonly<Record<string, object>> = {
 };
 
 /** Returns the small object named `grown` from which the large objects of a kind grow. */
-export function baseOf(kind: Kind, { takesPendingPods = false }): object {
+export function smallBaseObject(kind: Kind, { takesPendingPods = false }): object {
   const special: Readonly<Record<string, () => Sent>> = {
     Pod: () => (takesPendingPods ? pendingPod('grown') : runningPod('grown', 1)),
     Service: () => service('grown', '10.96.0.11'),

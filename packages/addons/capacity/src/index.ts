@@ -5,13 +5,20 @@ export { batchAmountsIn, withdrawOffers } from './controller/reclaim.ts';
 export { controllerRules, electionName } from './controller/rights.ts';
 export { batchBinding, batchPolicy } from './reclamation/admission.ts';
 export { type BatchPod, type NodeState, planNode } from './reclamation/plan.ts';
-export { type PerResource, type ResourceName, amountIn, perResource, resourceNames, totalOf } from './resources.ts';
+export {
+  type PerResource,
+  type ResourceName,
+  amountIn,
+  perResource,
+  resourceNames,
+  sumResources,
+} from './resources.ts';
 export { sizingBinding, sizingPolicy } from './right-sizing/admission.ts';
 export {
   type VerticalPodAutoscaler,
-  recommendationOf,
-  targetOf,
-  targetsOf,
+  findRecommendation,
+  autoscalerTargetKey,
+  podTargetKeys,
   verticalPodAutoscalers,
 } from './right-sizing/autoscaler.ts';
 export { autoscalerDefinition } from './right-sizing/definition.ts';

@@ -23,12 +23,12 @@ export function amountsIn(list: ResourceList | undefined): PerResource {
   return perResource((name) => amountIn(list, name) ?? 0);
 }
 
-export function totalOf(all: readonly PerResource[]): PerResource {
+export function sumResources(all: readonly PerResource[]): PerResource {
   return perResource((name) => all.reduce((sum, one) => sum + one[name], 0));
 }
 
 /** Rounds down. */
-export function quantityOf(name: ResourceName, amount: number): string {
+export function formatResourceQuantity(name: ResourceName, amount: number): string {
   const whole = BigInt(Math.floor(amount));
   return name === 'cpu'
     ? formatQuantity({ nanos: whole * 1_000_000n, notation: 'decimal' })

@@ -3,7 +3,7 @@ import {
   type UsageHistory,
   batchAmountsIn,
   estimate,
-  recommendationOf,
+  findRecommendation,
   verticalPodAutoscalers,
   withSample,
 } from '@flotilla/capacity';
@@ -50,7 +50,7 @@ t.test('a pod is resized in place, and the recommendation survives a restart', a
   await cell.restartController();
   cell.usage.set('a', { cpu: '10m', memory: '1Mi' });
   await cell.minutes(2);
-  t.match(recommendationOf(await cell.autoscaler(), 'main')?.target['memory'], /^31\dMi$/);
+  t.match(findRecommendation(await cell.autoscaler(), 'main')?.target['memory'], /^31\dMi$/);
   t.same(await cell.terminating(), []);
 });
 
@@ -106,7 +106,7 @@ for (const [name, item, spec, usage, target] of [
     cell.usage.set('a', usage);
     const nextTarget = async () => {
       await cell.minutes(0.5);
-      return recommendationOf(await cell.autoscaler(), 'main')?.target['memory'];
+      return findRecommendation(await cell.autoscaler(), 'main')?.target['memory'];
     };
     t.equal(await nextTarget(), target);
     await cell.removePod('a');

@@ -1,7 +1,7 @@
 /** The add-on `compose`: Compose projects and Swarm services on a cluster. */
 export { enableCompose } from './controller/installation.ts';
-export { type Manifests, manifestsOf } from './plan/manifests.ts';
-export { problemsOf } from './plan/problems.ts';
-export { objectNameOf, serviceLabel } from './stack-service/names.ts';
+export { type Manifests, buildManifests } from './plan/manifests.ts';
+export { findSpecProblems } from './plan/problems.ts';
+export { toObjectName, serviceLabel } from './stack-service/names.ts';
 export { stackServices } from './stack-service/stack-service.ts';
 export type * from './stack-service/stack-service.ts';

@@ -1,7 +1,7 @@
 /** The add-on `multicluster`: joining and visiting. `@flotilla/multicluster/apps` has the parts that deploy. */
 export { type AgentOptions, kubeconfigFor, removeWork, startAgent } from './agent/agent.ts';
 export { openTunnel } from './agent/link.ts';
-export { versionOf } from './agent/report.ts';
+export { readClusterVersion } from './agent/report.ts';
 export {
   type ManagedCluster,
   clusterLabels,

@@ -1,7 +1,7 @@
 /** What the API server accepts, fills in and shows for the add-on's kinds. */
 import { type CustomResourceDefinition, type KubeObject, customResourceDefinitions } from '@flotilla/api';
 import { type ResourceType, createMemoryServer } from '@flotilla/api-client';
-import { type JsonObject, isRecord, messageOf } from '@flotilla/base';
+import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
 import { definitions, managedClusters, registrationRequests } from '@flotilla/multicluster';
 import * as apps from '@flotilla/multicluster/apps';
 import t from 'tap';
@@ -289,7 +289,7 @@ function contentOf(object: KubeObject): unknown {
   return asJson(fields);
 }
 
-const rejection = (write: Promise<unknown>): Promise<string> => write.then(() => '', messageOf);
+const rejection = (write: Promise<unknown>): Promise<string> => write.then(() => '', errorMessageOf);
 
 function withValue(object: JsonObject, path: string, value: unknown): JsonObject {
   const copy = asJson(object) as JsonObject;

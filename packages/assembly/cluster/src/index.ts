@@ -29,10 +29,10 @@ export {
 export type { ProcessEvent } from './manager/supervised-process.ts';
 export { type PodWait, nodeDirectories, openPodShutdown } from './node-lifecycle/pod-shutdown.ts';
 export {
-  configFileOf,
+  resolveConfigFile,
   defaultConfigName,
   packageFiles,
-  schedulerConfigFileOf,
+  resolveSchedulerConfigFile,
   shippedConfig,
 } from './package-files.ts';
 export { type CertificateSpec, certificateFiles, ensureClusterCertificates } from './pki/cluster-certificates.ts';
@@ -68,11 +68,11 @@ export {
   type Planned,
   adminClient,
   apiClient,
-  apiServersOf,
+  listApiServers,
   certificate,
   componentPorts,
   finishesItsStart,
-  kubeconfigOf,
+  componentKubeconfigPath,
   memberUrl,
   monitoringOptions,
   storeTls,
@@ -108,7 +108,7 @@ export { type KnownProcess, childProcess, isPaused, processIdentity, signalProce
 export {
   type RunningCluster,
   type RunningProcess,
-  directoryIdOf,
+  readDirectoryId,
   etcdctlEnvironment,
   readRunning,
   removeRunning,

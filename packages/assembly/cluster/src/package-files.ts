@@ -25,10 +25,10 @@ export function shippedConfig(name: string): string {
 }
 
 /** Resolves `--config`: a path, or the name of a shipped config such as `local`. A file of that name takes precedence. */
-export const configFileOf = (given: string): string => fileOrShipped(given, shippedConfig(given));
+export const resolveConfigFile = (given: string): string => fileOrShipped(given, shippedConfig(given));
 
 /** Resolves `--scheduler-config` in the same way: `packing` is shipped. */
-export const schedulerConfigFileOf = (given: string): string =>
+export const resolveSchedulerConfigFile = (given: string): string =>
   fileOrShipped(given, shippedConfig(`schedulers/${given}`));
 
 function fileOrShipped(given: string, shipped: string): string {

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { type Readable, Writable } from 'node:stream';
 import type { WriteStream } from 'node:tty';
 import type { Status } from '@flotilla/api';
-import { type ApiClientOptions, authorizationOf } from '@flotilla/api-client';
-import { OperatingError, messageOf, unlessAborted, readBytes } from '@flotilla/base';
+import { type ApiClientOptions, authorizationHeader } from '@flotilla/api-client';
+import { OperatingError, errorMessageOf, unlessAborted, readBytes } from '@flotilla/base';
 import { WebSocket } from 'ws';
 import { errorStreamMaxBytes } from '@flotilla/cri';
 
@@ -67,7 +67,7 @@ export async function execInPod(
   try {
     await unlessAborted(once(socket, 'close'), signal);
   } catch (error) {
-    throw failed('EXEC_UNREACHABLE', messageOf(error));
+    throw failed('EXEC_UNREACHABLE', errorMessageOf(error));
   } finally {
     terminal?.off('resize', sendSize);
     stdin?.unpipe(input);
@@ -99,7 +99,7 @@ function connect(
     cert: pem(tls?.cert),
     key: pem(tls?.key),
     ...(tls?.serverName && { servername: tls.serverName }),
-    headers: token === undefined ? {} : authorizationOf(token),
+    headers: token === undefined ? {} : authorizationHeader(token),
   });
 }
 

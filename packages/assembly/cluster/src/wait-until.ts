@@ -1,5 +1,5 @@
 /** How a command waits for a step. */
-import { type Clock, OperatingError, messageOf, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
 
 export interface CommandContext {
   readonly clock: Clock;
@@ -26,7 +26,7 @@ export async function waitUntil(
 ): Promise<void> {
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   for (;;) {
-    const missing = await whatIsMissing().catch(messageOf);
+    const missing = await whatIsMissing().catch(errorMessageOf);
     signal.throwIfAborted();
     if (missing === undefined) return;
     if (clock.monotonicMs() > deadlineMs) {

@@ -10,7 +10,7 @@ import t from 'tap';
 import { assembleCluster } from '../dist/assembly/assemble.js';
 import { daemons } from '../dist/assembly/daemon.js';
 import { ephemeralSpec } from '../dist/assembly/ephemeral-cluster.js';
-import { type Component, type Started, adminApi, daemonOptions, logLevelOf } from '../dist/manager/component.js';
+import { type Component, type Started, adminApi, daemonOptions, parseLogLevel } from '../dist/manager/component.js';
 import { startSupervisedProcess } from '../dist/manager/supervised-process.js';
 import type { CatalogEntry } from '../dist/plan/catalog.js';
 import { componentContext } from './support/bench.ts';
@@ -187,7 +187,10 @@ void t.test('flags override planned options, except that a repeatable flag adds 
     [{ last: 'a' }, '"last" must be a list'],
   ] as const)
     t.equal(await describeFailure(() => parse(options)), `INVALID_OPTIONS: ${problem}`);
-  t.equal(await describeFailure(() => logLevelOf('loud')), 'INVALID_OPTIONS: --log-level: "loud" is not a log level');
+  t.equal(
+    await describeFailure(() => parseLogLevel('loud')),
+    'INVALID_OPTIONS: --log-level: "loud" is not a log level',
+  );
   t.throws(() => adminApi(componentContext()), {
     message: "the administrator's client is missing: the component must wait for its provider",
   });

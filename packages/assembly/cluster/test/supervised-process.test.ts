@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { systemClock, systemRandomness } from '@flotilla/base';
 import t from 'tap';
-import { environmentOf } from '../dist/assembly/launch.js';
+import { daemonEnvironment } from '../dist/assembly/launch.js';
 import {
   type ProcessEvent,
   type SupervisedProcess,
@@ -158,11 +158,11 @@ void t.test('a process is told from others and from none', (t) => {
 
 t.test('only components that call servers of others read root certificates', async (t) => {
   const env = { NODE_EXTRA_CA_CERTS: '/more.pem', NODE_OPTIONS: '--trace-warnings' };
-  t.strictSame(environmentOf('kubelet', env), env);
-  t.hasStrict(environmentOf('dns', env), {
+  t.strictSame(daemonEnvironment('kubelet', env), env);
+  t.hasStrict(daemonEnvironment('dns', env), {
     NODE_EXTRA_CA_CERTS: undefined,
     NODE_OPTIONS: '--trace-warnings --use-openssl-ca',
   });
   const chosen = { NODE_OPTIONS: '--use-bundled-ca' };
-  t.hasStrict(environmentOf('dns', chosen), chosen, 'Node would refuse a second choice');
+  t.hasStrict(daemonEnvironment('dns', chosen), chosen, 'Node would refuse a second choice');
 });

@@ -2,10 +2,10 @@
  * Finds out what this machine allows a local cluster. Where it can, it tries the real thing in temporary namespaces,
  * because no setting is conclusive. It changes nothing.
  */
-import { dialTcp, messageOf, silentLogger, systemClock, timeoutSignal } from '@flotilla/base';
+import { dialTcp, errorMessageOf, silentLogger, systemClock, timeoutSignal } from '@flotilla/base';
 import { shippedConfig } from '@flotilla/cluster';
 import {
-  controllersOf,
+  cgroupControllers,
   delegatedCgroup,
   hasSubordinateIds,
   hasSubordinateRanges,
@@ -16,11 +16,11 @@ import {
   usermodCommand,
 } from '@flotilla/linux';
 import { startEgress } from '@flotilla/network';
-import { hostOf, portOf, proxyFor } from '@flotilla/oci';
+import { bareHostname, effectivePort, proxyFor } from '@flotilla/oci';
 import {
   type OwnedNamespaces,
   type SandboxUnavailable,
-  gatewayOf,
+  toEgressGateway,
   missingSysctls,
   readSetting,
   tryClusterNamespaces,
@@ -135,7 +135,7 @@ function subordinateIds(namespaces: OwnedNamespaces | undefined): Finding {
 
 function cgroups(namespaces: OwnedNamespaces | undefined): Finding {
   const cgroup = namespaces?.cgroup ?? delegatedCgroup();
-  const missing = ['cpu', 'memory', 'pids'].filter((one) => !controllersOf(cgroup).includes(one));
+  const missing = ['cpu', 'memory', 'pids'].filter((one) => !cgroupControllers(cgroup).includes(one));
   if (missing.length === 0) return { found: 'cpu, memory and pids are delegated' };
   const polled = missing.filter((one) => one !== 'cpu');
   const cost = [
@@ -168,7 +168,7 @@ async function nftables(namespaces: OwnedNamespaces | undefined): Promise<Findin
     await namespaces.run('nft "add table ip trial; add chain ip trial nat { type nat hook output priority 0; }"', []);
     return { found: 'rules can be loaded' };
   } catch (error) {
-    return lacking(messageOf(error), cost, ['sudo modprobe -a nf_tables nft_chain_nat']);
+    return lacking(errorMessageOf(error), cost, ['sudo modprobe -a nf_tables nft_chain_nat']);
   }
 }
 
@@ -179,7 +179,7 @@ async function egress(namespaces: OwnedNamespaces | undefined): Promise<Finding>
   if (!namespaces || !isInstalled('nft')) return untried;
   try {
     const running = await startEgress({
-      gateway: gatewayOf(namespaces),
+      gateway: toEgressGateway(namespaces),
       clusterRanges: [],
       candidates,
       clock: systemClock,
@@ -191,7 +191,7 @@ async function egress(namespaces: OwnedNamespaces | undefined): Promise<Finding>
     const remedy = candidates.includes('slirp4netns')
       ? 'sudo modprobe tun; sudo chmod 666 /dev/net/tun'
       : install('slirp4netns');
-    return lacking(`neither starts (${messageOf(error)})`, cost, [remedy]);
+    return lacking(`neither starts (${errorMessageOf(error)})`, cost, [remedy]);
   }
 }
 
@@ -219,12 +219,15 @@ async function httpProxy(env: Environment): Promise<Finding> {
     const proxy = proxyFor(new URL('https://registry-1.docker.io'), env);
     if (proxy)
       (
-        await dialTcp({ host: hostOf(proxy), port: portOf(proxy) }, { signal: timeoutSignal(proxyTimeoutMs) })
+        await dialTcp(
+          { host: bareHostname(proxy), port: effectivePort(proxy) },
+          { signal: timeoutSignal(proxyTimeoutMs) },
+        )
       ).destroy();
     if (!proxyFor(new URL('http://web.localhost'), env))
       return { found: proxy ? `images are pulled through ${proxy.host}` : 'none is used' };
   } catch (error) {
-    return lacking(messageOf(error), "Images can't be pulled.", [
+    return lacking(errorMessageOf(error), "Images can't be pulled.", [
       'export HTTPS_PROXY=http://HOST:PORT    # or: unset HTTPS_PROXY https_proxy',
     ]);
   }

@@ -6,7 +6,7 @@ export { claimProject, releaseProject } from './project/claim-project.ts';
 export { type ProjectConflict, isConflict } from './project/match-project.ts';
 export { pointerFile, writePointer } from './project/pointer.ts';
 export { type ProjectClusters, findProjectClusters, listedClusters } from './project/project-clusters.ts';
-export { contextNameOf } from './state/context-name.ts';
+export { kubeconfigContextName } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
 export { type Project, hasState, hasUnfinishedMigration, projectOfCluster } from './state/project-records.ts';
 export { type LocalCluster, withLocalCluster } from './supervisor/local-cluster.ts';
@@ -17,7 +17,7 @@ export {
   mergeKubeconfig,
   refreshRegistrations,
   removeRegistrations,
-  serviceOf,
+  clusterUserService,
   uninstallService,
 } from './user/registrations.ts';
 export type { ServiceSpec } from './user/user-service.ts';

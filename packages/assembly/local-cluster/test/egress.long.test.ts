@@ -17,7 +17,7 @@ import {
   type OwnedNamespaces,
   createNodeNetworks,
   enterNetwork,
-  gatewayOf,
+  toEgressGateway,
   nodeNetwork,
   openClusterNamespaces,
 } from '@flotilla/runtime';
@@ -131,7 +131,7 @@ async function openNamespaces(t: Test) {
     enterNetwork({ ...namespaces, network: nodeNetwork(namespaces.identity.pid, node) });
   const inside = (...argv: string[]): Promise<string> => run('nsenter', ...enter('one'), ...argv);
   const start = async (test: Test, options: Partial<EgressOptions>) => {
-    const context = { gateway: gatewayOf(namespaces), clock: systemClock, logger: silentLogger };
+    const context = { gateway: toEgressGateway(namespaces), clock: systemClock, logger: silentLogger };
     const egress = await startEgress({ ...context, clusterRanges, limits, ...options });
     test.teardown(() => egress.close());
     return egress;

@@ -12,11 +12,11 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { kubeconfigOf, loadKubeconfig } from '@flotilla/base/kubeconfig';
+import { buildKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { type StateDirectory, prepareStateDirectory, stateDirectory } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
 import { listedClusters } from '../dist/project/project-clusters.js';
-import { contextNameOf } from '../dist/state/context-name.js';
+import { kubeconfigContextName } from '../dist/state/context-name.js';
 import {
   installService,
   mergeKubeconfig,
@@ -51,7 +51,7 @@ function setUp(t: Test, content: string) {
   const [state, file] = [stateDirectory('one', home), join(home, 'config')];
   prepareStateDirectory(state);
   const own = { clusterName: 'c', server: 'https://127.0.0.1:1', authority: '', user: 'u', credential: {} };
-  writeFileSync(state.kubeconfig, JSON.stringify(kubeconfigOf(own)));
+  writeFileSync(state.kubeconfig, JSON.stringify(buildKubeconfig(own)));
   for (const name of ['ca.crt', 'admin.crt', 'admin.key']) writeFileSync(join(state.pki, name), name);
   writeFileSync(file, content, { mode: 0o640 });
   const merge = (keepsContext = false) => mergeKubeconfig(state, { file, keepsContext });
@@ -67,7 +67,7 @@ await t.test('merging and removing leave the file as it was, behind its link', a
   const { mode } = statSync(file);
   t.equal(await merge(true), 'work');
   const once = text();
-  t.match(once, contextNameOf(state));
+  t.match(once, kubeconfigContextName(state));
   await merge(true);
   t.equal(text(), once);
   await removeRegistrations(state);
@@ -98,10 +98,10 @@ await t.test('entries stay with the original of a copy, and follow a cluster tha
   const { home, state, file, merge, text } = setUp(t, theirs);
   await merge();
   await start(state);
-  const [before, name] = [text(), contextNameOf(state)];
+  const [before, name] = [text(), kubeconfigContextName(state)];
   const [copy, moved] = [stateDirectory('one', join(home, 'copy')), stateDirectory('moved', home)];
   cpSync(state.root, copy.root, { recursive: true });
-  t.not(contextNameOf(copy), name);
+  t.not(kubeconfigContextName(copy), name);
   await removeRegistrations(copy);
   await start(copy);
   t.equal(text(), before);
@@ -110,7 +110,7 @@ await t.test('entries stay with the original of a copy, and follow a cluster tha
   await start(moved);
   t.notMatch(text(), name);
   t.has(await loadKubeconfig(file), { tls: { key: 'admin.key' } });
-  t.same(listedClusters().map(contextNameOf), [copy, moved].map(contextNameOf));
+  t.same(listedClusters().map(kubeconfigContextName), [copy, moved].map(kubeconfigContextName));
 });
 
 const skip = process.platform !== 'linux' && 'needs Linux';

@@ -132,21 +132,24 @@ void t.test('the service and the link in the list follow a moved cluster, and go
   const [state, moved] = [stateDirectory('One', `${home}/My Shop`), stateDirectory('two', home)];
   const listed = () => local.listedClusters().map(({ root }) => root);
   prepareStateDirectory(state);
-  t.match(local.contextNameOf(state), /^flotilla-my-shop-one-[\da-f]{6}$/);
+  t.match(local.kubeconfigContextName(state), /^flotilla-my-shop-one-[\da-f]{6}$/);
   t.notOk(await local.uninstallService(state));
   await local.installService({ ...spec, state });
-  const { file } = local.serviceOf(state);
+  const { file } = local.clusterUserService(state);
   calls();
   for (let i = 0; i < 2; i++) await local.refreshRegistrations({ ...spec, state });
   t.strictSame([calls(), listed()], [[], [state.root]]);
   renameSync(state.root, moved.root);
   await local.refreshRegistrations({ ...spec, state: moved });
-  t.strictSame([existsSync(file), installedFor(local.serviceOf(moved)), listed()], [false, moved.root, [moved.root]]);
+  t.strictSame(
+    [existsSync(file), installedFor(local.clusterUserService(moved)), listed()],
+    [false, moved.root, [moved.root]],
+  );
   calls();
   await local.removeRegistrations(moved);
   t.strictSame(
     [calls(), listed()],
-    [[`--user stop ${local.contextNameOf(moved)}.service`, '--user daemon-reload'], []],
+    [[`--user stop ${local.kubeconfigContextName(moved)}.service`, '--user daemon-reload'], []],
   );
   symlinkSync(moved.root, state.root);
   await destroyState(state, systemClock);
@@ -176,7 +179,7 @@ void t.test("the last start's paths move with the project, and a damaged record 
   };
   local.writeLastStart(state, start);
   t.has(JSON.parse(readFileSync(state.lastStart, 'utf8')), { config: 'local', registries: '/etc/r.yaml' });
-  t.match(local.contextNameOf(state), /^flotilla-shop-c-/);
+  t.match(local.kubeconfigContextName(state), /^flotilla-shop-c-/);
   renameSync(path, `${path}2`);
   t.has(local.findProjectClusters(`${path}2`), { match: { type: 'renamed' }, clusters: [{ root: state.root }] });
   const renamed = await local.claimProject(`${path}2`, project);

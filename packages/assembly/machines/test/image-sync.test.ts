@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { ConfigMap } from '@flotilla/api';
 import { systemClock } from '@flotilla/base';
 import { openImageLibrary } from '@flotilla/oci';
-import { tarOf, temporaryDirectory, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { packTar, temporaryDirectory, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t from 'tap';
 import { findWithdrawnDigests, syncImages } from '../dist/components/image-sync.js';
 
@@ -34,7 +34,7 @@ void t.test('an image that is merely unlisted is kept, and a withdrawn one is de
   const [directory, archive] = [join(root, 'images'), join(root, 'image.tar')];
   const library = openImageLibrary({ directory, clock: systemClock });
   t.teardown(() => library.close());
-  await writeImageArchive(archive, [{ name: 'app:1', layers: [await tarOf([{ name: 'file', text: 'app' }])] }]);
+  await writeImageArchive(archive, [{ name: 'app:1', layers: [await packTar([{ name: 'file', text: 'app' }])] }]);
   await library.load(archive);
   const storedDigests = () => library.store.list().map(({ manifest }) => manifest);
   const digests = storedDigests();

@@ -6,7 +6,7 @@ import {
   configMaps,
   customResourceDefinitions,
   isAddonEnabled,
-  registryHostOf,
+  readRegistryHost,
   registryHosting,
 } from '@flotilla/api';
 import { type ApiClient, setAddons, unlessNotFound } from '@flotilla/api-client';
@@ -55,7 +55,7 @@ function checkRegistryRuns(kubeconfig: string): void {
 }
 
 async function registryHost(api: ApiClient): Promise<string | undefined> {
-  return registryHostOf(await unlessNotFound(api.resource(configMaps).get(registryHosting)));
+  return readRegistryHost(await unlessNotFound(api.resource(configMaps).get(registryHosting)));
 }
 
 async function established(api: ApiClient, name: string): Promise<object | undefined> {

@@ -1,5 +1,5 @@
 /** `flotilla chaos`: kills or pauses the leaders of a local cluster under load, and verifies that nothing was lost. */
-import { OperatingError, messageOf, systemClock, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorMessageOf, systemClock, timeoutSignal } from '@flotilla/base';
 import type { RunningCluster } from '@flotilla/cluster';
 import { openAdminClients, openElectionReader } from '@flotilla/cluster/observe';
 import type { LeaderRole } from '@flotilla/local-cluster/leaders';
@@ -96,8 +96,8 @@ export async function runInNamespace(run: Run): Promise<ChaosReport> {
   if (skipped.length > 0) say(`Left out for lack of replicas: ${skipped.join(', ')}. ${howToStartReplicas}.`);
   const errors: string[] = [];
   const onError = (error: unknown): void => {
-    errors.push(messageOf(error));
-    say(`Failed: ${messageOf(error)}`);
+    errors.push(errorMessageOf(error));
+    say(`Failed: ${errorMessageOf(error)}`);
   };
   await guard.update({ namespace: { kubeconfig, uid } }).catch(onError);
   const { timeline, verification } = await attackAndVerify(run, onError);

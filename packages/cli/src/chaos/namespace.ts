@@ -1,7 +1,7 @@
 /** The namespace in which `flotilla chaos` writes. It is also a lock: two runs at once could take the store's quorum. */
 import { namespaces } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, isConflict, isNotFound, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, messageOf, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, errorMessageOf, sleep, systemClock } from '@flotilla/base';
 import { processIdentity } from '@flotilla/cluster';
 
 export const chaosNamespace = 'flotilla-chaos';
@@ -51,7 +51,7 @@ export async function deleteNamespace(api: ApiClient, uid: string, signal: Abort
         await client.delete({ name: chaosNamespace }, { preconditions: { uid } }, { signal });
     } catch (error) {
       if (isNotFound(error)) return;
-      if (!signal.aborted && !isConflict(error)) reason = messageOf(error);
+      if (!signal.aborted && !isConflict(error)) reason = errorMessageOf(error);
     }
     await sleep(systemClock, pollMs, signal);
   }

@@ -1,5 +1,5 @@
 /** One round of `flotilla chaos`: a fault hits a leader, another takes over, and the cluster becomes whole again. */
-import { type Clock, OperatingError, messageOf, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
 import {
   type AdminClients,
   type KnownProcess,
@@ -134,7 +134,7 @@ async function waitFor(
   const { clock, running, limitMs, pollMs, signal } = options;
   const deadlineMs = clock.monotonicMs() + limitMs;
   for (;;) {
-    const obstacles = await check().catch((error: unknown) => [messageOf(error)]);
+    const obstacles = await check().catch((error: unknown) => [errorMessageOf(error)]);
     signal.throwIfAborted();
     if (obstacles.length === 0) return;
     running();

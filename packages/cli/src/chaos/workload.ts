@@ -3,8 +3,8 @@
  * a reconciliation. A watch follows the writes. No container is ever started.
  */
 import { type KubeObject, configMaps, pods, replicaSets } from '@flotilla/api';
-import { type ApiClient, revisionOf } from '@flotilla/api-client';
-import { type Clock, createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import { type ApiClient, parseResourceVersion } from '@flotilla/api-client';
+import { type Clock, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import type { AdminClients } from '@flotilla/cluster';
 import { chaosNamespace as namespace } from './namespace.ts';
 import type { Write, WriteHistory } from './verify.ts';
@@ -68,7 +68,7 @@ export function startWorkload({ api, etcd }: AdminClients, clock: Clock): Worklo
     }
     await watchWrites(api, { resourceVersion, onEvent: (event) => events.push(event), clock, signal });
   });
-  watching.stopped.catch((error: unknown) => (probes.writes.lastError = messageOf(error)));
+  watching.stopped.catch((error: unknown) => (probes.writes.lastError = errorMessageOf(error)));
   return {
     stalledSince: (atMs) =>
       probeNames
@@ -130,14 +130,14 @@ async function repeat(
       firstAttemptMs = undefined;
       await sleep(clock, intervalMs, signal);
     } catch (error) {
-      probe.lastError = messageOf(error);
+      probe.lastError = errorMessageOf(error);
       await sleep(clock, pollMs, signal);
     }
   }
 }
 
 function toWrite({ metadata }: KubeObject): Write {
-  return { name: metadata.name ?? '', revision: revisionOf(metadata.resourceVersion) };
+  return { name: metadata.name ?? '', revision: parseResourceVersion(metadata.resourceVersion) };
 }
 
 /** Resumes a broken watch where it ended, and never relists: a relist would hide a missing event. */

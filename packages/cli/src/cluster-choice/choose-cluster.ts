@@ -5,7 +5,7 @@ import { OperatingError } from '@flotilla/base';
 import {
   type RunningCluster,
   type StateDirectory,
-  configFileOf,
+  resolveConfigFile,
   defaultMachineState,
   machineRunDirectory,
   projectMarker,
@@ -14,7 +14,7 @@ import {
   shippedConfig,
   stateDirectoryAt,
 } from '@flotilla/cluster';
-import { contextNameOf, listedClusters, loadClusterConfig, projectOfCluster } from '@flotilla/local-cluster';
+import { kubeconfigContextName, listedClusters, loadClusterConfig, projectOfCluster } from '@flotilla/local-cluster';
 import { ownCommand, pathWord, shellWord, stateFlag } from './hints.ts';
 import { refuseConflict } from './project-conflicts.ts';
 import { clusterName, describePlace, findState, localClusters, nearestStateBase, statesIn } from './project.ts';
@@ -88,7 +88,7 @@ export function namedCluster({ cluster, config }: ClusterChoice): string | undef
 function flagToStart(name: string, { config, stateDir }: ClusterChoice): string {
   const state = findState(stateDir, name);
   if (config === undefined && state && existsSync(state.lastStart)) return ` --name ${name}`;
-  if ((config ?? configFileOf(name)) === shippedConfig(name)) return ` --config ${name}`;
+  if ((config ?? resolveConfigFile(name)) === shippedConfig(name)) return ` --config ${name}`;
   if (config !== undefined) return ` --config ${pathWord(config)}`;
   // Older versions did not record a cluster's config.
   return state ? ' --config FILE' : ` --name ${name}`;
@@ -165,11 +165,11 @@ export function stateOfKubeconfig(kubeconfig: string): StateDirectory {
   if (existsSync(beside.storePki) || !existsSync(kubeconfig) || !statSync(kubeconfig).isFile()) return beside;
   // Every command loads this module, and few need a YAML parser.
   const context = /^\s*"?current-context"?: *["']?([^\s"']+)/m.exec(readFileSync(kubeconfig, 'utf8'))?.[1];
-  return listedClusters().find((state) => contextNameOf(state) === context) ?? beside;
+  return listedClusters().find((state) => kubeconfigContextName(state) === context) ?? beside;
 }
 
 /** The KubeSchedulerConfiguration of the local cluster that a kubeconfig belongs to, if it has one. */
-export function schedulerConfigOf(kubeconfig: string): string | undefined {
+export function findLocalSchedulerConfig(kubeconfig: string): string | undefined {
   return readRunning(stateOfKubeconfig(kubeconfig).running)?.schedulerConfig;
 }
 

@@ -2,7 +2,7 @@
 import { type Command, Option } from 'commander';
 import { OperatingError } from '@flotilla/base';
 import { contextNamespace } from '@flotilla/base/kubeconfig';
-import { configFileOf } from '@flotilla/cluster';
+import { resolveConfigFile } from '@flotilla/cluster';
 import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
 import { nearestStateBase } from './project.ts';
 
@@ -21,7 +21,7 @@ export function withState(command: Command): Command {
 
 export function withChoice(command: Command): Command {
   return withState(command)
-    .option('--config <file>', 'select the cluster by its config', configFileOf)
+    .option('--config <file>', 'select the cluster by its config', resolveConfigFile)
     .option('--cluster <name>', 'select the cluster by name (default: the running cluster)');
 }
 

@@ -4,7 +4,7 @@
  */
 import { existsSync, lstatSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type StateDirectory, isLocalCluster, projectMarker, stateDirectory } from '@flotilla/cluster';
 import { findProjectClusters, hasState } from '@flotilla/local-cluster';
 
@@ -71,7 +71,7 @@ export function statesIn(stateDir: string): readonly StateDirectory[] {
   try {
     return (existsSync(stateDir) ? readdirSync(stateDir) : []).map((name) => stateDirectory(name, stateDir));
   } catch (error) {
-    throw new OperatingError('STATE_UNUSABLE', `${stateDir} can't be read: ${messageOf(error)}`, { cause: error });
+    throw new OperatingError('STATE_UNUSABLE', `${stateDir} can't be read: ${errorMessageOf(error)}`, { cause: error });
   }
 }
 

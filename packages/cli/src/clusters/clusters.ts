@@ -3,11 +3,11 @@ import { hostname } from 'node:os';
 import { type ApiClient, type KubeconfigOptions, isForbidden, loadKubeconfig, setAddons } from '@flotilla/api-client';
 import {
   OperatingError,
-  codeOf,
+  errorCodeOf,
   createLogger,
   durationMs,
   isLoopbackAddress,
-  messageOf,
+  errorMessageOf,
   sleep,
   systemClock,
 } from '@flotilla/base';
@@ -38,7 +38,7 @@ export async function withSession(
 }
 
 async function isFlotilla({ access, signal }: Session): Promise<boolean> {
-  return (await addon.versionOf(access, signal)).k8sVersion?.includes('+flotilla') ?? false;
+  return (await addon.readClusterVersion(access, signal)).k8sVersion?.includes('+flotilla') ?? false;
 }
 
 export interface InviteFlags {
@@ -180,8 +180,8 @@ export async function leave(session: Session, { removeWork, force }: LeaveFlags)
   if (membership && !force) {
     await addon.deregister(membership).catch((cause: unknown) => {
       throw new OperatingError(
-        codeOf(cause) ?? 'PARENT_UNREACHABLE',
-        `${messageOf(cause)}\n--force leaves without telling the parent`,
+        errorCodeOf(cause) ?? 'PARENT_UNREACHABLE',
+        `${errorMessageOf(cause)}\n--force leaves without telling the parent`,
         { cause },
       );
     });

@@ -3,14 +3,14 @@ import { resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import {
   type Project,
-  contentOf,
-  imageOf,
+  readSecretOrConfig,
+  resolveServiceImage,
   inDependencyOrder,
   selectServices,
   buildWarnings,
 } from '@flotilla/compose/project';
 import type { BuildRequest } from '@flotilla/oci/build';
-import { type Invocation, projectOf } from './load.ts';
+import { type Invocation, loadInvokedProject } from './load.ts';
 
 /** The image store of the chosen cluster. */
 export interface Images {
@@ -30,7 +30,7 @@ export interface BuildFlags {
 
 export async function build(invocation: Invocation, flags: BuildFlags, images: Images): Promise<void> {
   const dependencies = flags.withDependencies === true;
-  const project = selectServices(await projectOf(invocation), invocation.services, { dependencies });
+  const project = selectServices(await loadInvokedProject(invocation), invocation.services, { dependencies });
   for (const warning of buildWarnings(project)) invocation.report(`warning: ${warning}`);
   const ids = await ensureImages(project, { ...flags, when: 'always', images, report: invocation.report });
   if (ids.size === 0) invocation.report('warning: no service has a build');
@@ -48,7 +48,7 @@ export async function ensureImages(project: Project, options: EnsureOptions): Pr
   const report = options.quiet ? () => undefined : options.report;
   for (const [name, service] of inDependencyOrder(project)) {
     if (!service.build || when === 'never') continue;
-    const image = imageOf(project, name);
+    const image = resolveServiceImage(project, name);
     if (when === 'always' || service.pull_policy === 'build' || (await images.idOf(image)) === undefined) {
       report(` Image ${image}  Building`);
       const request = requestOf(project, name, options);
@@ -58,10 +58,14 @@ export async function ensureImages(project: Project, options: EnsureOptions): Pr
   }
   // A worker often runs the image that another service builds.
   const all = { ...project, services: { ...project.services, ...project.disabledServices } };
-  const built = Object.entries(all.services).flatMap(([name, { build }]) => (build ? imageOf(all, name) : []));
+  const built = Object.entries(all.services).flatMap(([name, { build }]) =>
+    build ? resolveServiceImage(all, name) : [],
+  );
   const ids = new Map<string, string>();
   for (const name of Object.keys(project.services)) {
-    const id = built.includes(imageOf(project, name)) ? await images.idOf(imageOf(project, name)) : undefined;
+    const id = built.includes(resolveServiceImage(project, name))
+      ? await images.idOf(resolveServiceImage(project, name))
+      : undefined;
     if (id !== undefined) ids.set(name, id);
   }
   return ids;
@@ -101,12 +105,12 @@ function requestOf(project: Project, name: string, flags: BuildFlags): BuildRequ
     context,
     dockerfile: dockerfile && resolve(context, dockerfile),
     dockerfileText: rest.dockerfile_inline,
-    tags: [imageOf(project, name), ...tags],
+    tags: [resolveServiceImage(project, name), ...tags],
     target: rest.target || undefined,
     args: Object.fromEntries(args),
     labels: rest.labels,
     secrets: Object.fromEntries(
-      secrets.map(({ source, target = source }) => [target, contentOf(project, 'secrets', source)]),
+      secrets.map(({ source, target = source }) => [target, readSecretOrConfig(project, 'secrets', source)]),
     ),
     noCache: flags.cache === false || rest.no_cache,
     pull: flags.pull ?? rest.pull,

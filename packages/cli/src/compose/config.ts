@@ -3,19 +3,19 @@ import { writeFile } from 'node:fs/promises';
 import {
   type Project,
   canonicalForm,
-  imageOf,
+  resolveServiceImage,
   selectServices,
   withoutUnusedResources,
 } from '@flotilla/compose/project';
 import { stringify } from 'yaml';
 import { printableLines } from '../terminal/text-table.ts';
-import { type Invocation, projectOf } from './load.ts';
+import { type Invocation, loadInvokedProject } from './load.ts';
 
 const listings = {
   services: (project: Project) => Object.keys(project.services),
   volumes: (project: Project) => Object.keys(project.volumes),
   networks: (project: Project) => Object.keys(project.networks),
-  images: (project: Project) => Object.keys(project.services).map((name) => imageOf(project, name)),
+  images: (project: Project) => Object.keys(project.services).map((name) => resolveServiceImage(project, name)),
   profiles: ({ services, disabledServices }: Project) =>
     [...new Set(Object.values({ ...services, ...disabledServices }).flatMap(({ profiles = [] }) => profiles))].sort(),
   environment: (project: Project) => [...project.environment].map((variable) => variable.join('=')),
@@ -28,7 +28,7 @@ export interface ConfigFlags extends Partial<Record<keyof typeof listings, boole
 }
 
 export async function config(invocation: Invocation, flags: ConfigFlags): Promise<void> {
-  const selected = selectServices(await projectOf(invocation), invocation.services, { dependencies: true });
+  const selected = selectServices(await loadInvokedProject(invocation), invocation.services, { dependencies: true });
   const project = withoutUnusedResources(selected);
   if (flags.quiet) return;
   const [, listing] = Object.entries(listings).find(([name]) => name in flags) ?? [];

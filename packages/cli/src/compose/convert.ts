@@ -1,14 +1,16 @@
 /** `flotilla compose convert`: the project as plain manifests, which need neither Flotilla nor its add-on. */
-import { manifestsOf } from '@flotilla/compose';
-import { imageOf, namespaceOf, selectServices, translate } from '@flotilla/compose/project';
+import { buildManifests } from '@flotilla/compose';
+import { resolveServiceImage, projectNamespace, selectServices, translate } from '@flotilla/compose/project';
 import { emit, yamlText } from './config.ts';
-import { type Invocation, projectOf } from './load.ts';
+import { type Invocation, loadInvokedProject } from './load.ts';
 
 export async function convert(invocation: Invocation, flags: { readonly output?: string }): Promise<void> {
-  const project = selectServices(await projectOf(invocation), invocation.services, { dependencies: true });
+  const project = selectServices(await loadInvokedProject(invocation), invocation.services, { dependencies: true });
   const translation = translate(project, { sharesFiles: false });
-  const manifests = manifestsOf([...translation.services.values()]);
-  const built = Object.entries(project.services).flatMap(([name, { build }]) => (build ? imageOf(project, name) : []));
+  const manifests = buildManifests([...translation.services.values()]);
+  const built = Object.entries(project.services).flatMap(([name, { build }]) =>
+    build ? resolveServiceImage(project, name) : [],
+  );
   const warnings = [
     ...translation.warnings,
     ...manifests.warnings,
@@ -16,7 +18,7 @@ export async function convert(invocation: Invocation, flags: { readonly output?:
     ...translation.externals.map(({ kind, name }) => `the ${kind} ${name} is external, and must exist`),
   ];
   for (const warning of new Set(warnings)) invocation.report(`warning: ${warning}`);
-  const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespaceOf(project) } };
+  const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: projectNamespace(project) } };
   await emit(
     [namespace, ...translation.objects, ...manifests.objects].map(yamlText).join('\n---\n'),
     flags,

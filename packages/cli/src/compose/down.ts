@@ -24,7 +24,7 @@ export interface DownFlags {
 export async function down(session: Session, flags: DownFlags): Promise<void> {
   const project = selectServices(session.project, session.services, { dependencies: false });
   const state = await readState(session);
-  const names = [...Object.keys(project.services), ...(flags.removeOrphans ? orphansOf(project, state) : [])];
+  const names = [...Object.keys(project.services), ...(flags.removeOrphans ? findOrphanServices(project, state) : [])];
   if (state.size > 0)
     await unlessAborted(remove(session, names, await followState(session, session.group)), session.signal);
   else await pruneFiles(session);
@@ -40,7 +40,7 @@ export async function down(session: Session, flags: DownFlags): Promise<void> {
 }
 
 /** Returns the services that run, and that the file does not have any more. */
-export function orphansOf({ services, disabledServices }: Project, state: ProjectState): readonly string[] {
+export function findOrphanServices({ services, disabledServices }: Project, state: ProjectState): readonly string[] {
   return [...state.keys()].filter((name) => !(name in services) && !(name in disabledServices));
 }
 

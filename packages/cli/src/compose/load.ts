@@ -24,7 +24,7 @@ export interface Invocation {
   readonly report: (line: string) => void;
 }
 
-export async function projectOf({ projectFlags: flags, services, env, report }: Invocation): Promise<Project> {
+export async function loadInvokedProject({ projectFlags: flags, services, env, report }: Invocation): Promise<Project> {
   return loadProject({
     cwd: process.cwd(),
     env,

@@ -1,7 +1,7 @@
 /** `flotilla compose logs`, and the output of `up`: the lines of many containers, each behind its replica's name. */
 import type { Pod } from '@flotilla/api';
 import { restQuery } from '@flotilla/api-client/rest';
-import { OperatingError, codeOf, durationMs, messageOf, systemClock, readLogLines } from '@flotilla/base';
+import { OperatingError, errorCodeOf, durationMs, errorMessageOf, systemClock, readLogLines } from '@flotilla/base';
 import { type FollowedState, type ProjectState, followState, readState } from '@flotilla/compose/project';
 import { connectionTo } from '@flotilla/sdk';
 import { timeText } from '../terminal/units.ts';
@@ -105,8 +105,8 @@ function logPrinter(session: Session, flags: Selection): (source: Source, tail: 
         for (const line of text.replace(/\r$/, '').split('\r')) session.print(prefixOf(label) + line);
       }
     } catch (error) {
-      if (!signal.aborted && codeOf(error) !== 'NotFound')
-        session.report(`warning: the log of ${label}: ${messageOf(error)}`);
+      if (!signal.aborted && errorCodeOf(error) !== 'NotFound')
+        session.report(`warning: the log of ${label}: ${errorMessageOf(error)}`);
     } finally {
       connection.close();
     }

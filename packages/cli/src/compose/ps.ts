@@ -1,10 +1,10 @@
 /** `flotilla compose ps`: a row for each replica, and one for a service that has none yet or is stopped. */
 import { createServer } from 'node:net';
 import type { Pod } from '@flotilla/api';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import type { PublishedPort, StackService } from '@flotilla/compose';
 import { type ProjectState, readState } from '@flotilla/compose/project';
-import { isPortRefused, substitutePortOf } from '@flotilla/proxy';
+import { isPortRefused, chooseSubstitutePort } from '@flotilla/proxy';
 import { textTable } from '../terminal/text-table.ts';
 import { type Session, reportService } from './session.ts';
 
@@ -73,13 +73,13 @@ function conditionOf({ metadata, spec, status }: Pod, service: StackService): Co
 
 /** A local cluster moves the ports that its user can't bind. */
 async function localPortOf(port: number): Promise<number> {
-  return ((await isPortRefused(port)) ? substitutePortOf({ spec: {} }, { port }) : undefined) ?? port;
+  return ((await isPortRefused(port)) ? chooseSubstitutePort({ spec: {} }, { port }) : undefined) ?? port;
 }
 
 function isInUse(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy());
-    server.once('error', (error) => resolve(codeOf(error) === 'EADDRINUSE'));
+    server.once('error', (error) => resolve(errorCodeOf(error) === 'EADDRINUSE'));
     server.listen({ host: '127.0.0.1', port }, () => server.close(() => resolve(false)));
   });
 }
@@ -104,7 +104,12 @@ export async function warnOfTakenPorts(
 
 /** Returns each service's ports as text. A local cluster serves them on loopback. */
 async function portsIn(state: ProjectState, { isLocal }: Session): Promise<ReadonlyMap<string, string>> {
-  async function formatPublishedPort({ hostIP, published: port = 0, target, protocol = 'TCP' }: PublishedPort): Promise<string> {
+  async function formatPublishedPort({
+    hostIP,
+    published: port = 0,
+    target,
+    protocol = 'TCP',
+  }: PublishedPort): Promise<string> {
     return `${hostIP ?? (isLocal ? '127.0.0.1' : '*')}:${isLocal ? await localPortOf(port) : port}->${target}/${protocol.toLowerCase()}`;
   }
   const texts = new Map<string, string>();

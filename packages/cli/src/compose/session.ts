@@ -6,12 +6,12 @@ import {
   type Goal,
   type Project,
   type Site,
-  namespaceOf,
-  progressOf,
-  serviceOf,
+  projectNamespace,
+  assessServiceProgress,
+  requireService,
 } from '@flotilla/compose/project';
 import { printable } from '../terminal/text-table.ts';
-import { type Invocation, projectOf } from './load.ts';
+import { type Invocation, loadInvokedProject } from './load.ts';
 
 export interface ClusterInvocation extends Invocation {
   /** @throws OperatingError if no cluster is up */
@@ -33,8 +33,8 @@ export interface Session extends Invocation, Site {
 }
 
 export async function withSession<T>(invocation: ClusterInvocation, use: (session: Session) => Promise<T>): Promise<T> {
-  const project = await projectOf(invocation);
-  for (const name of invocation.services) serviceOf(project, name);
+  const project = await loadInvokedProject(invocation);
+  for (const name of invocation.services) requireService(project, name);
   const access = await loadKubeconfig(invocation.kubeconfig());
   const api = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-compose' });
   const group = createTaskGroup();
@@ -47,7 +47,7 @@ export async function withSession<T>(invocation: ClusterInvocation, use: (sessio
       project,
       access,
       api,
-      namespace: namespaceOf(project),
+      namespace: projectNamespace(project),
       isLocal,
       sharesImages,
       group,
@@ -81,7 +81,7 @@ export async function awaitServices(
   const reported = new Map<string, string>();
   const settled = followed.until((state) => {
     for (const [name, goal] of pending) {
-      const { outcome, text } = progressOf(state, name, goal);
+      const { outcome, text } = assessServiceProgress(state, name, goal);
       if (text !== (reported.get(name) ?? '')) reportService(session, name, text);
       reported.set(name, text);
       const isTolerated = toleratesExits && state.get(name)?.object.status?.phase === 'Failed';

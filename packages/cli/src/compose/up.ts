@@ -8,16 +8,16 @@ import {
   type ProjectState,
   type ServiceState,
   applyProject,
-  exitCodeOf,
+  findFinalExitCode,
   followState,
   pruneFiles,
   selectServices,
-  serviceOf,
+  requireService,
   translate,
   withServices,
 } from '@flotilla/compose/project';
 import { type Images, ensureImages } from './build.ts';
-import { remove, orphansOf } from './down.ts';
+import { remove, findOrphanServices } from './down.ts';
 import { type LogFormatFlags, followLogs } from './logs.ts';
 import { reportPorts, warnOfTakenPorts } from './ps.ts';
 import { type Session, awaitServices, reportService } from './session.ts';
@@ -75,7 +75,7 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   const reported = new Set<string>();
   const exitsIn = (state: ProjectState): Exit[] =>
     [...goals].flatMap(([name, goal]) => {
-      const code = exitCodeOf(state.get(name), goal);
+      const code = findFinalExitCode(state.get(name), goal);
       return code === undefined ? [] : [{ name, code, hasRun: state.get(name)?.pods.length !== 0 }];
     });
   const ended = followed.until((state) => {
@@ -141,14 +141,14 @@ function chosenProject({ project, services }: Session, flags: UpFlags): Project 
   const selected = selectServices(project, services, { dependencies: flags.deps !== false });
   if (Object.keys(selected.services).length === 0)
     throw new OperatingError('COMPOSE_NO_SERVICE', 'no service selected');
-  if (flags.exitCodeFrom !== undefined) serviceOf(selected, flags.exitCodeFrom);
+  if (flags.exitCodeFrom !== undefined) requireService(selected, flags.exitCodeFrom);
   if (flags.watch && !Object.values(selected.services).some(({ develop }) => develop?.watch?.length))
     throw new OperatingError('COMPOSE_INVALID', 'nothing to watch: no selected service has develop.watch');
   const scales = new Map(
     flags.scale?.map((flag) => {
       const [, name, replicas] = /^(.+)=(\d+)$/.exec(flag) ?? [];
       if (name === undefined) throw new OperatingError('INVALID_OPTIONS', `--scale takes SERVICE=NUM, not ${flag}`);
-      serviceOf(selected, name);
+      requireService(selected, name);
       return [name, Number(replicas)];
     }),
   );
@@ -183,7 +183,7 @@ async function start(session: Session, project: Project, { flags, images, follow
 
   await enableCompose(session.api, session.signal);
   const followed = given ?? (await followState(session, session.group));
-  const orphans = given ? [] : orphansOf(project, followed.current());
+  const orphans = given ? [] : findOrphanServices(project, followed.current());
   if (flags.removeOrphans) await remove(session, orphans, followed);
   else if (orphans.length > 0)
     report(`warning: found orphan services (${orphans.join(', ')}): --remove-orphans removes them`);

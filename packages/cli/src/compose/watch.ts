@@ -5,7 +5,7 @@ import { join, posix, relative, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own files
 import { buffer } from 'node:stream/consumers';
-import { OperatingError, messageOf, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, errorMessageOf, sleep, systemClock } from '@flotilla/base';
 import { type FollowedState, type Project, type ServiceState, type WatchRule } from '@flotilla/compose/project';
 import { parseIgnoreRules } from '@flotilla/oci/build';
 import { watch } from 'chokidar';
@@ -59,7 +59,7 @@ export async function watchProject(session: Session, options: WatchOptions): Pro
         if (trigger.includes(path)) trigger.changed.add(path);
         changes.dispatchEvent(new Event('change'));
       })
-      .on('error', (error) => report(`warning: can't watch ${trigger.path}: ${messageOf(error)}`));
+      .on('error', (error) => report(`warning: can't watch ${trigger.path}: ${errorMessageOf(error)}`));
   });
   try {
     await Promise.all(watchers.map((watcher) => new Promise<void>((ready) => watcher.on('ready', ready))));

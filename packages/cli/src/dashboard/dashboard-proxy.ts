@@ -17,7 +17,7 @@ import {
 } from 'node:http';
 import { Agent, request as httpsRequest } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
-import { OperatingError, limitConnections, messageOf, timeoutSignal, readTail } from '@flotilla/base';
+import { OperatingError, limitConnections, errorMessageOf, timeoutSignal, readTail } from '@flotilla/base';
 import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { ownCommand } from '../cluster-choice/hints.ts';
 
@@ -78,7 +78,7 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
   } catch (cause) {
     throw new OperatingError(
       'DASHBOARD_UNUSABLE',
-      `the dashboard can't listen (${messageOf(cause)}): choose another --port`,
+      `the dashboard can't listen (${errorMessageOf(cause)}): choose another --port`,
       { cause },
     );
   }

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
 import { text } from 'node:stream/consumers';
-import { OperatingError, messageOf, systemClock } from '@flotilla/base';
+import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
 import { type BuildRequest, type BuiltImage, build, pruneBuildCache } from '@flotilla/oci/build';
 import { runningClusters } from '../cluster-choice/choose-cluster.ts';
 import {
@@ -12,7 +12,7 @@ import {
   authFor,
   megabytes,
   publish,
-  serverOf,
+  findServerContext,
   withImages,
   withRegistries,
 } from './image.ts';
@@ -30,12 +30,12 @@ export async function runBuild(directory: string, flags: BuildFlags, context: Im
   const request = await createBuildRequest(directory, flags, context.env);
   const { tags } = request;
   const image = await buildImage(flags, request, context);
-  const server = serverOf(flags, context);
+  const server = findServerContext(flags, context);
   if (!server && tags.length > 0 && image.names.every((name) => name.endsWith(':latest')))
     context.report('a pod asks a registry for the tag latest: use another tag, or imagePullPolicy: IfNotPresent');
   for (const kubeconfig of tags.length > 0 ? clustersWithImage(flags, context) : []) {
-    const { rollUsersOf } = await import('./image-rollout.ts');
-    await rollUsersOf(image, { kubeconfig, isShared: server !== undefined, report: context.report });
+    const { restartImageUsers } = await import('./image-rollout.ts');
+    await restartImageUsers(image, { kubeconfig, isShared: server !== undefined, report: context.report });
   }
 }
 
@@ -63,7 +63,7 @@ export async function createBuildRequest(
 
 /** The kubeconfigs of the clusters whose nodes find an image that is built with these flags. */
 export function clustersWithImage(flags: ImageFlags, context: ImageContext): readonly string[] {
-  const server = serverOf(flags, context);
+  const server = findServerContext(flags, context);
   if (server) return [server.state.kubeconfig];
   // The nodes of a cluster use the default store, so an image in another one concerns none.
   if (flags.imageDir !== undefined) return [];
@@ -73,7 +73,7 @@ export function clustersWithImage(flags: ImageFlags, context: ImageContext): rea
 /** Builds into this machine's store. On a server it also shares the image with all machines. */
 export function buildImage(flags: ImageFlags, request: BuildRequest, context: ImageContext): Promise<BuiltImage> {
   const { report, signal } = context;
-  const server = serverOf(flags, context);
+  const server = findServerContext(flags, context);
   return withImages(withRegistries(flags, context), async (library) => {
     const image = await build(request, {
       library,
@@ -136,6 +136,6 @@ function readSecret(flag: string, env: ImageContext['env']): readonly [string, U
   try {
     return [id, readFileSync(src ?? id)];
   } catch (error) {
-    throw fail(messageOf(error), error);
+    throw fail(errorMessageOf(error), error);
   }
 }

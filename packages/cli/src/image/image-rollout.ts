@@ -6,10 +6,10 @@ import {
   pods,
   statefulSets,
   labelSelectorText,
-  requirementsOf,
+  compileLabelSelector,
 } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { formatImageName, parseImageName } from '@flotilla/oci';
 import type { BuiltImage } from '@flotilla/oci/build';
 import { withClient } from '../cluster-choice/with-client.ts';
@@ -24,7 +24,7 @@ export interface RolloutOptions {
 /** The annotation of `kubectl rollout restart`. */
 const restartedAt = 'kubectl.kubernetes.io/restartedAt';
 
-export function rollUsersOf(image: BuiltImage, options: RolloutOptions): Promise<void> {
+export function restartImageUsers(image: BuiltImage, options: RolloutOptions): Promise<void> {
   return withClient(options.kubeconfig, async (api) => {
     await Promise.all(
       [deployments, statefulSets, daemonSets].map((kind) => rollKind(api, kind, { ...options, image })),
@@ -49,7 +49,7 @@ async function rollKind(
     }
     const { items } = await api
       .resource(pods)
-      .list({ namespace, labelSelector: labelSelectorText(requirementsOf(spec.selector)) });
+      .list({ namespace, labelSelector: labelSelectorText(compileLabelSelector(spec.selector)) });
     const isBehind = items
       .filter((pod) => pod.metadata.deletionTimestamp === undefined)
       .flatMap(({ status }) => [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])])
@@ -66,7 +66,7 @@ function usersIn(spec: PodSpec | undefined, { names }: BuiltImage) {
     try {
       return names.includes(formatImageName(parseImageName(image)));
     } catch (error) {
-      if (codeOf(error) !== 'IMAGE_NAME_INVALID') throw error;
+      if (errorCodeOf(error) !== 'IMAGE_NAME_INVALID') throw error;
       return false;
     }
   });

@@ -1,7 +1,7 @@
 /** The commands of `flotilla image`: they list and change the images of this machine, and on a server the cluster's shared ones. */
 import { createWriteStream } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
-import { OperatingError, codeOf, systemClock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, systemClock } from '@flotilla/base';
 import { isServer } from '@flotilla/cluster';
 import type * as machine from '@flotilla/machines';
 import {
@@ -44,7 +44,7 @@ async function sharedBy(server: MachineContext | undefined): Promise<readonly Sh
 }
 
 /** Defined on a server of `flotilla init` or `join`, unless the flags name a store. */
-export function serverOf(flags: ImageFlags, context: ImageContext): MachineContext | undefined {
+export function findServerContext(flags: ImageFlags, context: ImageContext): MachineContext | undefined {
   if (flags.imageDir !== undefined) return undefined;
   refuseIfMachineIsHidden(flags);
   const state = chooseMachine(flags);
@@ -52,7 +52,7 @@ export function serverOf(flags: ImageFlags, context: ImageContext): MachineConte
 }
 
 export async function listImages(flags: ImageFlags, context: ImageContext): Promise<string> {
-  const server = serverOf(flags, context);
+  const server = findServerContext(flags, context);
   const shared = await sharedBy(server);
   const local = await withImages(flags, ({ list }) => Promise.resolve(list()));
   const own = local.flatMap(({ repo_tags: tags, repo_digests: digests, ...image }) =>
@@ -77,7 +77,7 @@ export async function loadArchive(
   file: string,
   context: ImageContext,
 ): Promise<readonly string[]> {
-  const server = serverOf(flags, context);
+  const server = findServerContext(flags, context);
   if (file === '-' && process.stdin.isTTY)
     throw new OperatingError('INVALID_OPTIONS', 'pipe an archive into this command');
   const source = file === '-' ? process.stdin : file;
@@ -96,7 +96,7 @@ export async function publish(
   context: ImageContext,
   { library, names }: { readonly library: ImageLibrary; readonly names: readonly string[] },
 ): Promise<readonly string[]> {
-  const server = serverOf(flags, context);
+  const server = findServerContext(flags, context);
   if (server) return (await shareImages(server, library.save(names))).map((name) => `${name} for all machines`);
   return names.map((name) => (isWorker(flags) ? `${name} for this machine only; do it on a server for all` : name));
 }
@@ -120,7 +120,7 @@ export function tagImage(
   context: ImageContext,
 ): Promise<readonly string[]> {
   return withImages(flags, async (library) => {
-    const isShared = await adoptShared(serverOf(flags, context), library, image);
+    const isShared = await adoptShared(findServerContext(flags, context), library, image);
     const names = [await library.tag(image, name)];
     return isShared ? publish(flags, context, { library, names }) : names;
   });
@@ -136,7 +136,7 @@ export function saveImages(
   return withImages(flags, async (library) => {
     if (output === '-' && process.stdout.isTTY)
       throw new OperatingError('INVALID_OPTIONS', 'an archive is not for a terminal: give -o FILE, or redirect it');
-    for (const image of images) await adoptShared(serverOf(flags, context), library, image);
+    for (const image of images) await adoptShared(findServerContext(flags, context), library, image);
     const archive = library.save(images);
     await pipeline(archive, output === '-' ? process.stdout : createWriteStream(output, { mode: 0o600 }), { signal });
   });
@@ -145,7 +145,7 @@ export function saveImages(
 /** Returns the digest in the registry. */
 export function pushImage(flags: ImageFlags, image: string, context: ImageContext): Promise<string> {
   return withImages(withRegistries(flags, context), async (library) => {
-    await adoptShared(serverOf(flags, context), library, image);
+    await adoptShared(findServerContext(flags, context), library, image);
     return library.push(image, { auth: authFor(image), signal: context.signal, report: context.report });
   });
 }
@@ -170,7 +170,7 @@ export function withRegistries(flags: ImageFlags, { env }: ImageContext): ImageF
 
 /** @throws OperatingError `IMAGE_NOT_FOUND`, and then removes none */
 export async function removeImages(flags: ImageFlags, names: readonly string[], context: ImageContext): Promise<void> {
-  const server = serverOf(flags, context);
+  const server = findServerContext(flags, context);
   const shared = await sharedBy(server);
   const sharedAs = (name: string) => shared.filter((one) => one.name === formatImageName(parseImageName(name)));
   await withImages(flags, async ({ find, list, removeTag }) => {
@@ -201,7 +201,7 @@ export async function withImages<T>(
     return await use(library);
   } catch (error) {
     // Node's own message names the file, which is enough.
-    if (codeOf(error) === undefined || error instanceof OperatingError) throw error;
+    if (errorCodeOf(error) === undefined || error instanceof OperatingError) throw error;
     throw new OperatingError('IMAGES_UNUSABLE', (error as Error).message, { cause: error });
   } finally {
     await library.close();

@@ -1,7 +1,7 @@
 /** `flotilla destroy`: stops a local cluster, and removes its state. */
 import { realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError, messageOf, systemClock } from '@flotilla/base';
+import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
 import { type PodWait, type StateDirectory, readRunning } from '@flotilla/cluster';
 import { projectOfCluster, releaseProject, removeRegistrations } from '@flotilla/local-cluster';
 import { destroyState } from '@flotilla/local-cluster/destroy';
@@ -29,7 +29,7 @@ export async function runDestroy(options: DestroyOptions, createPodWait: () => P
     await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(realpathSync(state.root))})`);
   if (readRunning(state.running)) await runDown({ stateDir, cluster }, createPodWait());
   await removeRegistrations(state).catch((error: unknown) =>
-    process.stderr.write(`Warning: a kubeconfig or a service may still name this cluster: ${messageOf(error)}\n`),
+    process.stderr.write(`Warning: a kubeconfig or a service may still name this cluster: ${errorMessageOf(error)}\n`),
   );
   await destroyState(state, systemClock);
   const project = projectOfCluster(state);

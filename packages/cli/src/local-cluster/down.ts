@@ -1,6 +1,6 @@
 /** `flotilla down`: asks the supervisor of a cluster to stop it, and waits until it has. It shows which pods take their time. */
 import { basename, dirname } from 'node:path';
-import { OperatingError, codeOf, sleep } from '@flotilla/base';
+import { OperatingError, errorCodeOf, sleep } from '@flotilla/base';
 import {
   type PodWait,
   type RunningCluster,
@@ -76,6 +76,6 @@ function askToStop(pid: number): void {
     process.kill(pid, 'SIGTERM');
   } catch (error) {
     // The supervisor has just ended by itself.
-    if (codeOf(error) !== 'ESRCH') throw error;
+    if (errorCodeOf(error) !== 'ESRCH') throw error;
   }
 }

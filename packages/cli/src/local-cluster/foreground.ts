@@ -4,7 +4,7 @@ import {
   OperatingError,
   type TaskGroup,
   createTaskGroup,
-  messageOf,
+  errorMessageOf,
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
@@ -83,7 +83,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         writeLastStart(cluster.state, options.start);
         await refreshRegistrations(serviceSpec(cluster.state, env)).catch((error: unknown) =>
           screen.print(
-            `Warning: \`list\`, a merged kubeconfig or the service may miss this cluster: ${messageOf(error)}`,
+            `Warning: \`list\`, a merged kubeconfig or the service may miss this cluster: ${errorMessageOf(error)}`,
           ),
         );
         const where = isDetached(env) ? 'It runs in the background. Next:' : 'In another terminal:';
@@ -92,11 +92,11 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         const greeting = `Cluster ${config.name} is up ${how}. ${where}`;
         // What users have stored, such as a webhook, may reject these. That must not keep the cluster from starting.
         await applyTo(cluster, initial, { tell: screen.print, onlyCreates: true }).catch((error: unknown) =>
-          screen.print(`Warning: ${config.initialObjects}: ${messageOf(error)}`),
+          screen.print(`Warning: ${config.initialObjects}: ${errorMessageOf(error)}`),
         );
         const failure = await applyTo(cluster, manifests, { tell: screen.print }).then(
           () => undefined,
-          (error: unknown) => `the cluster is up, but applying ${apply} failed: ${messageOf(error)}`,
+          (error: unknown) => `the cluster is up, but applying ${apply} failed: ${errorMessageOf(error)}`,
         );
         const { manifests: folder } = config;
         if (folder) {

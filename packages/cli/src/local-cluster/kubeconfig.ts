@@ -4,7 +4,7 @@ import { homedir } from 'node:os';
 import { delimiter, dirname, join, resolve, sep } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import { projectMarker, shellQuote, stateDirectoryAt } from '@flotilla/cluster';
-import { contextNameOf, mergeKubeconfig } from '@flotilla/local-cluster';
+import { kubeconfigContextName, mergeKubeconfig } from '@flotilla/local-cluster';
 import { pathWord } from '../cluster-choice/hints.ts';
 import { type ClusterChoice, chooseLocalState, machineKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import type { ProgramContext } from '../terminal/context.ts';
@@ -37,7 +37,7 @@ export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: Pro
     merge === true ? (listed.find((path) => !isGenerated(path)) ?? join(homedir(), '.kube/config')) : resolve(merge);
   if (isGenerated(file))
     throw new OperatingError('INVALID_OPTIONS', `${file} is part of a cluster's state: choose another file`);
-  const context = contextNameOf(state);
+  const context = kubeconfigContextName(state);
   const previous = (await mergeKubeconfig(state, { file, keepsContext })) ?? context;
   const say = (line: string): void => screen.write(`${line}\n`);
   say(`Context ${context} is ${keepsContext ? 'now' : 'the current one'} in ${pathWord(file)}.`);

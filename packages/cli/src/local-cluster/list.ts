@@ -2,7 +2,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { type StateDirectory, projectMarker, readRunning } from '@flotilla/cluster';
-import { contextNameOf, listedClusters, projectOfCluster, serviceOf } from '@flotilla/local-cluster';
+import { kubeconfigContextName, listedClusters, projectOfCluster, clusterUserService } from '@flotilla/local-cluster';
 import { ownCommand, shellWord, stateFlag } from '../cluster-choice/hints.ts';
 import { localClusters } from '../cluster-choice/project.ts';
 import { textTable } from '../terminal/text-table.ts';
@@ -51,8 +51,8 @@ function describe(state: StateDirectory) {
     name: basename(state.root),
     status: running ? phase : 'down',
     nodes: running?.processes.filter(({ component }) => component === 'kubelet').length,
-    service: existsSync(serviceOf(state).file),
-    context: contextNameOf(state),
+    service: existsSync(clusterUserService(state).file),
+    context: kubeconfigContextName(state),
     project,
     orphaned: project !== undefined && !existsSync(project),
     stateDir: base,

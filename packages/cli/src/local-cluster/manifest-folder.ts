@@ -6,7 +6,7 @@
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, messageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { type Clock, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import {
   type KubeConnection,
   discoverResources,
@@ -62,7 +62,7 @@ export async function followManifestFolder(options: ManifestFolderOptions): Prom
       const [first, ...others] = files.flatMap(({ problem, attempts }) => (attempts > 1 && problem) || []);
       onProblem(others.length > 0 ? `${first} (and ${others.length} more)` : first);
     } catch (error) {
-      onProblem(`the manifests in ${pathWord(folder)} can't be applied: ${messageOf(error)}`);
+      onProblem(`the manifests in ${pathWord(folder)} can't be applied: ${errorMessageOf(error)}`);
     }
     await sleep(clock, pollMs, signal);
   }
@@ -79,7 +79,7 @@ async function filesIn(folder: string): Promise<readonly ManifestFile[]> {
       // Reading a FIFO would block the whole process. A broken link is reported when it is read.
       const version = await stat(path).then(
         (one) => one.isFile() && `:${one.ino}:${one.ctimeMs}:${one.size}`,
-        messageOf,
+        errorMessageOf,
       );
       if (version !== false) files.push({ path, version, attempts: 0, dueAtMs: 0 });
     }
@@ -107,7 +107,7 @@ async function applyFiles(files: readonly ManifestFile[], options: ManifestFolde
       await serverSideApply(connection, manifest, how).then(
         () => file.pending?.delete(manifest),
         (error: unknown) =>
-          (file.problem ??= `${pathWord(file.path)}: ${manifest.kind} ${manifest.name}: ${messageOf(error)}`),
+          (file.problem ??= `${pathWord(file.path)}: ${manifest.kind} ${manifest.name}: ${errorMessageOf(error)}`),
       );
     }
   } finally {
@@ -121,7 +121,7 @@ function pendingOf(file: ManifestFile): readonly Manifest[] {
     file.pending ??= new Set(readManifests(file.path));
     return [...file.pending];
   } catch (error) {
-    file.problem = messageOf(error).split('\n')[0];
+    file.problem = errorMessageOf(error).split('\n')[0];
     return [];
   }
 }

@@ -42,7 +42,7 @@ export interface StartRequest {
  * @param base the directory in which a new cluster gets its state
  * @throws OperatingError `INVALID_OPTIONS`, `CONFIG_UNREADABLE`, `CONFIG_INVALID`
  */
-export function startRequestOf(flags: StartFlags, base: string): StartRequest {
+export function toStartRequest(flags: StartFlags, base: string): StartRequest {
   const given = flags.config === undefined ? undefined : loadClusterConfig(flags.config);
   const known = localClusters(flags.stateDir)
     // A backup beside its original has the same sequence.

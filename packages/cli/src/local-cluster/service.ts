@@ -13,7 +13,7 @@ import {
   projectMarker,
   readRunning,
 } from '@flotilla/cluster';
-import { type ServiceSpec, installService, projectOfCluster, serviceOf } from '@flotilla/local-cluster';
+import { type ServiceSpec, installService, projectOfCluster, clusterUserService } from '@flotilla/local-cluster';
 import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import { findState } from '../cluster-choice/project.ts';
 import type { ProgramContext } from '../terminal/context.ts';
@@ -68,7 +68,7 @@ export async function upAsService(state: StateDirectory, flags: StartFlags, opti
   }
   const isNew = !existsSync(state.root);
   prepareStateDirectory(state);
-  const service = serviceOf(state);
+  const service = clusterUserService(state);
   const wasInstalled = existsSync(service.file);
   const undo = () => (wasInstalled ? undefined : service.uninstall());
   await installService(serviceSpec(state, env)).catch((error: unknown) =>
@@ -88,7 +88,7 @@ export async function upAsService(state: StateDirectory, flags: StartFlags, opti
 
 /** @returns what `up` has printed until it was ready */
 async function startService(state: StateDirectory, { signal }: ProgramContext): Promise<string> {
-  const [service, log] = [serviceOf(state), state.log('up')];
+  const [service, log] = [clusterUserService(state), state.log('up')];
   appendFileSync(log, '', { mode: 0o600 });
   const offset = statSync(log).size;
   await service.start();

@@ -1,7 +1,7 @@
 /** Before `up` starts a cluster: settles which clusters are the project's, and moves those of older versions out of it. */
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import type { StateDirectory } from '@flotilla/cluster';
 import {
   type Project,
@@ -54,7 +54,7 @@ export async function settleProject(flags: SettleFlags, context: ProgramContext)
   try {
     writePointer(path, project.id);
   } catch (error) {
-    say(`Warning: if you rename this project, it will not find its clusters by itself: ${messageOf(error)}`);
+    say(`Warning: if you rename this project, it will not find its clusters by itself: ${errorMessageOf(error)}`);
   }
   const oldStates = [...found.legacy, ...(flags.adopt === true ? adoptable(found) : [])];
   if (oldStates.length > 0 || hasUnfinishedMigration(project)) await moveOut(project, oldStates, { ...context, flags });
@@ -142,7 +142,9 @@ async function moveOut(
     );
     // The cluster may not be the one that starts now, and its service must find it after the next boot.
     await refreshRegistrations(serviceSpec(state, env)).catch((error: unknown) =>
-      say(`Warning: a merged kubeconfig or the service of cluster ${name} may have the old path: ${messageOf(error)}`),
+      say(
+        `Warning: a merged kubeconfig or the service of cluster ${name} may have the old path: ${errorMessageOf(error)}`,
+      ),
     );
   }
 }

@@ -1,10 +1,10 @@
 /** The flags of `flotilla up`. */
-import { configFileOf } from '@flotilla/cluster';
+import { resolveConfigFile } from '@flotilla/cluster';
 import { maxNodes } from '@flotilla/local-cluster';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { ProgramContext } from '../terminal/context.ts';
 import { detachedVariable, tellParent, upDetached } from './detached.ts';
-import { type StartFlags, startRequestOf } from './request.ts';
+import { type StartFlags, toStartRequest } from './request.ts';
 import { takeServiceFlags, upAsService } from './service.ts';
 import { type SettleFlags, refuseToStartEmpty, settleProject, settledBase } from './settle-project.ts';
 import { withState } from '../cluster-choice/cluster-flags.ts';
@@ -23,7 +23,7 @@ export function addUpCommand(program: Command, context: ProgramContext): void {
     .option(
       '--config <file>',
       'cluster config file, or `single` (one node; the default) or `local` (three nodes, three store members)',
-      configFileOf,
+      resolveConfigFile,
     )
     .option(
       '--registries <file>',
@@ -45,7 +45,7 @@ async function up(flags: UpFlags, context: ProgramContext): Promise<void> {
   // The background process of `--detach` gets the same flags, but its parent has settled the project.
   const isSettled = context.env[detachedVariable] === '1';
   const base = isSettled ? settledBase(flags.stateDir) : await settleProject(flags, context);
-  const request = startRequestOf(flags, base);
+  const request = toStartRequest(flags, base);
   refuseToStartEmpty(request.state, flags);
   if (flags.detach === true && flags.service !== true) return upDetached(request.state, context.screen.write);
   const { nextSteps, runUp } = await import('./foreground.ts');

@@ -6,10 +6,10 @@ import {
   findKind,
   resourcePath,
   successful,
-  textOf,
+  stringOrEmpty,
 } from '@flotilla/sdk';
 import type { Manifest } from '@flotilla/sdk/manifests';
-import { metadataOf, qualifiedKind } from './targets.ts';
+import { readMetadataFields, qualifiedKind } from './targets.ts';
 
 /** Creates each object, or changes it to what the manifest says. Calls `tell` after each. */
 export async function applyManifests(
@@ -53,5 +53,5 @@ async function applyOne(
 }
 
 function versionOf(object: unknown): string {
-  return textOf(metadataOf(object)['resourceVersion']);
+  return stringOrEmpty(readMetadataFields(object)['resourceVersion']);
 }

@@ -97,9 +97,9 @@ function addPodAccessCommands(program: Command, { screen, env, signal }: Program
     .description('print the URL at which NAME, service/NAME or ingress/NAME answers; without a name, list all')
     .action((name: string | undefined, flags: KubeFlags) =>
       withConnection({ ...flags, env }, async (connection) => {
-        const { allUrls, urlsOf } = await import('./url.ts');
+        const { allUrls, formatServiceUrls } = await import('./url.ts');
         const scope = { connection, namespace: flags.namespace };
-        say(await (name === undefined ? allUrls(scope) : urlsOf(scope, name)));
+        say(await (name === undefined ? allUrls(scope) : formatServiceUrls(scope, name)));
       }),
     );
 

@@ -1,16 +1,24 @@
 /** `flotilla delete`. */
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import {
   type Fields,
   type KubeConnection,
   discoverResources,
   findKind,
-  listOf,
+  recordsInList,
   successful,
-  textOf,
+  stringOrEmpty,
 } from '@flotilla/sdk';
 import type { Manifest } from '@flotilla/sdk/manifests';
-import { type Scope, type Target, invalid, metadataOf, pathOf, qualifiedKind, targetsOf } from './targets.ts';
+import {
+  type Scope,
+  type Target,
+  invalid,
+  readMetadataFields,
+  targetPath,
+  qualifiedKind,
+  resolveTargets,
+} from './targets.ts';
 
 export interface DeleteOptions extends Scope {
   readonly manifests: readonly Manifest[];
@@ -39,7 +47,7 @@ export async function deleteObjects(
         name: one.name,
         namespace: one.namespace ?? namespace,
       }))
-    : targetsOf(resources, args, { namespace, selector });
+    : resolveTargets(resources, args, { namespace, selector });
   const objects = (await Promise.all(targets.map((target) => objectsOf(connection, target)))).flat();
   if (objects.length === 0) tell('No resources found');
   // An object that was only listed may have gone with its owner since.
@@ -47,13 +55,13 @@ export async function deleteObjects(
   const failures: string[] = [];
   for (const object of objects) {
     const body = { type: 'application/json', value: { propagationPolicy: 'Background' } };
-    const answer = await connection.send({ method: 'DELETE', path: pathOf(object), body });
+    const answer = await connection.send({ method: 'DELETE', path: targetPath(object), body });
     if (answer.status === 404 && ignoreNotFound) continue;
     try {
       successful(answer);
       tell(`${qualifiedKind(object.resource)} "${object.name}" deleted`);
     } catch (error) {
-      failures.push(messageOf(error));
+      failures.push(errorMessageOf(error));
     }
   }
   if (failures.length > 0) throw new OperatingError('DELETE_FAILED', failures.join('\n'));
@@ -62,6 +70,10 @@ export async function deleteObjects(
 async function objectsOf(connection: KubeConnection, target: Target) {
   const { resource, namespace, name } = target;
   if (name !== undefined) return [{ resource, namespace, name }];
-  const { items } = successful(await connection.send({ method: 'GET', path: pathOf(target) })) as Fields;
-  return listOf(items).map((object) => ({ resource, namespace, name: textOf(metadataOf(object)['name']) }));
+  const { items } = successful(await connection.send({ method: 'GET', path: targetPath(target) })) as Fields;
+  return recordsInList(items).map((object) => ({
+    resource,
+    namespace,
+    name: stringOrEmpty(readMetadataFields(object)['name']),
+  }));
 }

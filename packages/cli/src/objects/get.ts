@@ -1,9 +1,16 @@
 /** `flotilla get`. It prints what kubectl prints. */
-import { OperatingError, messageOf } from '@flotilla/base';
-import { type Fields, type KubeConnection, discoverResources, listOf, successful, textOf } from '@flotilla/sdk';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
+import {
+  type Fields,
+  type KubeConnection,
+  discoverResources,
+  recordsInList,
+  successful,
+  stringOrEmpty,
+} from '@flotilla/sdk';
 import { stringify } from 'yaml';
 import { textTable } from '../terminal/text-table.ts';
-import { type Scope, type Target, metadataOf, pathOf, qualifiedKind, targetsOf } from './targets.ts';
+import { type Scope, type Target, readMetadataFields, targetPath, qualifiedKind, resolveTargets } from './targets.ts';
 
 const tableAccept = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
 
@@ -24,16 +31,16 @@ export async function getObjects(
   options: GetOptions,
 ): Promise<void> {
   const { output, tell, ...scope } = options;
-  const targets = targetsOf(await discoverResources(connection), args, scope);
+  const targets = resolveTargets(await discoverResources(connection), args, scope);
   const isTable = output === undefined || output === 'wide';
   const results = await Promise.allSettled(
     targets.map(async (target): Promise<Found> => {
-      const request = { method: 'GET', path: pathOf(target), ...(isTable && { accept: tableAccept }) } as const;
+      const request = { method: 'GET', path: targetPath(target), ...(isTable && { accept: tableAccept }) } as const;
       return { ...target, body: successful(await connection.send(request)) as Fields };
     }),
   );
   const found = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []));
-  const failures = results.flatMap((result) => (result.status === 'rejected' ? messageOf(result.reason) : []));
+  const failures = results.flatMap((result) => (result.status === 'rejected' ? errorMessageOf(result.reason) : []));
   const text = found.length === 0 ? '' : (isTable ? tablesText : objectsText)(found, targets, options);
   if (text !== '') tell(text);
   if (failures.length > 0) throw new OperatingError('GET_FAILED', [...new Set(failures)].join('\n'));
@@ -57,11 +64,11 @@ function objectsText(found: readonly Found[], targets: readonly Target[], { outp
 }
 
 function objectsOf({ resource, name, body }: Found): readonly Fields[] {
-  return (name === undefined ? listOf(body['items']) : [body]).map((object) => ({
+  return (name === undefined ? recordsInList(body['items']) : [body]).map((object) => ({
     apiVersion: body['apiVersion'],
     kind: resource.kind,
     ...object,
-    metadata: { ...metadataOf(object), managedFields: undefined },
+    metadata: { ...readMetadataFields(object), managedFields: undefined },
   }));
 }
 
@@ -69,14 +76,19 @@ function tablesText(found: readonly Found[], targets: readonly Target[], { outpu
   const resources = [...new Set(targets.map(({ resource }) => resource))];
   const texts = resources.flatMap((resource) => {
     const tables = found.filter((one) => one.resource === resource).map(tableOf);
-    const columns = listOf(tables[0]?.['columnDefinitions']).flatMap(({ name, priority = 0, format }, i) => {
+    const columns = recordsInList(tables[0]?.['columnDefinitions']).flatMap(({ name, priority = 0, format }, i) => {
       const prefix = resources.length > 1 && format === 'name' ? `${qualifiedKind(resource)}/` : '';
       const cell = (row: Fields): string => prefix + cellText(row, i);
-      return output === 'wide' || priority === 0 ? { heading: textOf(name).toUpperCase(), cell } : [];
+      return output === 'wide' || priority === 0 ? { heading: stringOrEmpty(name).toUpperCase(), cell } : [];
     });
     if (namespace === undefined && resource.namespaced)
-      columns.unshift({ heading: 'NAMESPACE', cell: (row) => textOf(metadataOf(row['object'])['namespace']) });
-    const rows = tables.flatMap((table) => listOf(table['rows'])).map((row) => columns.map(({ cell }) => cell(row)));
+      columns.unshift({
+        heading: 'NAMESPACE',
+        cell: (row) => stringOrEmpty(readMetadataFields(row['object'])['namespace']),
+      });
+    const rows = tables
+      .flatMap((table) => recordsInList(table['rows']))
+      .map((row) => columns.map(({ cell }) => cell(row)));
     return rows.length === 0 ? [] : textTable([columns.map(({ heading }) => heading), ...rows]);
   });
   return texts.join('\n\n');
@@ -95,5 +107,5 @@ function cellText({ cells }: Fields, i: number): string {
 }
 
 function nameOf(object: Fields): string {
-  return textOf(metadataOf(object)['name']);
+  return stringOrEmpty(readMetadataFields(object)['name']);
 }

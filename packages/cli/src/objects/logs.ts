@@ -1,9 +1,9 @@
 /** `flotilla logs`. */
-import { type LabelSelector, type Pod, labelSelectorText, requirementsOf } from '@flotilla/api';
+import { type LabelSelector, type Pod, labelSelectorText, compileLabelSelector } from '@flotilla/api';
 import { restPath, restQuery } from '@flotilla/api-client/rest';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type KubeConnection, discoverResources, findResource, successful } from '@flotilla/sdk';
-import { type Target, pathOf, targetsOf } from './targets.ts';
+import { type Target, targetPath, resolveTargets } from './targets.ts';
 
 export interface LogsOptions {
   /** A pod's name, or `TYPE/NAME` for one of its pods. */
@@ -28,7 +28,7 @@ export async function printLogs(connection: KubeConnection, options: LogsOptions
   try {
     for await (const text of log.setEncoding('utf8') as AsyncIterable<string>) write(text);
   } catch (cause) {
-    throw new OperatingError('API_UNREACHABLE', `the log broke off: ${messageOf(cause)}`, { cause });
+    throw new OperatingError('API_UNREACHABLE', `the log broke off: ${errorMessageOf(cause)}`, { cause });
   }
 }
 
@@ -41,15 +41,15 @@ function defaultContainer({ metadata, spec }: Pod): string | undefined {
 }
 
 async function podOf(connection: KubeConnection, { of, namespace }: LogsOptions): Promise<Pod> {
-  const get = async (target: Target) => successful(await connection.send({ method: 'GET', path: pathOf(target) }));
+  const get = async (target: Target) => successful(await connection.send({ method: 'GET', path: targetPath(target) }));
   const resources = await discoverResources(connection);
   const pods = findResource(resources, 'pods');
-  const [target] = targetsOf(resources, [of.includes('/') ? of : `pods/${of}`], { namespace }) as [Target];
+  const [target] = resolveTargets(resources, [of.includes('/') ? of : `pods/${of}`], { namespace }) as [Target];
   if (target.resource === pods) return (await get(target)) as Pod;
   const given = ((await get(target)) as { readonly spec?: { readonly selector?: object } }).spec?.selector ?? {};
   // Services and ReplicationControllers have a plain map.
   const labels = target.resource.group === '' ? { matchLabels: given } : given;
-  const selector = labelSelectorText(requirementsOf(labels as LabelSelector));
+  const selector = labelSelectorText(compileLabelSelector(labels as LabelSelector));
   const items = selector
     ? ((await get({ resource: pods, namespace, selector })) as { items: readonly Pod[] }).items
     : [];

@@ -16,7 +16,11 @@ export interface Scope {
 }
 
 /** @throws OperatingError `INVALID_OPTIONS`, `UNKNOWN_RESOURCE` */
-export function targetsOf(resources: readonly ApiResource[], args: readonly string[], scope: Scope): readonly Target[] {
+export function resolveTargets(
+  resources: readonly ApiResource[],
+  args: readonly string[],
+  scope: Scope,
+): readonly Target[] {
   const named = (resource: ApiResource, name: string): Target => {
     // Its path would be that of the whole collection, or of the namespace.
     if (/^\.{0,2}$/.test(name)) throw invalid(`"${name}" is not a valid name`);
@@ -45,7 +49,7 @@ function resourcesOf(resources: readonly ApiResource[], type: string): readonly 
   return types.map((one) => findResource(resources, one));
 }
 
-export function pathOf(target: Target): string {
+export function targetPath(target: Target): string {
   return resourcePath(target.resource, target) + restQuery({ labelSelector: target.selector });
 }
 
@@ -54,7 +58,7 @@ export function qualifiedKind({ kind, group }: ApiResource): string {
   return `${kind.toLowerCase()}${group && `.${group}`}`;
 }
 
-export function metadataOf(object: unknown): Fields {
+export function readMetadataFields(object: unknown): Fields {
   return isRecord(object) && isRecord(object['metadata']) ? object['metadata'] : {};
 }
 

@@ -7,10 +7,10 @@ import {
   amountIn,
   batchAmountsIn,
   readUsage,
-  recommendationOf,
+  findRecommendation,
   resourceNames,
-  targetOf,
-  targetsOf,
+  autoscalerTargetKey,
+  podTargetKeys,
   verticalPodAutoscalers,
 } from '@flotilla/capacity';
 import { textTable } from '../terminal/text-table.ts';
@@ -58,9 +58,9 @@ export async function top(kubeconfig: string, namespace: string | undefined, sig
 }
 
 function recommendationFor(pod: Pod, container: string, autoscalers: readonly VerticalPodAutoscaler[]) {
-  const targets = targetsOf(pod);
-  const own = autoscalers.filter((autoscaler) => targets.includes(targetOf(autoscaler)));
-  return own.flatMap((autoscaler) => recommendationOf(autoscaler, container) ?? [])[0]?.target;
+  const targets = podTargetKeys(pod);
+  const own = autoscalers.filter((autoscaler) => targets.includes(autoscalerTargetKey(autoscaler)));
+  return own.flatMap((autoscaler) => findRecommendation(autoscaler, container) ?? [])[0]?.target;
 }
 
 function shown(resource: ResourceName, amount: number | undefined): string {

@@ -1,7 +1,15 @@
 /** `flotilla url`: where Services and Ingresses answer on this machine. */
 import type { Event, Ingress, KubeObject, Service } from '@flotilla/api';
 import { ingressUrls, portUrl, serviceProblem, serviceUrls } from '@flotilla/api/urls';
-import { OperatingError, codeOf, dialTcp, messageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import {
+  OperatingError,
+  errorCodeOf,
+  dialTcp,
+  errorMessageOf,
+  sleep,
+  systemClock,
+  timeoutSignal,
+} from '@flotilla/base';
 import { type KubeConnection, successful } from '@flotilla/sdk';
 import { ingressLine, serviceLine } from '../view/urls.ts';
 
@@ -43,7 +51,7 @@ async function checkedLine(ingress: Ingress): Promise<string | undefined> {
  * @param target `service/NAME`, `ingress/NAME`, or a name: then a Service that is exposed comes before an Ingress
  * @throws OperatingError `NOT_SERVED_HERE` with what would help; `INVALID_OPTIONS`
  */
-export async function urlsOf(scope: Scope, target: string): Promise<string> {
+export async function formatServiceUrls(scope: Scope, target: string): Promise<string> {
   const deadlineMs = systemClock.monotonicMs() + addressTimeoutMs;
   for (;;) {
     const found = await find(scope, target);
@@ -120,7 +128,7 @@ async function answering(urls: readonly string[]): Promise<{ urls: readonly stri
   const failed = results.find((result) => result.status === 'rejected');
   return {
     urls: results.flatMap((result) => (result.status === 'fulfilled' ? result.value : [])),
-    failure: failed ? ` (${codeOf(failed.reason) ?? messageOf(failed.reason)})` : '',
+    failure: failed ? ` (${errorCodeOf(failed.reason) ?? errorMessageOf(failed.reason)})` : '',
   };
 }
 

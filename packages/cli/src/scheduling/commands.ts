@@ -1,8 +1,8 @@
 /** The flags of `flotilla why` and `flotilla simulate`. */
 import { OperatingError } from '@flotilla/base';
-import { schedulerConfigFileOf } from '@flotilla/cluster';
+import { resolveSchedulerConfigFile } from '@flotilla/cluster';
 import { type Command, Option } from 'commander';
-import { chooseKubeconfig, schedulerConfigOf } from '../cluster-choice/choose-cluster.ts';
+import { chooseKubeconfig, findLocalSchedulerConfig } from '../cluster-choice/choose-cluster.ts';
 import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 
@@ -19,7 +19,7 @@ const schedulerConfig = (): Option =>
   new Option(
     '--scheduler-config <file>',
     'a KubeSchedulerConfiguration, or the shipped `packing` or `cell` (default: that of a local cluster)',
-  ).argParser(schedulerConfigFileOf);
+  ).argParser(resolveSchedulerConfigFile);
 
 export function addSchedulingCommands(program: Command, { screen, env, signal }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
@@ -34,7 +34,7 @@ export function addSchedulingCommands(program: Command, { screen, env, signal }:
         throw new OperatingError('INVALID_OPTIONS', `${named} is not a pod: \`flotilla get pods\` lists them`);
       const { whyPod } = await import('./why.ts');
       const kubeconfig = chooseKubeconfig({ ...flags, env });
-      const configFile = flags.schedulerConfig ?? schedulerConfigOf(kubeconfig);
+      const configFile = flags.schedulerConfig ?? findLocalSchedulerConfig(kubeconfig);
       say(await whyPod({ kubeconfig, pod, namespace: flags.namespace, configFile, signal }));
     });
 
@@ -55,7 +55,7 @@ export function addSchedulingCommands(program: Command, { screen, env, signal }:
       const { simulationText } = await import('./simulate.ts');
       const { filename, snapshot, compact, failures, namespace, output } = flags;
       const source = snapshot === undefined ? { kubeconfig: chooseKubeconfig({ ...flags, env }) } : { file: snapshot };
-      const configFile = flags.schedulerConfig ?? (source.kubeconfig && schedulerConfigOf(source.kubeconfig));
+      const configFile = flags.schedulerConfig ?? (source.kubeconfig && findLocalSchedulerConfig(source.kubeconfig));
       const asksAll = filename === undefined && !compact && !failures;
       const questions = [
         ...(compact || asksAll ? (['compaction'] as const) : []),

@@ -18,15 +18,15 @@ import {
 } from '@flotilla/api';
 import { createMemoryServer, keyOf } from '@flotilla/api-client';
 import { foreseeingKinds } from '@flotilla/apiserver';
-import { OperatingError, isRecord, messageOf, seededRandomness } from '@flotilla/base';
+import { OperatingError, isRecord, errorMessageOf, seededRandomness } from '@flotilla/base';
 import {
   type Change,
   type ClusterSnapshot,
   type Question,
-  profilesOf,
+  loadProfiles,
   readSnapshot,
   simulate,
-  snapshotOf,
+  buildSnapshot,
 } from '@flotilla/scheduler';
 import { readManifests } from '@flotilla/sdk/manifests';
 import { mostFurtherPods, simulationPicture, simulationTables } from './simulation-view.ts';
@@ -60,7 +60,7 @@ export async function simulationText(options: SimulateOptions): Promise<string> 
     snapshot,
     change: change ?? { claims: [], replaced: [], pods: [], further: undefined },
     questions,
-    profiles: await profilesOf(snapshot, configFile),
+    profiles: await loadProfiles(snapshot, configFile),
     randomness: seededRandomness(1),
     most: mostFurtherPods,
     signal,
@@ -117,7 +117,7 @@ function snapshotWith(there: readonly KubeObject[], coming: readonly KubeObject[
   const volumes = ofKinds(persistentVolumes).map((volume) => ({ ...volume, status: { phase: 'Available' } }));
   const apart = new Set(ofKinds(pods, persistentVolumeClaims, persistentVolumes, nodes));
   // The later version of an object counts. Nodes and volumes that exist keep the state that they have in the cluster.
-  return snapshotOf([...volumes, ...ofKinds(nodes), ...there, ...coming.filter((object) => !apart.has(object))]);
+  return buildSnapshot([...volumes, ...ofKinds(nodes), ...there, ...coming.filter((object) => !apart.has(object))]);
 }
 
 /** Nodes and pods may be written by hand, so they are checked and get their defaults. */
@@ -128,7 +128,7 @@ const objectsOf = (file: string): readonly KubeObject[] =>
       if (apiVersion === 'v1' && kind === pods.kind) return pods.resource.defaults(decodeObject(pods, object).object);
       return object as unknown as KubeObject;
     } catch (cause) {
-      throw new OperatingError('MANIFEST_INVALID', `${file}: ${kind} ${name}: ${messageOf(cause)}`, { cause });
+      throw new OperatingError('MANIFEST_INVALID', `${file}: ${kind} ${name}: ${errorMessageOf(cause)}`, { cause });
     }
   });
 

@@ -1,15 +1,15 @@
 /** `flotilla why`: the scheduler's own code, asked about one pod of a cluster. */
-import { type Pod, events, pods, readinessOf } from '@flotilla/api';
+import { type Pod, events, pods, assessReadiness } from '@flotilla/api';
 import { type ApiClient, keyOf } from '@flotilla/api-client';
 import {
   type NodeExplanation,
   amountText,
   explainPod,
-  nominationsOf,
+  collectNominations,
   profileFor,
-  profilesOf,
+  loadProfiles,
   readSnapshot,
-  tableOf,
+  buildNodeTable,
 } from '@flotilla/scheduler';
 import { textTable } from '../terminal/text-table.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
@@ -27,8 +27,8 @@ export async function whyPod({ kubeconfig, pod: name, namespace, configFile, sig
   return withClient(kubeconfig, async (client) => {
     const pod = await client.resource(pods).get({ namespace, name }, { signal });
     const snapshot = await readSnapshot(client, signal);
-    const profile = profileFor(pod, await profilesOf(snapshot, configFile));
-    const explanations = explainPod(pod, tableOf(snapshot), profile, nominationsOf(snapshot));
+    const profile = profileFor(pod, await loadProfiles(snapshot, configFile));
+    const explanations = explainPod(pod, buildNodeTable(snapshot), profile, collectNominations(snapshot));
     const tables = explanationTables(explanations, pod.spec.nodeName);
     return [headline(pod), '', ...tables, ...troubleOnNode(pod), ...(await warningsOf(pod, client, signal))].join('\n');
   });
@@ -44,7 +44,7 @@ function headline(pod: Pod): string {
 /** The last lines for a pod that has a node and is not ready: the node's own reason, such as fields that it refuses. */
 function troubleOnNode(pod: Pod): readonly string[] {
   if ((pod.spec.nodeName ?? '') === '') return [];
-  const readiness = readinessOf({ ...pod, kind: pods.kind });
+  const readiness = assessReadiness({ ...pod, kind: pods.kind });
   return readiness.state === 'ready' ? [] : ['', `The pod is not ready: ${readiness.why}`];
 }
 

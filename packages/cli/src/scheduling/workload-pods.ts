@@ -15,7 +15,14 @@ import {
 } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { foreseenPod } from '@flotilla/apiserver';
-import { daemonPod, eligibilityOf, firstOrdinal, memberClaims, memberPod, podOfTemplate } from '@flotilla/controllers';
+import {
+  daemonPod,
+  compileNodeEligibility,
+  firstOrdinal,
+  memberClaims,
+  memberPod,
+  podOfTemplate,
+} from '@flotilla/controllers';
 import type { ComingPod } from '@flotilla/scheduler';
 
 interface WorkloadPods {
@@ -52,7 +59,7 @@ export async function workloadPods(object: KubeObject, { nodes, objects }: Clust
   const prefix = `${owner}-${hash.slice(0, 5)}`;
   if (object.kind === 'DaemonSet') {
     const set = { ...object, spec: { ...spec, template } } as DaemonSet;
-    const eligibilityOn = eligibilityOf(set);
+    const eligibilityOn = compileNodeEligibility(set);
     const served = nodes.filter((node) => eligibilityOn(node).shouldRun);
     const podOn = ({ metadata: { name } }: Node): Pod =>
       daemonPod(set, { name: `${prefix}-${name}`, node: name, hash });

@@ -21,9 +21,9 @@ export function addDockerEnvCommand(program: Command, { screen, env, signal }: P
     .option('--foreground', 'serve the socket until Ctrl-C, instead of in the background')
     .option('--stop', 'stop serving the socket')
     .action(async (flags: DockerEnvFlags) => {
-      const { serveEngine, socketOf, startEngine, stopEngine } = await import('./docker-env.ts');
+      const { serveEngine, dockerSocketPath, startEngine, stopEngine } = await import('./docker-env.ts');
       const kubeconfig = resolve(chooseKubeconfig({ ...flags, env }));
-      const engine = { kubeconfig, socket: socketOf(kubeconfig, env), signal };
+      const engine = { kubeconfig, socket: dockerSocketPath(kubeconfig, env), signal };
       const announce = (): void =>
         screen.write(`export DOCKER_HOST='unix://${engine.socket.replaceAll("'", "'\\''")}'\n`);
       if (flags.foreground === true) return serveEngine(engine, { version, onListening: announce });

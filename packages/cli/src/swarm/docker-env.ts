@@ -29,7 +29,7 @@ const checkIntervalMs = 30_000;
 const maxMissedChecks = 20;
 
 /** One socket for each kubeconfig. @throws OperatingError `SOCKET_UNUSABLE` */
-export function socketOf(kubeconfig: string, env: Readonly<Record<string, string | undefined>>): string {
+export function dockerSocketPath(kubeconfig: string, env: Readonly<Record<string, string | undefined>>): string {
   const uid = process.getuid?.();
   const directory = join(env['XDG_RUNTIME_DIR'] || tmpdir(), `flotilla-docker-${uid}`);
   mkdirSync(directory, { recursive: true, mode: 0o700 });

@@ -3,7 +3,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { printableLines } from './text-table.ts';
 
 /** True for an error whose message says enough: one of ours, or a system error, which names the call and the path. */
@@ -13,7 +13,7 @@ export function explainsItself(error: unknown): error is Error {
 
 export function failureText(error: unknown): string {
   if (explainsItself(error) || isApiError(error)) return printableLines(error.message);
-  return `${printableLines(messageOf(error))}. This is a bug in Flotilla; ${saveDetails(error)}`;
+  return `${printableLines(errorMessageOf(error))}. This is a bug in Flotilla; ${saveDetails(error)}`;
 }
 
 /**
@@ -30,6 +30,6 @@ function saveDetails(error: unknown): string {
     writeFileSync(file, `${inspect(error, { depth: 5 })}\n`);
     return `the details for a report are in ${file}`;
   } catch (cause) {
-    return `the details could not be saved (${messageOf(cause)})`;
+    return `the details could not be saved (${errorMessageOf(cause)})`;
   }
 }

@@ -1,7 +1,7 @@
 /** Reads a passphrase: from a file, from a pipe, or from the terminal without echo. */
 import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 
 /**
  * @param isNew asks twice on a terminal
@@ -21,7 +21,7 @@ export async function readPassphrase({
 
 async function firstLine(file: string): Promise<string> {
   const text = await readFile(file, 'utf8').catch((cause: unknown) => {
-    throw new OperatingError('NO_PASSPHRASE', `--passphrase-file can't be read: ${messageOf(cause)}`, { cause });
+    throw new OperatingError('NO_PASSPHRASE', `--passphrase-file can't be read: ${errorMessageOf(cause)}`, { cause });
   });
   return text.split(/\r?\n/, 1)[0] ?? '';
 }

@@ -128,7 +128,7 @@ void t.test('a kubeconfig leads to its local cluster, also after it was merged i
   t.equal(remote('/far'), undefined);
   await output('kubeconfig --merge merged');
   const stranger = write('other', 'current-context: other');
-  t.strictSame([state.kubeconfig, 'merged', stranger, 'absent', home].map(choice.schedulerConfigOf), [
+  t.strictSame([state.kubeconfig, 'merged', stranger, 'absent', home].map(choice.findLocalSchedulerConfig), [
     '/packing.yaml',
     '/packing.yaml',
     undefined,

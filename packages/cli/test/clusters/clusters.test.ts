@@ -2,7 +2,7 @@
 import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { clusterRoleBindings, configMaps, addonSettings, secrets } from '@flotilla/api';
 import t, { type Test } from 'tap';
-import { type Sent, listOf, refuse, serveApi } from '../support/api.ts';
+import { type Sent, buildListObject, refuse, serveApi } from '../support/api.ts';
 import { write } from '../support/home.ts';
 
 const children = '/apis/clusters.clusternet.io/v1beta1/managedclusters';
@@ -143,7 +143,7 @@ void t.test('the parent lists, visits and removes its children', async (t) => {
   };
   routes.set(
     children,
-    listOf(
+    buildListObject(
       cluster('shop-7', report, {}, { a: '1', b: '2', 'clusters.clusternet.io/cluster-id': 'u1' }),
       cluster('a'),
       cluster('b', { conditions: conditions('Unknown') }),

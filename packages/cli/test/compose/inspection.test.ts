@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import t from 'tap';
 import { parseAllDocuments } from 'yaml';
-import { listOf, refuse } from '../support/api.ts';
+import { buildListObject, refuse } from '../support/api.ts';
 import { container, serveProject } from '../support/compose.ts';
 import { emptyHome, home, write } from '../support/home.ts';
 
@@ -48,11 +48,11 @@ void t.test("ps describes each replica in Docker's terms", async (t) => {
   });
   api.routes.set(
     '/apis/compose.flotilla.dev/v1alpha1/namespaces/shop/stackservices',
-    listOf(...cases.map(([name, status]) => service(name, status)), service('none', {}, 0)),
+    buildListObject(...cases.map(([name, status]) => service(name, status)), service('none', {}, 0)),
   );
   api.routes.set(
     '/api/v1/namespaces/shop/pods',
-    listOf(...cases.flatMap(([name, , pod]) => (pod ? [replica(name, pod)] : []))),
+    buildListObject(...cases.flatMap(([name, , pod]) => (pod ? [replica(name, pod)] : []))),
   );
   const all = rows(await output('compose ps -a --format json')).map(
     (line) => JSON.parse(line) as Record<string, string>,

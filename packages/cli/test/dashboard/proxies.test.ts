@@ -7,7 +7,7 @@ import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import { WebSocket, WebSocketServer } from 'ws';
-import { listOf, refuse, serveApi } from '../support/api.ts';
+import { buildListObject, refuse, serveApi } from '../support/api.ts';
 import { home, write } from '../support/home.ts';
 
 async function send(url: string, options: RequestOptions = {}, body?: string) {
@@ -124,7 +124,7 @@ void t.test('dashboard says why it cannot be served', async (t) => {
 async function serveSwarm(t: Test) {
   const api = await serveApi(t);
   for (const scope of ['', 'namespaces/default/'])
-    api.routes.set(`/apis/compose.flotilla.dev/v1alpha1/${scope}stackservices`, listOf());
+    api.routes.set(`/apis/compose.flotilla.dev/v1alpha1/${scope}stackservices`, buildListObject());
   return api;
 }
 

@@ -10,7 +10,7 @@ import { addCluster, addMachine, markUp } from '../support/clusters.ts';
 import { emptyHome, home, write } from '../support/home.ts';
 
 const { clustersWithImage, createBuildRequest } = await import('../../dist/image/image-build.js');
-const { rollUsersOf } = await import('../../dist/image/image-rollout.js');
+const { restartImageUsers } = await import('../../dist/image/image-rollout.js');
 const { publish, withRegistries } = await import('../../dist/image/image.js');
 
 t.beforeEach(() => void write('Dockerfile', 'FROM scratch\nCOPY Dockerfile /'));
@@ -177,7 +177,7 @@ void t.test('only the workloads whose pods run an earlier image under the tag ar
   await client.resource(pods).delete({ namespace: 'default', name: 'leaving-old' });
   const roll = async (isShared: boolean) => {
     const said: string[] = [];
-    await rollUsersOf({ id: 'sha256:new', names: [`${library}/app:1`] } as never, {
+    await restartImageUsers({ id: 'sha256:new', names: [`${library}/app:1`] } as never, {
       kubeconfig,
       isShared,
       report: (line) => said.push(line),

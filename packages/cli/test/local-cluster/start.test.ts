@@ -9,7 +9,7 @@ import { emptyHome, home, project, write } from '../support/home.ts';
 
 const { formatFindings } = await import('../../dist/local-cluster/doctor.js');
 const { nextSteps } = await import('../../dist/local-cluster/foreground.js');
-const { startRequestOf } = await import('../../dist/local-cluster/request.js');
+const { toStartRequest } = await import('../../dist/local-cluster/request.js');
 const { serviceSpec, takeServiceFlags } = await import('../../dist/local-cluster/service.js');
 const { settledBase } = await import('../../dist/local-cluster/settle-project.js');
 
@@ -30,7 +30,7 @@ t.afterEach(emptyHome);
 const [single, local] = [shippedConfig('single'), shippedConfig('local')];
 
 function request(flags: object = {}) {
-  const { state, config, start, resetsNodes } = startRequestOf({ stateDir: '.flotilla', ...flags }, '/base');
+  const { state, config, start, resetsNodes } = toStartRequest({ stateDir: '.flotilla', ...flags }, '/base');
   const { name, processes, kubelets, brain, manifests, images } = config;
   return {
     root: state.root,

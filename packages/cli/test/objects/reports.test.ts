@@ -3,7 +3,7 @@ import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { copyFileSync } from 'node:fs';
 import { addonSettings, configMaps, pods, registryHosting, registryHostingData } from '@flotilla/api';
 import t from 'tap';
-import { listOf, pod, refuse, serveApi, warning } from '../support/api.ts';
+import { buildListObject, pod, refuse, serveApi, warning } from '../support/api.ts';
 import { addMachine } from '../support/clusters.ts';
 
 const { formatClaims } = await import('../../dist/volume/volume.js');
@@ -130,7 +130,7 @@ void t.test('top shows the usage, request and recommendation of each container t
   const owned = {
     ownerReferences: [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'u', controller: true }],
   };
-  const metrics = listOf({
+  const metrics = buildListObject({
     metadata: { namespace: 'default', name: 'db-0' },
     containers: [{ name: 'app', usage: { cpu: '30m', memory: '1025Ki' } }],
   });
@@ -160,14 +160,14 @@ void t.test('top shows the usage, request and recommendation of each container t
   });
   routes.set(
     path,
-    listOf(autoscaler('other', 'app', '9'), autoscaler('db', 'proxy', '9'), autoscaler('db', 'app', '50m')),
+    buildListObject(autoscaler('other', 'app', '9'), autoscaler('db', 'proxy', '9'), autoscaler('db', 'app', '50m')),
   );
   t.strictSame(rows(await output('top')), [
     heading,
     'db-0 | app | 30m | 1000m | 50m | 2Mi | 64Mi | 8Mi',
     'web | app | - | - | - | - | - | -',
   ]);
-  routes.set(path, listOf());
+  routes.set(path, buildListObject());
   t.match(await output('top'), `For recommendations, ${advice}`);
   routes.set(path, refuse(403, 'Forbidden'));
   t.match(await output('top'), 'addons enable capacity');

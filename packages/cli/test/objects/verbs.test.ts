@@ -3,7 +3,7 @@ import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { configMaps, pods } from '@flotilla/api';
 import t from 'tap';
 import { parse } from 'yaml';
-import { type Sent, type TestApi, listOf, pod, refuse, serveApi, workload } from '../support/api.ts';
+import { type Sent, type TestApi, buildListObject, pod, refuse, serveApi, workload } from '../support/api.ts';
 import { write } from '../support/home.ts';
 
 const map = (name: string, metadata: object = {}, data: object = {}) => ({
@@ -213,7 +213,7 @@ void t.test('delete goes on after a failure, and a missing object is one only if
   });
   t.equal(await failure(`delete -f ${write('x.json', map('x'))}`), 'configmaps "x" not found');
   t.equal(await output('delete cm x --ignore-not-found'), '');
-  api.routes.set('GET /api/v1/namespaces/default/configmaps', listOf(map('gone'), map('guarded')));
+  api.routes.set('GET /api/v1/namespaces/default/configmaps', buildListObject(map('gone'), map('guarded')));
   api.routes.set('/api/v1/namespaces/default/configmaps/guarded', refuse(403, 'Forbidden'));
   t.equal(await failure('delete cm --all'), 'Forbidden');
 });

@@ -35,7 +35,7 @@ export const refuse =
       .writeHead(code, { 'content-type': 'application/json' })
       .end(JSON.stringify({ kind: 'Status', status: 'Failure', code, reason, message }));
 
-export const listOf = (...items: readonly object[]): object => ({ metadata: {}, items });
+export const buildListObject = (...items: readonly object[]): object => ({ metadata: {}, items });
 
 async function serveDiscovery({ transport }: ApiClient, routes: Map<string, Route>): Promise<void> {
   const [core, others] = (await transport.discover({})) as [GroupDiscoveryList, GroupDiscoveryList];

@@ -14,7 +14,7 @@ import {
   type Clock,
   type Randomness,
   createBoundedMap,
-  messageOf,
+  errorMessageOf,
   silentLogger,
   sleep,
   systemClock,
@@ -115,7 +115,7 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
     try {
       await write(series, update);
     } catch (error) {
-      const fields = { reason: update.event.reason, about: series.involvedObject.name, error: messageOf(error) };
+      const fields = { reason: update.event.reason, about: series.involvedObject.name, error: errorMessageOf(error) };
       if (!closing.signal.aborted && !isNamespaceTerminating(error)) logger.debug('failed to write an event', fields);
     }
   };

@@ -65,8 +65,8 @@ export {
 export { sharingParts } from './informer/sharing.ts';
 export { createServiceAccountClient } from './client/service-account-client.ts';
 export { setAddons } from './client/addon-settings.ts';
-export { keyOf, nameKey, nameOfKey, revisionOf } from './client/keys.ts';
-export { type KubeconfigOptions, kubeconfigOf, loadKubeconfig } from '@flotilla/base/kubeconfig';
+export { keyOf, nameKey, nameOfKey, parseResourceVersion } from './client/keys.ts';
+export { type KubeconfigOptions, buildKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 export {
   type LeaderElector,
   type LeaderElectorOptions,
@@ -96,7 +96,7 @@ export type {
 } from './transport/transport.ts';
 export { type WorkQueue, type WorkQueueOptions, createWorkQueue } from './work-queue/work-queue.ts';
 export { type Reconcile, type Requeue, type WorkersOptions, runWorkers } from './work-queue/workers.ts';
-export { authorizationOf } from './transport/transport.ts';
+export { authorizationHeader } from './transport/transport.ts';
 export { postOver } from './transport/transport.ts';
 export {
   type VolumeAnswers,

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { configMaps, controllerReference, events, pods, secrets, serviceAccounts } from '@flotilla/api';
-import { createMemoryServer, kubeconfigOf, unlessNotFound } from '@flotilla/api-client';
+import { createMemoryServer, buildKubeconfig, unlessNotFound } from '@flotilla/api-client';
 import { type ControllerOptions, findCredentials, runController } from '@flotilla/api-client/controller';
 import { createManualClock, silentLogger } from '@flotilla/base';
 import t, { type Test } from 'tap';
@@ -148,7 +148,7 @@ t.test('credentials come from $KUBECONFIG, or else from the pod, whose token is 
   t.equal(currentToken(), 'second');
 
   const content = { clusterName: 'c', server: 'https://laptop:6443', authority: 'ca', user: 'u', credential: {} };
-  save('config', JSON.stringify(kubeconfigOf(content)));
+  save('config', JSON.stringify(buildKubeconfig(content)));
   const [missing, config] = [join(directory, 'missing'), join(directory, 'config')];
   t.match(await find({ ...inPod, KUBECONFIG: missing + delimiter + config }), { server: content.server });
   await t.rejects(find({ ...inPod, KUBECONFIG: missing }), { code: 'INVALID_KUBECONFIG' });

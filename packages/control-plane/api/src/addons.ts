@@ -33,6 +33,6 @@ export function registryHostingData(host: string): Record<string, string> {
 }
 
 /** Reads what `registryHostingData` wrote. */
-export function registryHostOf(hosting: ConfigMap | undefined): string | undefined {
+export function readRegistryHost(hosting: ConfigMap | undefined): string | undefined {
   return /^host: "(.+)"\n$/.exec(hosting?.data?.[registryHostingKey] ?? '')?.[1];
 }

@@ -12,11 +12,11 @@ import {
 
 export type Amounts = ReadonlyMap<string, Quantity>;
 
-export function amountsOf(list: ResourceList | undefined): Amounts {
+export function parseAmounts(list: ResourceList | undefined): Amounts {
   return new Map(Object.entries(list ?? {}).map(([name, amount]) => [name, parseQuantity(amount)]));
 }
 
-export function resourceListOf(amounts: Amounts): ResourceList {
+export function toResourceList(amounts: Amounts): ResourceList {
   return Object.fromEntries([...amounts].map(([name, amount]) => [name, formatQuantity(amount)]));
 }
 
@@ -30,12 +30,12 @@ export function combined(a: Amounts, b: Amounts, combine: (a: Quantity, b: Quant
   return result;
 }
 
-export function sumOf(a: Amounts, b: Amounts): Amounts {
+export function addAmounts(a: Amounts, b: Amounts): Amounts {
   return combined(a, b, addQuantities);
 }
 
 /** `a - b`, omitting zero amounts. */
-export function differenceOf(a: Amounts, b: Amounts): Amounts {
+export function subtractAmounts(a: Amounts, b: Amounts): Amounts {
   const zero = { nanos: 0n, notation: 'decimal' } as const;
   const names = new Set([...a.keys(), ...b.keys()]);
   const differences = [...names].map(

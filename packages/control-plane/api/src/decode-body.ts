@@ -1,6 +1,6 @@
 /** From the text of a request to an object: JSON, decoding, and the Status that a client gets when either fails. */
 import type { KubeObject } from './object.ts';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type Codec, compiledCodec } from './schema/codec.ts';
 import { deepEqual } from './object-rules.ts';
 import { parseJson } from './schema/parse-json.ts';
@@ -39,7 +39,7 @@ function parseBody(text: string, type: BodyType<unknown>): unknown {
   try {
     return parseJson(text);
   } catch (error) {
-    throw cannotHandle(type, `json parse error: ${messageOf(error)}`, error);
+    throw cannotHandle(type, `json parse error: ${errorMessageOf(error)}`, error);
   }
 }
 
@@ -67,7 +67,7 @@ export function decodeObject<T extends Partial<Pick<KubeObject, 'apiVersion' | '
     const { object, strictProblems } = type.codec.decode(value);
     return { object: { ...object, apiVersion: type.apiVersion, kind: type.kind }, strictProblems };
   } catch (error) {
-    throw cannotHandle(type, messageOf(error), error);
+    throw cannotHandle(type, errorMessageOf(error), error);
   }
 }
 

@@ -3,7 +3,7 @@
  * mean the same, and clients send either.
  */
 import { isRecord } from '@flotilla/base';
-import { deepEqual, entryOf } from './object-rules.ts';
+import { deepEqual, getOwnEntry } from './object-rules.ts';
 import type { Field, Model, Schema } from './schema/schema.ts';
 import { parseQuantity } from './units/quantity.ts';
 
@@ -51,13 +51,13 @@ export function inStoredForm<T>(schema: Schema, value: T, stored: unknown): T {
   const result: Record<string, unknown> = { ...value };
   for (const key in value) {
     const now = value[key];
-    const field = now === stored[key] || now === undefined ? undefined : entryOf(fields, key);
+    const field = now === stored[key] || now === undefined ? undefined : getOwnEntry(fields, key);
     if (!field) continue;
     if (stored[key] !== undefined) result[key] = inStoredForm(field.schema, now, stored[key]);
     else if (isEmptyStruct(field, now)) delete result[key];
   }
   for (const key in stored) {
-    const field = value[key] === undefined && stored[key] !== undefined ? entryOf(fields, key) : undefined;
+    const field = value[key] === undefined && stored[key] !== undefined ? getOwnEntry(fields, key) : undefined;
     if (field && isEmptyStruct(field, stored[key])) result[key] = stored[key];
   }
   return result as T;
@@ -71,7 +71,7 @@ export function respelled<T>(schema: Schema | undefined, stored: T, value: unkno
   if (schema.type === 'list' && Array.isArray(stored) && Array.isArray(value))
     return stored.map((item: unknown, index) => respelled(schema.items, item, value[index])) as T;
   if ((schema.type !== 'model' && schema.type !== 'map') || !isRecord(stored) || !isRecord(value)) return stored;
-  const schemaAt = (key: string) => (schema.type === 'map' ? schema.values : entryOf(schema.fields, key)?.schema);
+  const schemaAt = (key: string) => (schema.type === 'map' ? schema.values : getOwnEntry(schema.fields, key)?.schema);
   const entries = Object.entries(stored).map(([key, inner]) => [key, respelled(schemaAt(key), inner, value[key])]);
   return Object.fromEntries(entries) as T;
 }

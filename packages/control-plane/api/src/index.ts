@@ -15,8 +15,8 @@ export {
   resourceCheckValue,
 } from './expressions/library/authorizer.ts';
 export type { Answers, Decision, Question } from './expressions/library/authorizer.ts';
-export { jsonOf } from './expressions/patch-types.ts';
-export { amountsOf, differenceOf, resourceListOf, sumOf } from './amounts.ts';
+export { celValueToJson } from './expressions/patch-types.ts';
+export { parseAmounts, subtractAmounts, toResourceList, addAmounts } from './amounts.ts';
 export type { Amounts } from './amounts.ts';
 export { findCondition, isReady } from './conditions.ts';
 export { compiledCodec } from './schema/codec.ts';
@@ -46,7 +46,7 @@ export {
   duplicate as duplicateField,
 } from './field-error.ts';
 export type { FieldErrorType, FieldError } from './field-error.ts';
-export { percentOf, scaledValue } from './int-or-percent.ts';
+export { parsePercent, scaledValue } from './int-or-percent.ts';
 export { gitVersion, kubernetesVersion } from './kubernetes-version.ts';
 export {
   kindRegistry,
@@ -113,10 +113,10 @@ export { tokenReviews } from './kinds/authentication/reviews.ts';
 export { subjectAccessReviews } from './kinds/authorization/reviews.ts';
 export {
   type BootstrapToken,
-  bootstrapTokenOf,
+  parseBootstrapToken,
   clusterInfoSignature,
   serverTokenHash,
-  serverTokenOf,
+  parseServerToken,
   serverTokens,
 } from './kinds/core/bootstrap-token.ts';
 export {
@@ -168,7 +168,7 @@ export { applyPatchType, patchObject } from './patch/patch-object.ts';
 export type { PatchType, PatchRequest } from './patch/patch-object.ts';
 export { applyStrategicMergePatch } from './patch/strategic-merge-patch.ts';
 export { clashingHostPort, hostPortsOf } from './scheduling/host-ports.ts';
-export { type FitCheck, type FitRejection, fitRejection, shortageOf } from './pod/node-fit.ts';
+export { type FitCheck, type FitRejection, fitRejection, findResourceShortage } from './pod/node-fit.ts';
 export { isFinished, restartsAfter } from './pod/lifecycle.ts';
 export { isMirrorPod, mirrorPodAnnotation } from './pod/annotations.ts';
 export { type NamedObjects, namedObjects } from './pod/named-objects.ts';
@@ -210,19 +210,24 @@ export {
   customKinds,
   definitionSource,
   isServed,
-  versionsOf,
+  buildVersionKinds,
 } from './custom/kind/custom-kinds.ts';
 export type { ConversionOf } from './custom/kind/custom-kinds.ts';
 export { plainConversion, readStoredObject, withoutUnknown } from './custom/kind/conversion.ts';
 export { labelProblems } from './validation/metadata.ts';
 export { atDeletionStep, cleanupFinalizer, withoutCleanup } from './custom/definition/deletion.ts';
 export { nextStatus } from './custom/definition/next-status.ts';
-export { apiServiceName, apiServices, availabilityOf, localAvailability } from './kinds/apiregistration/api-service.ts';
+export {
+  apiServiceName,
+  apiServices,
+  findAvailableCondition,
+  localAvailability,
+} from './kinds/apiregistration/api-service.ts';
 export { customResourceDefinitions } from './kinds/apiextensions/custom-resource-definition.ts';
 export { decode, fillNullLists } from './schema/decode.ts';
 export type { Decoded } from './schema/decode.ts';
 export { duplicateKeys } from './schema/duplicate-keys.ts';
-export { modelOf } from './schema/model-of.ts';
+export { loadModel } from './schema/model-of.ts';
 export type { Field, Model, Schema, TypeOf } from './schema/schema.ts';
 export { parseFieldSelector, matchesFields } from './selector/field-selector.ts';
 export type { FieldRequirement, FieldRequirements } from './selector/field-selector.ts';
@@ -231,8 +236,8 @@ export {
   nothing,
   matchesLabels,
   requirementsOfMap,
-  requirementOf,
-  requirementsOf,
+  compileRequirement,
+  compileLabelSelector,
   labelSelectorText,
 } from './selector/label-selector.ts';
 export type { LabelOperator, LabelRequirement, LabelRequirements } from './selector/label-selector.ts';
@@ -240,7 +245,7 @@ export { parseLabelSelector } from './selector/parse-label-selector.ts';
 export { namedNodes, requiredNodeMatcher, selectorMatcher, termMatcher } from './scheduling/node-selector.ts';
 export type { NodeMatcher } from './scheduling/node-selector.ts';
 export { tolerates } from './scheduling/toleration.ts';
-export { type Readiness, readinessOf } from './readiness.ts';
+export { type Readiness, assessReadiness } from './readiness.ts';
 export { queryFlag } from './query-flag.ts';
 export type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from './resource.ts';
 export { byVersion, isStorageVersion, servedColumns, servedSubresources, servesVerb } from './served-version.ts';
@@ -291,19 +296,19 @@ export {
   unsupportedMediaType,
 } from './status.ts';
 export type { GroupResource } from './status.ts';
-export { tableOf } from './table.ts';
+export { buildTable } from './table.ts';
 export type { IncludeObject, ColumnDefinition, TableRow, Table, TableOptions } from './table.ts';
 export { kinds, builtinKinds } from './kinds/index.ts';
 export type * from './stats-summary.ts';
 export type * from './store-members.ts';
 export * from './elections.ts';
-export { dayOf, microTimestamp, timestamp } from './units/time.ts';
+export { formatDate, microTimestamp, timestamp } from './units/time.ts';
 export { checkDeleteOptions, deletion, isTerminating, livesOn } from './write/deletion.ts';
 export type { Deletion } from './write/deletion.ts';
 export { addressed, checkPreconditions, newUid } from './write/metadata.ts';
 export { objectWrite } from './write/object-write.ts';
 export type { ObjectWrite, Settled, WriteDependencies, WriteRequest } from './write/object-write.ts';
-export { resourceOf } from './write/target.ts';
+export { groupResourceOf } from './write/target.ts';
 export type { Target } from './write/target.ts';
 export { servedPart } from './write/served-part.ts';
 export type { ServedPart } from './write/served-part.ts';
@@ -322,7 +327,7 @@ export {
   isAddonEnabled,
   registryHosting,
   registryHostingData,
-  registryHostOf,
+  readRegistryHost,
 } from './addons.ts';
 export type { AddonSwitch } from './addons.ts';
 export { defaultClassAmong, storageClassMarks } from './default-class.ts';
@@ -362,7 +367,7 @@ export {
   matchingVolume,
   volumeMismatch,
   selectedNodeAnnotation,
-  storageClassOf,
+  storageClassNameOf,
 } from './volume/volume-match.ts';
 export {
   type DockerHealthcheck,

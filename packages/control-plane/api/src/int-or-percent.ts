@@ -2,7 +2,7 @@
 import type { IntOrString } from './object.ts';
 
 /** The percentage of `"25%"`; undefined for anything else. */
-export function percentOf(value: IntOrString): number | undefined {
+export function parsePercent(value: IntOrString): number | undefined {
   const match = typeof value === 'string' ? /^([0-9]+)%$/u.exec(value) : null;
   return match ? Number(match[1]) : undefined;
 }
@@ -15,7 +15,7 @@ export function scaledValue(
   { total, roundUp }: { readonly total: number; readonly roundUp: boolean },
 ): number {
   if (typeof value === 'number') return value;
-  const percent = percentOf(value);
+  const percent = parsePercent(value);
   if (percent === undefined)
     throw new RangeError(`invalid value for IntOrString: invalid type: string is not a percentage: ${value}`);
   const exact = (percent * total) / 100;

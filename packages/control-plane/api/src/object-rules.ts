@@ -53,7 +53,7 @@ export function changed<T extends KubeObject>(key: keyof T): (object: T, old: T)
 }
 
 /** The value of a map or a table at a key that a client chose. A key such as `constructor` is found only if the map itself has it. */
-export function entryOf<T>(map: Readonly<Record<string, T>> | undefined, key: string): T | undefined {
+export function getOwnEntry<T>(map: Readonly<Record<string, T>> | undefined, key: string): T | undefined {
   return map !== undefined && Object.hasOwn(map, key) ? map[key] : undefined;
 }
 

@@ -4,14 +4,14 @@
  * groups have is reached by its group: `eventsV1.Event`.
  */
 import type { KubeList, KubeObject } from '../gen/types/index.d.ts';
-import { modelOf } from './schema/model-of.ts';
+import { loadModel } from './schema/model-of.ts';
 import type { Model } from './schema/schema.ts';
 
 export type * from '../gen/types/index.d.ts';
 
 /** The model of a kind's list type. */
 export function listModel<T extends KubeObject>(item: Model<T>): Model<KubeList<T>> {
-  const { items, ...others } = modelOf('meta/v1', 'PartialObjectMetadataList').fields;
+  const { items, ...others } = loadModel('meta/v1', 'PartialObjectMetadataList').fields;
   return {
     type: 'model',
     name: `${item.name}List`,

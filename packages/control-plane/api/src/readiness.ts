@@ -1,5 +1,5 @@
 /** Whether an object is ready, as `kubectl rollout status` and `kubectl wait` see it, and if not, why. Pure. */
-import { type JsonObject, isRecord, listOf, textOf } from '@flotilla/base';
+import { type JsonObject, isRecord, recordsInList, stringOrEmpty } from '@flotilla/base';
 
 export type Readiness =
   | { readonly state: 'ready' }
@@ -24,12 +24,12 @@ const rules: Readonly<Record<string, (object: JsonObject) => Readiness>> = {
   CustomResourceDefinition: (object) => condition(object, 'Established'),
 };
 
-export function readinessOf(object: JsonObject): Readiness {
+export function assessReadiness(object: JsonObject): Readiness {
   const generation = numberOf(part(object, 'metadata')['generation']);
   const observed = part(object, 'status')['observedGeneration'];
   if (typeof observed === 'number' && observed < generation)
     return waiting('its controller has not seen the last change');
-  const rule = rules[textOf(object['kind'])];
+  const rule = rules[stringOrEmpty(object['kind'])];
   if (rule) return rule(object);
   const known = ['Ready', 'Available'].find((type) => conditionOf(object, type));
   return known === undefined ? ready : condition(object, known);
@@ -47,7 +47,7 @@ function replicas(object: JsonObject, fields: ReplicaFields): Readiness {
   // Without `observedGeneration`, no controller has seen the object yet.
   if (status['observedGeneration'] === undefined) return waiting('no controller has seen it yet');
   const stalled = conditionOf(object, 'Progressing');
-  if (stalled?.['status'] === 'False') return { state: 'failed', why: textOf(stalled['message']) };
+  if (stalled?.['status'] === 'False') return { state: 'failed', why: stringOrEmpty(stalled['message']) };
   if (fields.updated !== undefined && numberOf(status[fields.updated]) < wanted) {
     return waiting(`${numberOf(status[fields.updated])} of ${wanted} replicas are updated`);
   }
@@ -67,7 +67,7 @@ function daemonSet(object: JsonObject): Readiness {
 
 function job(object: JsonObject): Readiness {
   const failed = conditionOf(object, 'Failed');
-  if (failed?.['status'] === 'True') return { state: 'failed', why: textOf(failed['message']) };
+  if (failed?.['status'] === 'True') return { state: 'failed', why: stringOrEmpty(failed['message']) };
   if (conditionOf(object, 'Complete')?.['status'] === 'True') return ready;
   const succeeded = numberOf(part(object, 'status')['succeeded']);
   return waiting(`${succeeded} of ${numberOf(part(object, 'spec')['completions'] ?? 1)} completions`);
@@ -76,40 +76,43 @@ function job(object: JsonObject): Readiness {
 function pod(object: JsonObject): Readiness {
   const status = part(object, 'status');
   if (status['phase'] === 'Succeeded' || conditionOf(object, 'Ready')?.['status'] === 'True') return ready;
-  const why = podTrouble(object) ?? `it is ${textOf(status['phase'])}`;
+  const why = podTrouble(object) ?? `it is ${stringOrEmpty(status['phase'])}`;
   return status['phase'] === 'Failed' ? { state: 'failed', why } : waiting(why);
 }
 
 /** Returns the reason why a pod does not run: the scheduler's sentence, or the one of a waiting container. */
 function podTrouble(object: JsonObject): string | undefined {
   const scheduled = conditionOf(object, 'PodScheduled');
-  if (scheduled?.['status'] === 'False') return `unschedulable: ${textOf(scheduled['message'])}`;
+  if (scheduled?.['status'] === 'False') return `unschedulable: ${stringOrEmpty(scheduled['message'])}`;
   const status = part(object, 'status');
-  for (const container of [...listOf(status['initContainerStatuses']), ...listOf(status['containerStatuses'])]) {
+  for (const container of [
+    ...recordsInList(status['initContainerStatuses']),
+    ...recordsInList(status['containerStatuses']),
+  ]) {
     const state = part(container, 'state');
     const stopped = [state['waiting'], state['terminated']].find(isRecord);
     if (!stopped || stopped['reason'] === 'Completed') continue;
-    const details = [textOf(stopped['reason']), textOf(stopped['message'])].filter((text) => text !== '');
-    return `its container ${textOf(container['name'])} does not run: ${details.join(': ')}`;
+    const details = [stringOrEmpty(stopped['reason']), stringOrEmpty(stopped['message'])].filter((text) => text !== '');
+    return `its container ${stringOrEmpty(container['name'])} does not run: ${details.join(': ')}`;
   }
-  const message = textOf(conditionOf(object, 'Ready')?.['message']);
+  const message = stringOrEmpty(conditionOf(object, 'Ready')?.['message']);
   return message === '' ? undefined : message;
 }
 
 function phase(object: JsonObject, wanted: string): Readiness {
-  const found = textOf(part(object, 'status')['phase']);
+  const found = stringOrEmpty(part(object, 'status')['phase']);
   return found === wanted ? ready : waiting(`it is ${found === '' ? 'new' : found}`);
 }
 
 function condition(object: JsonObject, type: string): Readiness {
   const found = conditionOf(object, type);
   if (found?.['status'] === 'True') return ready;
-  const details = [textOf(found?.['reason']), textOf(found?.['message'])].filter((text) => text !== '');
+  const details = [stringOrEmpty(found?.['reason']), stringOrEmpty(found?.['message'])].filter((text) => text !== '');
   return waiting([`it is not ${type}`, ...details].join(': '));
 }
 
 function conditionOf(object: JsonObject, type: string): JsonObject | undefined {
-  return listOf(part(object, 'status')['conditions']).find((one) => one['type'] === type);
+  return recordsInList(part(object, 'status')['conditions']).find((one) => one['type'] === type);
 }
 
 function part(object: JsonObject, name: string): JsonObject {

@@ -1,20 +1,20 @@
 /** Models of what requests carry beside the objects of kinds. */
-import { modelOf } from './schema/model-of.ts';
+import { loadModel } from './schema/model-of.ts';
 
-export const bindingModel = modelOf('core/v1', 'Binding');
-export const deleteOptionsModel = modelOf('meta/v1', 'DeleteOptions');
-export const evictionModel = modelOf('policy/v1', 'Eviction');
-export const tokenRequestModel = modelOf('authentication/v1', 'TokenRequest');
+export const bindingModel = loadModel('core/v1', 'Binding');
+export const deleteOptionsModel = loadModel('meta/v1', 'DeleteOptions');
+export const evictionModel = loadModel('policy/v1', 'Eviction');
+export const tokenRequestModel = loadModel('authentication/v1', 'TokenRequest');
 
 /**
  * The options of connect subresources such as exec. Clients send them as query parameters; admission sees them as
  * objects.
  */
 export const connectOptionsModels = {
-  NodeProxyOptions: modelOf('core/v1', 'NodeProxyOptions'),
-  PodAttachOptions: modelOf('core/v1', 'PodAttachOptions'),
-  PodExecOptions: modelOf('core/v1', 'PodExecOptions'),
-  PodPortForwardOptions: modelOf('core/v1', 'PodPortForwardOptions'),
-  PodProxyOptions: modelOf('core/v1', 'PodProxyOptions'),
-  ServiceProxyOptions: modelOf('core/v1', 'ServiceProxyOptions'),
+  NodeProxyOptions: loadModel('core/v1', 'NodeProxyOptions'),
+  PodAttachOptions: loadModel('core/v1', 'PodAttachOptions'),
+  PodExecOptions: loadModel('core/v1', 'PodExecOptions'),
+  PodPortForwardOptions: loadModel('core/v1', 'PodPortForwardOptions'),
+  PodProxyOptions: loadModel('core/v1', 'PodProxyOptions'),
+  ServiceProxyOptions: loadModel('core/v1', 'ServiceProxyOptions'),
 } as const;

@@ -3,7 +3,7 @@
  * texts are Kubernetes' own (apimachinery `api/errors`): kubectl prints them, clients match on them.
  */
 import type { Status, StatusDetails } from './object.ts';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { errorsToTell, fieldErrorText, type FieldError } from './field-error.ts';
 
 /** The one table from a Status' reason to its HTTP code (apimachinery `meta/v1/types.go`; `LeaderFenced` is Flotilla's own). */
@@ -309,7 +309,7 @@ export function statusWithoutReason(message: string, cause?: unknown): ApiError 
 }
 
 export function internalError(cause: unknown): ApiError {
-  const text = messageOf(cause);
+  const text = errorMessageOf(cause);
   return failure(
     { reason: 'InternalError', message: `Internal error occurred: ${text}`, details: { causes: [{ message: text }] } },
     cause,

@@ -50,7 +50,7 @@ function columnDefinitions(columns: readonly Column[]): readonly ColumnDefinitio
   }));
 }
 
-export function tableOf(
+export function buildTable(
   { columns }: Pick<Kind, 'columns'>,
   objects: readonly KubeObject[],
   options: TableOptions,

@@ -6,7 +6,7 @@ import {
   decodeObject,
   kinds,
   patchObject,
-  tableOf,
+  buildTable,
   type Kind,
   type KubeObject,
   type Schema,
@@ -113,7 +113,7 @@ function live(kind: Kind, object: KubeObject, old: KubeObject): void {
   kind.resource.validateUpdate(strategy.prepareForUpdate(created, before), before);
   kind.resource.validateStatusUpdate(strategy.prepareForStatusUpdate(object, before, '2026-01-01T00:00:00Z'), before);
   strategy.gracePeriodSeconds(object, undefined);
-  tableOf(kind, [kind.fromStored(object), kind.fromStored(created)], {
+  buildTable(kind, [kind.fromStored(object), kind.fromStored(created)], {
     metadata: {},
     nowMs: 0,
     includeObject: 'None',

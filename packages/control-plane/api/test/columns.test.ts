@@ -4,7 +4,7 @@ import {
   nodes,
   pods,
   services,
-  tableOf,
+  buildTable,
   endpointSlices,
   configMaps,
   type Kind,
@@ -249,7 +249,7 @@ void t.test('a table carries definitions, cells and metadata of the objects', (t
     includeObject: 'Metadata',
     withDefinitions: true,
   } as const;
-  const table = tableOf(deployments, [object], options);
+  const table = buildTable(deployments, [object], options);
   t.match(table, { kind: 'Table', apiVersion: 'meta.k8s.io/v1', metadata: { resourceVersion: '7' } });
   t.same(
     table.columnDefinitions?.map(({ name, priority }) => [name, priority]),
@@ -266,6 +266,6 @@ void t.test('a table carries definitions, cells and metadata of the objects', (t
   );
   t.same(table.rows[0]?.cells, ['web', '2/3', 3, 1, '60m', 'c', 'i', 'app=web']);
   t.match(table.rows[0]?.object, { kind: 'PartialObjectMetadata', metadata: { name: 'web' } });
-  t.notOk('columnDefinitions' in tableOf(deployments, [], { ...options, withDefinitions: false }));
+  t.notOk('columnDefinitions' in buildTable(deployments, [], { ...options, withDefinitions: false }));
   t.end();
 });

@@ -1,6 +1,6 @@
 import { accessReviewScope, authorizerType, authorizerValue, conditionScope, scopeWith } from '@flotilla/api';
 import { compileExpression } from '@flotilla/cel';
-import { failingCases, linesOf, program } from '@flotilla/cel/test/support/conformance';
+import { failingCases, readCaseLines, program } from '@flotilla/cel/test/support/conformance';
 import t from 'tap';
 
 void t.test("the cases of cel-spec's network extension evaluate as specified", (t) => {
@@ -12,7 +12,7 @@ void t.test("the cases of cel-spec's network extension evaluate as specified", (
 void t.test('an expression costs what Kubernetes estimates and counts', (t) => {
   const authorizer = authorizerValue(() => ({ isAllowed: true, reason: '', error: '' }));
   const withAuthorizer = scopeWith(new Map([['authorizer', authorizerType]]));
-  const lines = linesOf(new URL('../test/expression-costs.txt', import.meta.url));
+  const lines = readCaseLines(new URL('../test/expression-costs.txt', import.meta.url));
   const reckoned = lines.map((line) => {
     const source = line.replace(/^\S+ \S+ /u, '');
     const compiled = program(compileExpression(source, withAuthorizer));

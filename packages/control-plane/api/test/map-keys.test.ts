@@ -6,7 +6,7 @@ import {
   fieldErrorText,
   matchesLabels,
   parseLabelSelector,
-  requirementOf,
+  compileRequirement,
 } from '@flotilla/api';
 import t from 'tap';
 
@@ -32,6 +32,6 @@ for (const [name, content] of Object.entries(objects)) {
 
 t.test('operators of selectors', (t) => {
   t.throws(() => parseLabelSelector('a constructor (b)'), { code: 400 });
-  t.notOk(matchesLabels([requirementOf({ key: 'a', operator: 'toString', values: ['b'] })], { a: 'b' }));
+  t.notOk(matchesLabels([compileRequirement({ key: 'a', operator: 'toString', values: ['b'] })], { a: 'b' }));
   t.end();
 });

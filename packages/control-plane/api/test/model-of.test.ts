@@ -1,5 +1,5 @@
 /** The models that are made from the facts. */
-import { decode, modelOf, type autoscalingV2, type Deployment, type Model, type Schema } from '@flotilla/api';
+import { decode, loadModel, type autoscalingV2, type Deployment, type Model, type Schema } from '@flotilla/api';
 import { fields as texts } from '../gen/fields.js';
 import t from 'tap';
 
@@ -18,7 +18,7 @@ function leafOf(schema: Schema): string {
 const names = Object.entries(texts).flatMap(([section, structs]) =>
   Object.keys(structs).map((name) => [section, name]),
 );
-const models = names.map(([section, name]) => modelOf(section as 'core/v1', name as 'Pod') as Model);
+const models = names.map(([section, name]) => loadModel(section as 'core/v1', name as 'Pod') as Model);
 
 void t.test('every struct of the facts has a model of known types, whose lists say how they merge', (t) => {
   t.ok(models.length > 650);
@@ -37,30 +37,30 @@ void t.test('every struct of the facts has a model of known types, whose lists s
 });
 
 void t.test('a model has the published name, the fields of inline structs, and what merges by which key', (t) => {
-  const volume = modelOf('core/v1', 'Volume');
+  const volume = loadModel('core/v1', 'Volume');
   t.equal(volume.name, 'io.k8s.api.core.v1.Volume');
   t.ok('hostPath' in volume.fields, 'a field of VolumeSource');
-  t.equal(modelOf('meta/v1', 'LabelSelector').name, 'io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector');
-  t.ok(modelOf('meta/v1', 'LabelSelector').atomic);
-  t.same(modelOf('core/v1', 'Container').fields['ports']?.merging, {
+  t.equal(loadModel('meta/v1', 'LabelSelector').name, 'io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector');
+  t.ok(loadModel('meta/v1', 'LabelSelector').atomic);
+  t.same(loadModel('core/v1', 'Container').fields['ports']?.merging, {
     patchStrategy: 'merge',
     patchMergeKey: 'containerPort',
     listType: 'map',
     mapKeys: ['containerPort', 'protocol'],
   });
-  t.equal(modelOf('apps/v1', 'Deployment'), modelOf('apps/v1', 'Deployment'));
+  t.equal(loadModel('apps/v1', 'Deployment'), loadModel('apps/v1', 'Deployment'));
   t.end();
 });
 
 void t.test('a decoded object has what Go always writes', (t) => {
-  const { object } = decode<Deployment>(modelOf('apps/v1', 'Deployment'), { spec: { template: { spec: {} } } });
+  const { object } = decode<Deployment>(loadModel('apps/v1', 'Deployment'), { spec: { template: { spec: {} } } });
   t.hasStrict(object, {
     metadata: { name: '' },
     spec: { strategy: {}, template: { metadata: {}, spec: {} } },
   });
   t.strictSame(object.spec.template.spec?.containers, []);
   t.notOk('name' in object.spec.template.metadata, 'a template need not have a name');
-  const metric: autoscalingV2.MetricSpec = decode(modelOf('autoscaling/v2', 'MetricSpec'), { type: 'Pods' }).object;
+  const metric: autoscalingV2.MetricSpec = decode(loadModel('autoscaling/v2', 'MetricSpec'), { type: 'Pods' }).object;
   t.same(metric, { type: 'Pods' });
   t.end();
 });

@@ -4,7 +4,7 @@ import {
   generatedName,
   isControlledBy,
   nameAlphabet,
-  percentOf,
+  parsePercent,
   podTemplateHash,
   scaledValue,
 } from '@flotilla/api';
@@ -66,9 +66,9 @@ void t.test('the controller of an object is told by uid', (t) => {
 });
 
 void t.test('a percentage is taken of the total and rounded as asked', (t) => {
-  t.equal(percentOf('25%'), 25);
-  t.equal(percentOf(25), undefined);
-  t.equal(percentOf('25'), undefined);
+  t.equal(parsePercent('25%'), 25);
+  t.equal(parsePercent(25), undefined);
+  t.equal(parsePercent('25'), undefined);
   t.equal(scaledValue(3, { total: 10, roundUp: true }), 3);
   t.equal(scaledValue('25%', { total: 10, roundUp: true }), 3);
   t.equal(scaledValue('25%', { total: 10, roundUp: false }), 2);

@@ -3,7 +3,7 @@
  * few versions older than our facts and so may lack some.
  */
 import * as client from '@kubernetes/client-node';
-import { loadDescriptions, modelOf, type Model, type Schema } from '@flotilla/api';
+import { loadDescriptions, loadModel, type Model, type Schema } from '@flotilla/api';
 import { fields as texts, publishedNames } from '../gen/fields.js';
 import t from 'tap';
 
@@ -69,7 +69,7 @@ function clientType(schema: Schema): string {
 }
 
 const models = Object.entries(texts).flatMap(([section, structs]) =>
-  Object.keys(structs).map((name) => modelOf(section as 'core/v1', name as 'Pod') as Model),
+  Object.keys(structs).map((name) => loadModel(section as 'core/v1', name as 'Pod') as Model),
 );
 
 void t.test('the models have the fields and types that Kubernetes publishes', (t) => {

@@ -1,4 +1,4 @@
-import { readinessOf } from '@flotilla/api';
+import { assessReadiness } from '@flotilla/api';
 import t from 'tap';
 
 const deployment = (status: object): Readonly<Record<string, unknown>> => ({
@@ -10,15 +10,15 @@ const deployment = (status: object): Readonly<Record<string, unknown>> => ({
 const done = { updatedReplicas: 3, availableReplicas: 3, replicas: 3 };
 
 void t.test('a Deployment is ready when only its newest pods are left, and all are available', (t) => {
-  t.strictSame(readinessOf(deployment(done)), { state: 'ready' });
+  t.strictSame(assessReadiness(deployment(done)), { state: 'ready' });
   const waits = (status: object, why: RegExp): void =>
-    void t.match(readinessOf(deployment(status)), { state: 'waiting', why });
+    void t.match(assessReadiness(deployment(status)), { state: 'waiting', why });
   waits({ ...done, observedGeneration: 1 }, /has not seen the last change/);
   waits({ ...done, updatedReplicas: 1 }, /1 of 3 replicas are updated/);
   waits({ ...done, availableReplicas: 2 }, /2 of 3 replicas are available/);
   waits({ ...done, replicas: 4 }, /1 old replicas have not ended/);
   const conditions = [{ type: 'Progressing', status: 'False', message: 'took too long' }];
-  t.strictSame(readinessOf(deployment({ conditions })), { state: 'failed', why: 'took too long' });
+  t.strictSame(assessReadiness(deployment({ conditions })), { state: 'failed', why: 'took too long' });
   t.end();
 });
 
@@ -26,18 +26,18 @@ void t.test('a pod says what it waits for', (t) => {
   const state = { waiting: { reason: 'ImagePullBackOff', message: 'no such image' } };
   const status = { phase: 'Pending', containerStatuses: [{ name: 'main', state }] };
   const why = 'its container main does not run: ImagePullBackOff: no such image';
-  t.strictSame(readinessOf({ kind: 'Pod', status }), { state: 'waiting', why });
-  t.strictSame(readinessOf({ kind: 'Pod', status: { phase: 'Succeeded' } }), { state: 'ready' });
-  t.match(readinessOf({ kind: 'Pod', status: { phase: 'Failed' } }), { state: 'failed' });
+  t.strictSame(assessReadiness({ kind: 'Pod', status }), { state: 'waiting', why });
+  t.strictSame(assessReadiness({ kind: 'Pod', status: { phase: 'Succeeded' } }), { state: 'ready' });
+  t.match(assessReadiness({ kind: 'Pod', status: { phase: 'Failed' } }), { state: 'failed' });
   t.end();
 });
 
 void t.test('other kinds are ready when their conditions say so, or when they have none', (t) => {
   const conditions = [{ type: 'Ready', status: 'False', reason: 'Starting' }];
-  t.strictSame(readinessOf({ kind: 'Boat', status: { conditions } }), {
+  t.strictSame(assessReadiness({ kind: 'Boat', status: { conditions } }), {
     state: 'waiting',
     why: 'it is not Ready: Starting',
   });
-  t.strictSame(readinessOf({ kind: 'ConfigMap' }), { state: 'ready' });
+  t.strictSame(assessReadiness({ kind: 'ConfigMap' }), { state: 'ready' });
   t.end();
 });

@@ -6,7 +6,7 @@ import {
   parseLabelSelector,
   pods,
   configMaps,
-  requirementsOf,
+  compileLabelSelector,
   type LabelSelector,
   type Pod,
 } from '@flotilla/api';
@@ -106,7 +106,7 @@ function obviously(
 void t.test('a selector object means what its definition says, and its text means the same', (t) => {
   fc.assert(
     fc.property(selectorObject, fc.dictionary(word, word), (selector, labels) => {
-      const requirements = requirementsOf(selector);
+      const requirements = compileLabelSelector(selector);
       const wanted = obviously(selector, labels);
       const text = labelSelectorText(requirements);
       return (
@@ -118,8 +118,8 @@ void t.test('a selector object means what its definition says, and its text mean
 });
 
 void t.test('no selector selects nothing, an empty one everything', (t) => {
-  t.notOk(matchesLabels(requirementsOf(undefined), { a: 'b' }));
-  t.ok(matchesLabels(requirementsOf({}), undefined));
+  t.notOk(matchesLabels(compileLabelSelector(undefined), { a: 'b' }));
+  t.ok(matchesLabels(compileLabelSelector({}), undefined));
   t.end();
 });
 

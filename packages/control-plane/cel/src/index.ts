@@ -19,7 +19,7 @@ export { type CelType, typeText } from './types/type.ts';
 // Types and values from OpenAPI schemas and JSON.
 export { type Declared, declaredSchema } from './schema/declared.ts';
 export { type SchemaKeywords, withObjectFields } from './schema/keywords.ts';
-export { readerOf } from './schema/read.ts';
+export { schemaReader } from './schema/read.ts';
 export { unescapeName } from './values/field-name.ts';
 export { type Read, readAny } from './values/json.ts';
 
@@ -40,7 +40,7 @@ export {
 } from './functions/declaration.ts';
 export * as parameters from './functions/parameters.ts';
 export { opaqueType } from './functions/parameters.ts';
-export { mapOf } from './values/map.ts';
+export { createMap } from './values/map.ts';
 export { type Sign, inInt64, signOf } from './values/number.ts';
 export { durationText, parseTimestamp, timestampText } from './values/time.ts';
 export {
@@ -50,8 +50,8 @@ export {
   type ValueMap,
   failure,
   is,
-  listOf,
+  createList,
   none,
-  optionalOf,
-  sizeOf,
+  createOptional,
+  costSizeOf,
 } from './values/value.ts';

@@ -1,7 +1,7 @@
-import { compileExpression, createEnvironment, declaredSchema, isProgram, readerOf } from '@flotilla/cel';
+import { compileExpression, createEnvironment, declaredSchema, isProgram, schemaReader } from '@flotilla/cel';
 import fc from 'fast-check';
 import t from 'tap';
-import { failingCases, program, valueOf } from './support/conformance.ts';
+import { failingCases, program, evaluateCase } from './support/conformance.ts';
 
 const scopeWith = createEnvironment();
 const scope = scopeWith(new Map());
@@ -115,14 +115,14 @@ const schema = {
 const declared = declaredSchema(schema, { name: 'self', isObjectOfItsOwn: false });
 if (!declared) throw new Error('the schema declares nothing');
 const selfScope = scopeWith(new Map([['self', declared.type]]));
-const read = readerOf(schema);
+const read = schemaReader(schema);
 
 /** The value of an expression about `self`, an object with one field. */
 function valueWith(source: string, [name, field, json]: readonly [string, object, unknown]): unknown {
   const words = { type: 'object', properties: { [name]: field } };
   const self = declaredSchema(words, { name: 'self', isObjectOfItsOwn: false });
   const compiled = compileExpression(source, scopeWith(new Map(self && [['self', self.type]])));
-  return program(compiled).evaluate(() => readerOf(words)({ [name]: json })).value;
+  return program(compiled).evaluate(() => schemaReader(words)({ [name]: json })).value;
 }
 
 void t.test('a field whose name is a word of the language is reached with and without its escape', (t) => {
@@ -132,7 +132,7 @@ void t.test('a field whose name is a word of the language is reached with and wi
 });
 
 void t.test('no empty match is found right behind another match', (t) => {
-  t.equal(valueOf('"abbc".findAll("b*") == ["", "bb", ""]', scope), true);
+  t.equal(evaluateCase('"abbc".findAll("b*") == ["", "bb", ""]', scope), true);
   t.end();
 });
 
@@ -221,7 +221,7 @@ void t.test('any text is read or refused', (t) => {
 
 void t.test('an expression ends at its limit, whatever one step of it touches', (t) => {
   const items = Array.from({ length: 100_000 }, (_, index) => index);
-  const big = readerOf({
+  const big = schemaReader({
     type: 'object',
     properties: {
       counts: { type: 'array', items: { type: 'integer' } },

@@ -158,7 +158,7 @@ interface PrefixLengths {
 }
 
 /** Validates `--cluster-cidr` against the node CIDR mask sizes and the Service CIDRs. @throws OperatingError `INVALID_OPTIONS` */
-export function clusterCidrsOf(
+export function parseClusterCidrs(
   cidrs: readonly string[],
   ofNodes: PrefixLengths,
   serviceCidrs: readonly string[] = [],

@@ -6,7 +6,7 @@
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type TaskGroup, createTaskGroup } from '@flotilla/base';
 import type { ControllerContext, ControllerDefinition } from './framework/controller.ts';
-import { type CacheOptions, createCaches, wordOf } from './caches/caches.ts';
+import { type CacheOptions, createCaches, qualifiedResourceName } from './caches/caches.ts';
 import { createEveryResource } from './caches/every-resource.ts';
 
 type AllCaches = Pick<ControllerContext, 'caches' | 'everyResource'>;
@@ -28,7 +28,7 @@ export interface StandbyOptions extends CacheOptions {
 
 export function startStandbyCaches(client: ApiClient, standby: StandbyOptions): StandbyCaches {
   const { controllers, warmPodsMax, group, ...options } = standby;
-  const types = new Map(controllers.flatMap(({ reads }) => reads).map((type) => [wordOf(type), type]));
+  const types = new Map(controllers.flatMap(({ reads }) => reads).map((type) => [qualifiedResourceName(type), type]));
   let running: (AllCaches & { readonly tasks: TaskGroup }) | undefined;
   let isLeading = false;
   let podCount = 0;

@@ -15,7 +15,7 @@ import { type CheckResult, Metrics } from '@flotilla/base/metrics';
 import { chosenControllers, unknownControllers } from './all-controllers.ts';
 import { startStandbyCaches } from './standby-caches.ts';
 import { type ControllerHealth, createHealthBoard } from './health/board.ts';
-import { healthMetrics, readinessOf } from './health/reports.ts';
+import { healthMetrics, controllerReadinessChecks } from './health/reports.ts';
 import { defaults } from './options.ts';
 import { type ClientAs, runTerm } from './run-term.ts';
 import { controllerMetrics } from './framework/metrics.ts';
@@ -113,7 +113,7 @@ export async function startControllers(options: ControllersOptions): Promise<Run
       return !isEnabled || elector.isLeader;
     },
     health: () => health.all(),
-    readiness: () => readinessOf(health.all()),
+    readiness: () => controllerReadinessChecks(health.all()),
     stopped: group.stopped,
     close: () => group.close(),
   };

@@ -7,7 +7,7 @@ import {
 } from '@flotilla/api';
 import t from 'tap';
 import { clusterWith } from './support/cluster.ts';
-import { matching, policyOf } from './support/policies.ts';
+import { matching, buildPolicy } from './support/policies.ts';
 
 const { client, clock } = await clusterWith(t, ['validatingadmissionpolicy-status-controller']);
 const policies = client.resource(validatingAdmissionPolicies);
@@ -43,7 +43,7 @@ async function statusOf(policy: ValidatingAdmissionPolicy): Promise<ValidatingAd
 
 t.test('a warning names the field, each kind that does not fit, and the place in the expression', async (t) => {
   const validation = { expression: 'object.replicas > 1', messageExpression: "'it has ' + object.spec.replicas" };
-  const status = await statusOf(policyOf(validation, matching('apps/v1/replicasets', 'apps/v1/deployments')));
+  const status = await statusOf(buildPolicy(validation, matching('apps/v1/replicasets', 'apps/v1/deployments')));
   const problem = "ERROR: <input>:1:7: undefined field 'replicas'\n | object.replicas > 1\n | ......^\n";
   t.equal(status?.observedGeneration, 1);
   const [first, second] = status?.typeChecking?.expressionWarnings ?? [];
@@ -76,7 +76,7 @@ const cases: readonly (readonly [string, ValidatingAdmissionPolicy['spec'], stri
 ];
 for (const [expression, more, wanted] of cases) {
   t.test(`${expression} gets ${wanted === undefined ? 'no' : 'a'} warning`, async (t) => {
-    const { typeChecking } = (await statusOf(policyOf({ expression }, more))) ?? {};
+    const { typeChecking } = (await statusOf(buildPolicy({ expression }, more))) ?? {};
     if (wanted === undefined) t.strictSame(typeChecking, {});
     else t.match(typeChecking, { expressionWarnings: [{ warning: wanted }] });
   });

@@ -18,7 +18,7 @@ import {
 import type { ResourceType } from '@flotilla/api-client';
 import t from 'tap';
 import { type Cluster, clusterWith, webDeployment } from './support/cluster.ts';
-import { eventsOf } from './support/events.ts';
+import { readEvents } from './support/events.ts';
 
 const collector = ['garbage-collector-controller'];
 const at = (name: string) => ({ namespace: 'default', name });
@@ -156,7 +156,7 @@ t.test('what holds up a deletion for long is told in one event', async (t) => {
   await clock.advance(5000);
   t.equal(writes, 0);
   await clock.advance(10_000);
-  t.same(await eventsOf(cluster, 'DeletionBlocked'), [
+  t.same(await readEvents(cluster, 'DeletionBlocked'), [
     'Namespace doomed: Some resources are remaining: configmaps. has 1 resource instances. Some content in the namespace has finalizers remaining: example.com/hold in 1 resource instances',
     'PersistentVolume volume: Still bound to PersistentVolumeClaim default/claim',
     'PersistentVolumeClaim claim: Still used by Pod user',
@@ -243,7 +243,7 @@ t.test(
     await clock.advance(1000);
     server.history.releaseWatches();
     await clock.advance(15_000);
-    t.same(await eventsOf(cluster, 'DeletionBlocked'), [
+    t.same(await readEvents(cluster, 'DeletionBlocked'), [
       'VolumeAttributesClass fast: Still used by PersistentVolumeClaim claim',
     ]);
     await client.resource(persistentVolumeClaims).delete(at('claim'));

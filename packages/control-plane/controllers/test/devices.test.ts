@@ -22,7 +22,7 @@ import {
   putSlice,
   shared,
 } from './support/devices.ts';
-import { eventsOf } from './support/events.ts';
+import { readEvents } from './support/events.ts';
 
 const withClaims = (t: Test): Promise<Cluster> => clusterWith(t, ['resourceclaim-controller']);
 const consumer = ({ metadata: { name, uid = '' } }: Pod) => ({ resource: 'pods', name, uid });
@@ -49,7 +49,7 @@ t.test('a pod gets a claim from its template once that exists, and again when th
   const { client } = cluster;
   const pod = await createPod(client, 'web', fromTemplate);
   t.same(await claimsOf(cluster), []);
-  t.same(await eventsOf(cluster, 'FailedResourceClaimCreation'), [
+  t.same(await readEvents(cluster, 'FailedResourceClaimCreation'), [
     'Pod web: PodResourceClaim gpu: resource claim template "gpu": not found',
   ]);
   await createTemplate(client);
@@ -142,7 +142,7 @@ t.test('a deleted claim waits for its pods, and says so', async (t) => {
   for (const name of ['shared', 'unused']) await client.resource(resourceClaims).delete(at(name));
   await clock.advance(15_000);
   t.same(await states(cluster), ['allocated protected for-web']);
-  t.same(await eventsOf(cluster, 'DeletionBlocked'), ['ResourceClaim shared: Still reserved for pods web']);
+  t.same(await readEvents(cluster, 'DeletionBlocked'), ['ResourceClaim shared: Still reserved for pods web']);
   await finishPod(client, 'web');
   t.same(await states(cluster), []);
 });
@@ -186,7 +186,7 @@ t.test('a pod whose device gets a NoExecute taint is marked and deleted', async 
   t.equal((await cluster.pods()).length, 2, 'a pod without a node stays');
   const { status } = await cluster.client.resource(pods).get(at('web'));
   t.match(status?.conditions?.at(-1), { type: 'DisruptionTarget', reason: 'DeletionByDeviceTaintManager' });
-  t.same(await eventsOf(cluster, 'DeviceTaintManagerEviction'), ['Pod web: Marking for deletion']);
+  t.same(await readEvents(cluster, 'DeviceTaintManagerEviction'), ['Pod web: Marking for deletion']);
 });
 
 const tolerated: readonly (readonly [string, readonly v1.DeviceToleration[], number | undefined])[] = [
@@ -223,5 +223,5 @@ t.test('no pod leaves for another effect, another device, or a taint that went i
   t.same(await evictedAfter(cluster, 30), []);
   await putSlice(client, [], { generation: 2 });
   t.same(await evictedAfter(cluster, 100), [], 'the newer generation of the pool has no taint');
-  t.same(await eventsOf(cluster, 'DeviceTaintManagerEviction'), ['Pod web: Cancelling deletion']);
+  t.same(await readEvents(cluster, 'DeviceTaintManagerEviction'), ['Pod web: Cancelling deletion']);
 });

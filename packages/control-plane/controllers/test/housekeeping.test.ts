@@ -19,7 +19,7 @@ import {
 } from '@flotilla/api';
 import t, { type Test } from 'tap';
 import { type Cluster, clusterWith } from './support/cluster.ts';
-import { eventsOf } from './support/events.ts';
+import { readEvents } from './support/events.ts';
 
 const outside = { namespace: 'default', name: 'outside' };
 const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
@@ -157,7 +157,7 @@ t.test('a claim of somebody else is not taken, and the pod is told', async (t) =
   const pod = await client.resource(pods).create(web);
   await clock.advance(1000);
   t.notOk(isControlledBy(await claims.get(scratch), pod));
-  t.same(await eventsOf(cluster, 'FailedBinding'), [
+  t.same(await readEvents(cluster, 'FailedBinding'), [
     'Pod web: ephemeral volume scratch: PVC default/web-scratch was not created for pod default/web (pod is not owner)',
   ]);
   await claims.delete(scratch);

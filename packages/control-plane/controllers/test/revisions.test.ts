@@ -1,8 +1,8 @@
 /** Kubernetes' controllers and ours recognize each other's ControllerRevisions. */
 import t from 'tap';
-import { dataOf, hasData } from '../dist/revisions/revision-history.js';
+import { toRevisionData, hasData } from '../dist/revisions/revision-history.js';
 
-const data = dataOf({ spec: { containers: [{ name: 'c', image: 'i' }] }, metadata: { labels: { app: 'a' } } });
+const data = toRevisionData({ spec: { containers: [{ name: 'c', image: 'i' }] }, metadata: { labels: { app: 'a' } } });
 const written = (metadata: string): string =>
   `{"spec":{"template":{"$patch":"replace","metadata":{${metadata}},"spec":{"containers":[{"image":"i","name":"c"}]}}}}`;
 

@@ -7,7 +7,7 @@ import { KindPage } from './pages/kinds.tsx';
 import { ObjectPage } from './pages/object/page.tsx';
 import { Notice, Problems } from './parts/marks.tsx';
 import { NamespaceChoice } from './parts/namespace-choice.tsx';
-import { resourceOf, useDiscovery } from './server/discovery.ts';
+import { findServedResource, useDiscovery } from './server/discovery.ts';
 import { useUsage } from './server/use-usage.ts';
 
 function Dashboard(): VNode {
@@ -20,7 +20,7 @@ function Dashboard(): VNode {
   const page = 'page' in place ? place.page : place.object.kind;
   const key = 'page' in place ? page : JSON.stringify(place.object);
   const title =
-    'page' in place ? (pages.find((one) => one.page === page) ?? resourceOf(page))?.title : place.object.name;
+    'page' in place ? (pages.find((one) => one.page === page) ?? findServedResource(page))?.title : place.object.name;
   useLayoutEffect(() => {
     document.title = `${title ?? page} · Flotilla`;
     setIsMenuOpen(false);

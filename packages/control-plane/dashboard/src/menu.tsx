@@ -8,7 +8,7 @@ import { MachinesPage } from './pages/machines.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { PodsPage } from './pages/pods.tsx';
 import { WorkloadsPage } from './pages/workloads.tsx';
-import { type Resource, resourceOf } from './server/discovery.ts';
+import { type Resource, findServedResource } from './server/discovery.ts';
 
 /** The digit keys choose these. */
 export const mainPages = [
@@ -51,7 +51,7 @@ export function Menu({
   const groups = {
     Cluster: mainPages,
     Resources: commonKinds,
-    'Add-ons': addonPages.filter(({ kind }) => resourceOf(kind)),
+    'Add-ons': addonPages.filter(({ kind }) => findServedResource(kind)),
     'Custom resources': resources
       .filter(({ group }) => !ownGroups.test(group))
       .map(({ kind, title }) => ({ page: kind, title })),

@@ -17,7 +17,7 @@ import { type InformerFactory, keyOf } from '@flotilla/api-client';
 import type { ClusterEvent } from './framework/cluster-event.ts';
 import type { Nominations } from './framework/nominations.ts';
 import type { NodeTable } from './nodes/node-table.ts';
-import { requestsOf } from './nodes/pod-requests.ts';
+import { computePodRequests } from './nodes/pod-requests.ts';
 import type { SchedulingQueue } from './queue/scheduling-queue.ts';
 import { storageKinds } from './framework/scheduling-kinds.ts';
 
@@ -50,7 +50,7 @@ function countsAlike(a: Pod, b: Pod): boolean {
   return (
     a.metadata.uid === b.metadata.uid &&
     isTerminating(a) === isTerminating(b) &&
-    requestsOf(a).key === requestsOf(b).key &&
+    computePodRequests(a).key === computePodRequests(b).key &&
     deepEqual(a.metadata.labels, b.metadata.labels)
   );
 }

@@ -9,14 +9,14 @@ export {
 } from './config/configuration.ts';
 export { type NodeExplanation, explainPod } from './explain/explain-pod.ts';
 export { amountText, nearestMiss } from './explain/nearest-miss.ts';
-export { profileFor, profilesOf } from './explain/profiles.ts';
+export { profileFor, loadProfiles } from './explain/profiles.ts';
 export {
   type ClusterSnapshot,
-  contextOf,
-  nominationsOf,
+  createReadOnlyContext,
+  collectNominations,
   readSnapshot,
-  snapshotOf,
-  tableOf,
+  buildSnapshot,
+  buildNodeTable,
 } from './explain/snapshot.ts';
 export type {
   ClusterEvent,
@@ -50,7 +50,7 @@ export type { PodRequests, Requests } from './nodes/pod-requests.ts';
 export type { ResourceColumn } from './nodes/resource-columns.ts';
 export { schedulerOptionTable } from './options.ts';
 export { type SchedulingQueue, type SchedulingQueueOptions, createSchedulingQueue } from './queue/scheduling-queue.ts';
-export { type Compaction, type Packer, compact, packerOf } from './simulation/compaction.ts';
+export { type Compaction, type Packer, compact, createSchedulerPacker } from './simulation/compaction.ts';
 export type { Failure } from './simulation/failures.ts';
 export { type Change, type ComingPod, type Question, type Simulation, simulate } from './simulation/simulate.ts';
 export type { Outcome } from './simulation/simulated-scheduler.ts';

@@ -1,6 +1,6 @@
 /** The scheduler's metrics, under kube-scheduler's names. */
 import { type Pod, isFinished, parseQuantity, podResources } from '@flotilla/api';
-import { type Metric, type Metrics, exponentialBuckets, gaugeOf } from '@flotilla/base/metrics';
+import { type Metric, type Metrics, exponentialBuckets, buildGauge } from '@flotilla/base/metrics';
 import type { Stopwatch } from './framework/stopwatch.ts';
 import type { MoveCause, QueueSizes } from './queue/scheduling-queue.ts';
 
@@ -129,7 +129,7 @@ export function schedulerMetrics(metrics: Metrics): SchedulerMetrics {
   metrics.collect(() => {
     const queues = ['active', 'backoff', 'unschedulable', 'gated'] as const;
     const samples = queues.map((queue) => ({ labels: { queue }, value: sizes()[queue] }));
-    return [gaugeOf('scheduler_pending_pods', 'Number of pending pods, by queue.', samples)];
+    return [buildGauge('scheduler_pending_pods', 'Number of pending pods, by queue.', samples)];
   });
   return {
     watchQueue(read) {
@@ -185,7 +185,7 @@ export function podResourceMetrics(pods: readonly Pod[]): readonly Metric[] {
       });
     });
   return [
-    gaugeOf('kube_pod_resource_request', 'Resource requests of each non-terminal pod.', samplesOf('requests')),
-    gaugeOf('kube_pod_resource_limit', 'Resource limits of each non-terminal pod.', samplesOf('limits')),
+    buildGauge('kube_pod_resource_request', 'Resource requests of each non-terminal pod.', samplesOf('requests')),
+    buildGauge('kube_pod_resource_limit', 'Resource limits of each non-terminal pod.', samplesOf('limits')),
   ];
 }

@@ -5,7 +5,7 @@
  */
 import { type Pod, pods } from '@flotilla/api';
 import { type InformerFactory, isConflict, isLeaderFenced, isNotFound, keyOf } from '@flotilla/api-client';
-import { AssertionFailure, type Clock, type Logger, type Randomness, assert, messageOf } from '@flotilla/base';
+import { AssertionFailure, type Clock, type Logger, type Randomness, assert, errorMessageOf } from '@flotilla/base';
 import { BindingCycles } from './binding-cycle.ts';
 import { type ClusterView, createClusterView } from './cluster-view.ts';
 import { nearestMiss } from './explain/nearest-miss.ts';
@@ -242,7 +242,7 @@ class Term {
       if (!this.#signal.aborted && !isNotFound(error) && !isConflict(error)) {
         logger.warn('binding failed', { pod: keyOf(pod), node, err: error });
       }
-      this.#giveUp(queued, placement, messageOf(error));
+      this.#giveUp(queued, placement, errorMessageOf(error));
     }
   }
 

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
   composeProfile,
-  contextOf,
+  createReadOnlyContext,
   defaultProfileConfiguration,
   planProfile,
   readConfiguration,
-  snapshotOf,
+  buildSnapshot,
 } from '@flotilla/scheduler';
 import t from 'tap';
 import { cluster, configured } from './support/cluster.ts';
@@ -20,7 +20,7 @@ t.test('a plugin that is enabled only as a filter brings its preFilter, and scor
   };
   const { profiles, directory } = await configured(t, { profiles: [{ plugins }] });
   const plan = await planProfile(profiles[0] ?? defaultProfileConfiguration, directory);
-  const [{ plugin } = {}] = composeProfile(plan, contextOf(snapshotOf([]))).plugins.slice(-1);
+  const [{ plugin } = {}] = composeProfile(plan, createReadOnlyContext(buildSnapshot([]))).plugins.slice(-1);
   t.match(plugin, { name: 'NodeResourcesFit', preFilter: Function, filter: Function });
   t.equal(plugin?.score, undefined);
 });

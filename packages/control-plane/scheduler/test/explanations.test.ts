@@ -1,7 +1,7 @@
 /** The advice for a pod that fits nowhere, and the answers of the nodes. */
 import type { KubeObject, Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
-import { explainPod, nearestMiss, nominationsOf, snapshotOf, tableOf } from '@flotilla/scheduler';
+import { explainPod, nearestMiss, collectNominations, buildSnapshot, buildNodeTable } from '@flotilla/scheduler';
 import t from 'tap';
 import { cyclesOver, standardProfile } from './support/cycles.ts';
 import {
@@ -22,8 +22,9 @@ const quarter = pod('new', { cpu: '1', memory: '2Gi' });
 
 t.test('an explanation counts the pods that were promised a node', (t) => {
   const urgent = { ...pod('urgent', { cpu: '4', priority: 10 }), status: { nominatedNodeName: 'a' } };
-  const snapshot = snapshotOf([node('a'), urgent]);
-  const explain = (one: Pod) => explainPod(one, tableOf(snapshot), standardProfile([]), nominationsOf(snapshot));
+  const snapshot = buildSnapshot([node('a'), urgent]);
+  const explain = (one: Pod) =>
+    explainPod(one, buildNodeTable(snapshot), standardProfile([]), collectNominations(snapshot));
   t.match(explain(quarter), [{ outcome: 'rejects', rejection: { plugin: 'NodeResourcesFit' } }]);
   t.match(explain(urgent), [{ outcome: 'fits' }]);
   t.end();
@@ -117,7 +118,7 @@ const misses: readonly (readonly [cluster: readonly KubeObject[], pod: Pod, advi
 
 t.test('the nearest miss names a node, and the change with which that node would do', (t) => {
   for (const [cluster, coming, advice] of misses) {
-    const nodes = tableOf(snapshotOf(cluster));
+    const nodes = buildNodeTable(buildSnapshot(cluster));
     const result = cyclesOver(nodes, { profile: standardProfile(cluster), randomness: seededRandomness(1) }).run(
       coming,
     );

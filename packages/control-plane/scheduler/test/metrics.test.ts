@@ -1,5 +1,5 @@
 import { nodes, pods } from '@flotilla/api';
-import { expositionOf } from '@flotilla/base/metrics';
+import { formatExposition } from '@flotilla/base/metrics';
 import { podResourceMetrics } from '@flotilla/scheduler/metrics';
 import t from 'tap';
 import { cluster } from './support/cluster.ts';
@@ -71,7 +71,7 @@ t.test('of a burst of attempts, one is timed', async (t) => {
 t.test('the requests of the pods that have not ended are told in cores and bytes', async (t) => {
   const placed = pod('placed', { cpu: '250m', memory: '1Ki', nodeName: 'a', priority: 3 });
   const ended = { ...pod('ended', { cpu: '1', nodeName: 'a' }), status: { phase: 'Succeeded' } };
-  const page = expositionOf(podResourceMetrics([placed, ended, pod('modest', { cpu: '0' })]));
+  const page = formatExposition(podResourceMetrics([placed, ended, pod('modest', { cpu: '0' })]));
   const ofPod = 'namespace="default",pod="placed",node="a",scheduler="default-scheduler",priority="3"';
   t.same(
     page.split('\n').filter((line) => line.startsWith('kube_')),

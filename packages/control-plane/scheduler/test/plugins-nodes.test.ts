@@ -1,7 +1,7 @@
 /** The plugins that judge a node by its name, labels, taints, ports and images, and the plugins of the queue. */
 import type { Node } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
-import { snapshotOf, tableOf } from '@flotilla/scheduler';
+import { buildSnapshot, buildNodeTable } from '@flotilla/scheduler';
 import t from 'tap';
 import { cyclesOver, standardProfile } from './support/cycles.ts';
 import { onPort, twoNodes, withStatus } from './support/examples.ts';
@@ -143,7 +143,7 @@ testRows([
 ]);
 
 t.test('a plain pod has a signature with every plugin that makes one, so the answers of the nodes are kept', (t) => {
-  const nodes = tableOf(snapshotOf(twoNodes));
+  const nodes = buildNodeTable(buildSnapshot(twoNodes));
   const unsigned = standardProfile([]).plugins.filter(
     ({ plugin }) => plugin.signature && plugin.signature(quarter, nodes) === undefined,
   );
@@ -154,7 +154,7 @@ t.test('a plain pod has a signature with every plugin that makes one, so the ans
 t.test('ImageLocality: the only node with an image keeps its lead when that node changes', (t) => {
   const images = [{ names: ['node:latest'], sizeBytes: 1_000 * 2 ** 20 }];
   // Without the image, the larger node is better.
-  const nodes = tableOf(snapshotOf([withStatus(node('a'), { images }), node('b', { cpu: '8' })]));
+  const nodes = buildNodeTable(buildSnapshot([withStatus(node('a'), { images }), node('b', { cpu: '8' })]));
   const cycles = cyclesOver(nodes, { profile: standardProfile([]), randomness: seededRandomness(1) });
   t.match(cycles.run(quarter), { node: 'a' });
   nodes.putNode(withStatus(node('a', { labels: { changed: 'yes' } }), { images }));
@@ -169,7 +169,7 @@ for (const [rule, nodeName, outcome] of [
   ['a pod gets no other node', 'gone', { diagnosis: { message: /2 node\(s\) didn't match the requested node name/ } }],
 ] as const) {
   t.test(`NodeName: ${rule}`, (t) => {
-    const cycles = cyclesOver(tableOf(snapshotOf(twoNodes)), {
+    const cycles = cyclesOver(buildNodeTable(buildSnapshot(twoNodes)), {
       profile: standardProfile([]),
       randomness: seededRandomness(1),
     });

@@ -1,6 +1,6 @@
 /** NodeResourcesFit and NodeResourcesBalancedAllocation. Scores are worked out by Kubernetes' formulas. */
 import type { Node, Pod } from '@flotilla/api';
-import { snapshotOf, tableOf } from '@flotilla/scheduler';
+import { buildSnapshot, buildNodeTable } from '@flotilla/scheduler';
 import t from 'tap';
 import { standardProfile } from './support/cycles.ts';
 import { twoNodes, withContainer, withStatus } from './support/examples.ts';
@@ -123,7 +123,7 @@ testRows([
 ]);
 
 t.test('NodeResourcesFit: the end of a victim wakes no pod for room that was promised to another', (t) => {
-  const table = tableOf(snapshotOf([node('a', { cpu: '4' })]));
+  const table = buildNodeTable(buildSnapshot([node('a', { cpu: '4' })]));
   const fit = standardProfile([]).plugins.find(({ plugin }) => plugin.name === 'NodeResourcesFit')?.plugin;
   const preemptor = pod('preemptor', { cpu: '3', priority: 10 });
   const event = { type: 'podRemoved', pod: pod('victim'), node: 'a', nominated: [preemptor] } as const;

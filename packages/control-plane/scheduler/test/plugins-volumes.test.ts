@@ -3,12 +3,12 @@ import type { Volume } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import {
   composeProfile,
-  contextOf,
+  createReadOnlyContext,
   defaultProfileConfiguration,
   explainPod,
   planProfile,
-  snapshotOf,
-  tableOf,
+  buildSnapshot,
+  buildNodeTable,
 } from '@flotilla/scheduler';
 import t from 'tap';
 import { cyclesOver, standardProfile } from './support/cycles.ts';
@@ -106,15 +106,15 @@ const waitingClaim = [
 for (const [state, objects] of Object.entries({ bound: storage('new'), waiting: waitingClaim })) {
   t.test(`a ${state} claim is not read once for each node, when no node is near its limit of volumes`, async (t) => {
     const names = Array.from({ length: 100 }, (_none, i) => `n${i}`);
-    const snapshot = snapshotOf([...names.flatMap((name) => [node(name), takesOneVolume(name)]), ...objects]);
-    const context = contextOf(snapshot);
+    const snapshot = buildSnapshot([...names.flatMap((name) => [node(name), takesOneVolume(name)]), ...objects]);
+    const context = createReadOnlyContext(snapshot);
     let readings = 0;
     const cache: typeof context.cache = (kind) => {
       if (kind.plural.startsWith('persistentvolume')) readings++;
       return context.cache(kind);
     };
     const profile = composeProfile(await planProfile(defaultProfileConfiguration, '.'), { ...context, cache });
-    const explained = explainPod(pod('new', { volumes: [claimed('new')] }), tableOf(snapshot), profile);
+    const explained = explainPod(pod('new', { volumes: [claimed('new')] }), buildNodeTable(snapshot), profile);
     t.equal(explained.filter(({ outcome }) => outcome === 'fits').length, 100);
     t.ok(readings < 20, `${readings} readings`);
   });
@@ -123,7 +123,7 @@ for (const [state, objects] of Object.entries({ bound: storage('new'), waiting: 
 t.test('VolumeRestrictions: a ReadWriteOncePod claim is free once its pod has left, and no pod is scanned', (t) => {
   const holder = pod('holder', { nodeName: 'a', volumes: [claimed('data')] });
   const cluster = [node('a'), ...storage('data', { accessModes: ['ReadWriteOncePod'] }), holder];
-  const table = tableOf(snapshotOf(cluster));
+  const table = buildNodeTable(buildSnapshot(cluster));
   const scans = t.capture(table, 'placed', () => []);
   const cycles = cyclesOver(table, { profile: standardProfile(cluster), randomness: seededRandomness(1) });
   const coming = pod('new', { volumes: [claimed('data')] });

@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import type { KubeObject, Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
-import { type Question, type Simulation, profilesOf, simulate, snapshotOf } from '@flotilla/scheduler';
+import { type Question, type Simulation, loadProfiles, simulate, buildSnapshot } from '@flotilla/scheduler';
 import t from 'tap';
 import { type PodDraft, node, pod } from './support/objects.ts';
 
@@ -26,7 +26,7 @@ interface Asked {
 
 async function simulated(objects: readonly KubeObject[], asked: Asked): Promise<Simulation> {
   const { coming = [], questions = [], config, signal = new AbortController().signal } = asked;
-  const snapshot = snapshotOf(objects);
+  const snapshot = buildSnapshot(objects);
   const file =
     config && fileURLToPath(new URL(`../../../../cluster-configs/schedulers/${config}.yaml`, import.meta.url));
   const change = {
@@ -35,7 +35,7 @@ async function simulated(objects: readonly KubeObject[], asked: Asked): Promise<
     pods: coming.map((one) => ({ pod: one, claims: [] })),
     further: undefined,
   };
-  const profiles = await profilesOf(snapshot, file);
+  const profiles = await loadProfiles(snapshot, file);
   return simulate({ snapshot, change, questions, profiles, randomness: seededRandomness(1), most: 0, signal });
 }
 

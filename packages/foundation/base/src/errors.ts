@@ -15,7 +15,7 @@ export class OperatingError extends Error {
 }
 
 /** The message of any thrown value. `JSON.parse` quotes the text around a fault, which may be a credential, so that part is left out. */
-export function messageOf(thrown: unknown): string {
+export function errorMessageOf(thrown: unknown): string {
   if (thrown instanceof SyntaxError && thrown.message.endsWith(' is not valid JSON')) {
     const character = /^Unexpected token ('.')/su.exec(thrown.message)?.[1];
     return character === undefined ? 'invalid JSON' : `invalid character ${character} in JSON`;
@@ -24,7 +24,7 @@ export function messageOf(thrown: unknown): string {
 }
 
 /** The `code` of a thrown value, if it has one (Node's system errors do). */
-export function codeOf(thrown: unknown): string | undefined {
+export function errorCodeOf(thrown: unknown): string | undefined {
   if (typeof thrown !== 'object' || thrown === null || !('code' in thrown)) return undefined;
   return typeof thrown.code === 'string' ? thrown.code : undefined;
 }

@@ -29,11 +29,11 @@ export { writeFileAtomically, writeFileDurably } from './disk/atomic-file.ts';
 export { crc32, crc32FromTables } from './disk/crc32.ts';
 export { followFile } from './disk/follow-file.ts';
 export { syncDirectory } from './disk/sync-directory.ts';
-export { OperatingError, codeOf, markHandled, messageOf } from './errors.ts';
+export { OperatingError, errorCodeOf, markHandled, errorMessageOf } from './errors.ts';
 export { redact } from './observability/redact.ts';
 export { maxFileDescriptors } from './file-descriptors.ts';
 export { importModule } from './import-module.ts';
-export { type JsonObject, isRecord, listOf, textOf } from './is-record.ts';
+export { type JsonObject, isRecord, recordsInList, stringOrEmpty } from './is-record.ts';
 export { countInterimResponses, limitInterimResponses } from './limits/interim-responses.ts';
 export { createLineSplitter, readLogLines } from './limits/line-splitter.ts';
 export { ByteCollector, readBytes, readTail } from './limits/read-bytes.ts';
@@ -59,7 +59,7 @@ export {
   dialResolved,
   dialTcp,
   isHostAndPort,
-  remoteAddressesOf,
+  resolveRemoteAddresses,
   ownNetwork,
   underHttps,
 } from './net/dial.ts';
@@ -79,7 +79,12 @@ export {
   shortIpv6,
 } from './net/ip-range.ts';
 export { joinSockets } from './net/join-sockets.ts';
-export { apiListenBacklog, clientOf, limitConnections, tlsHandshakeTimeoutMs } from './net/limit-connections.ts';
+export {
+  apiListenBacklog,
+  clientKeyForAddress,
+  limitConnections,
+  tlsHandshakeTimeoutMs,
+} from './net/limit-connections.ts';
 export { type ResolverSettings, formatResolverFile, parseResolverFile } from './net/resolv-conf.ts';
 export { isForbiddenTarget, isLoopbackAddress } from './net/special-addresses.ts';
 export { type Warn, limitedWarnings } from './observability/limited-warnings.ts';

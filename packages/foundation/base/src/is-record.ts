@@ -7,11 +7,11 @@ export function isRecord(value: unknown): value is JsonObject {
 }
 
 /** The mappings in a list. Empty when the value is not a list. */
-export function listOf(value: unknown): readonly JsonObject[] {
+export function recordsInList(value: unknown): readonly JsonObject[] {
   return Array.isArray(value) ? value.filter(isRecord) : [];
 }
 
 /** The value if it is a string, else the empty string. */
-export function textOf(value: unknown): string {
+export function stringOrEmpty(value: unknown): string {
   return typeof value === 'string' ? value : '';
 }

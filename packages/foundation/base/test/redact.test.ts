@@ -1,5 +1,5 @@
 import t from 'tap';
-import { messageOf, redact } from '@flotilla/base';
+import { errorMessageOf, redact } from '@flotilla/base';
 
 void t.test('a secret is removed in each of its spellings', (t) => {
   const cases: readonly (readonly [text: string, secrets: readonly (string | undefined)[], result: string])[] = [
@@ -18,8 +18,8 @@ void t.test('a secret is removed in each of its spellings', (t) => {
 void t.test('the message of a JSON syntax error does not quote the text around the fault', (t) => {
   for (const text of ['hunter2', '{"password":hunter2}', `["${'x'.repeat(50)}", "hunter2",, "${'y'.repeat(50)}"]`]) {
     const error = t.throws(() => JSON.parse(text) as unknown, SyntaxError);
-    t.match(messageOf(error), /^invalid character '.' in JSON$/);
+    t.match(errorMessageOf(error), /^invalid character '.' in JSON$/);
   }
-  t.equal(messageOf(new Error('"x" is not valid JSON')), '"x" is not valid JSON');
+  t.equal(errorMessageOf(new Error('"x" is not valid JSON')), '"x" is not valid JSON');
   t.end();
 });

@@ -10,8 +10,8 @@ import {
   type ChannelContext,
   type ChannelTls,
   connectorTo,
-  socketAddressOf,
-  tlsOptionsOf,
+  parseSocketAddress,
+  channelTlsOptions,
 } from './sockets/channel-socket.ts';
 import { callHead } from './grpc/call-head.ts';
 import { CallChannel, type CallChannelOptions } from './grpc/channel.ts';
@@ -104,8 +104,8 @@ function connectionFactory(
 ): CallChannelOptions['open'] {
   const keepalive = { keepaliveMs, keepaliveTimeoutMs };
   if (engine === 'grpc-js') {
-    const address = socketAddressOf(target);
-    const options = { ...shared, ...keepalive, address, tls: tls && tlsOptionsOf(address, tls) };
+    const address = parseSocketAddress(target);
+    const options = { ...shared, ...keepalive, address, tls: tls && channelTlsOptions(address, tls) };
     return (user) => new GrpcJsConnection(options, user);
   }
   const dial = connect ?? connectorTo(target, tls);

@@ -30,7 +30,7 @@ export { type WireInteger, clampInteger, fromId, fromUnsignedId, toId, toSafeInt
 export { isTlsSocket, oneHandshake, shownCertificate } from './sockets/tls-socket.ts';
 export { createReflectionHandler, reflectionServices } from './reflection.ts';
 export { largestMessageBytes } from './rpc/message-size.ts';
-export { pushFormOf, runPushed } from './rpc/push-form.ts';
+export { toPushHandler, runPushed } from './rpc/push-form.ts';
 export type { CallObserver, RpcServer, RpcServerOptions } from './rpc/server.ts';
 export { type RpcServerKind, createRpcServer, rpcServerKinds } from './server.ts';
 export {

@@ -24,7 +24,7 @@ import {
   iterate,
   iterateAndHold,
   serve,
-  statusOf,
+  awaitCallStatus,
 } from './support/rpc-fixture.ts';
 
 for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((other) => [one, other] as const))) {
@@ -79,13 +79,13 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
 
   t.test(`${pair}: any other error is INTERNAL and is reported as a bug`, async (t) => {
     const { kv, bugs } = await start(t, { kv: { Put: () => Promise.reject(new TypeError('oops')) } });
-    t.equal(await statusOf(kv.Put({ key: encode('a') })), StatusCode.INTERNAL);
+    t.equal(await awaitCallStatus(kv.Put({ key: encode('a') })), StatusCode.INTERNAL);
     t.equal(bugs[0]?.path, '/etcdserverpb.KV/Put');
   });
 
   t.test(`${pair}: a method without a handler answers UNIMPLEMENTED`, async (t) => {
     const { kv } = await start(t, {});
-    t.equal(await statusOf(kv.Compact({ revision: 1 })), StatusCode.UNIMPLEMENTED);
+    t.equal(await awaitCallStatus(kv.Compact({ revision: 1 })), StatusCode.UNIMPLEMENTED);
   });
 
   t.test(
@@ -100,7 +100,7 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
           },
         },
       });
-      t.equal(await statusOf(kv.Put({ key: encode('a') }, { timeoutMs: 50 })), StatusCode.DEADLINE_EXCEEDED);
+      t.equal(await awaitCallStatus(kv.Put({ key: encode('a') }, { timeoutMs: 50 })), StatusCode.DEADLINE_EXCEEDED);
       await aborted;
     },
   );
@@ -187,8 +187,11 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
     const drain = async (responses: AsyncIterable<unknown>): Promise<void> => {
       for await (const _ of responses) t.fail('no response was expected');
     };
-    t.equal(await statusOf(drain(watch.Watch(iterate({ progress_request: {} })))), StatusCode.FAILED_PRECONDITION);
-    t.equal(await statusOf(drain(kv.RangeStream({ key: encode('a') }))), StatusCode.NOT_FOUND);
+    t.equal(
+      await awaitCallStatus(drain(watch.Watch(iterate({ progress_request: {} })))),
+      StatusCode.FAILED_PRECONDITION,
+    );
+    t.equal(await awaitCallStatus(drain(kv.RangeStream({ key: encode('a') }))), StatusCode.NOT_FOUND);
   });
 
   t.test(`${pair}: a client that leaves a stream aborts its handler and ends its requests`, async (t) => {
@@ -228,7 +231,7 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
     const read = async (): Promise<void> => {
       for await (const _response of watch.Watch(requests, { signal: controller.signal })) controller.abort();
     };
-    t.equal(await statusOf(read()), StatusCode.CANCELLED);
+    t.equal(await awaitCallStatus(read()), StatusCode.CANCELLED);
   });
 }
 
@@ -265,9 +268,9 @@ for (const engine of grpcEngines) {
     t.equal((await kv.Put({ value })).prev_kv?.value?.length, value.length);
     const usual = connect(t, { target: `127.0.0.1:${port}` });
     await t.resolves(usual.Put({ value: value.subarray(0, 4_000_000) }));
-    t.equal(await statusOf(usual.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
+    t.equal(await awaitCallStatus(usual.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
     const limited = connect(t, { target: `127.0.0.1:${port}`, maxReceiveBytes: 1024 });
-    t.equal(await statusOf(limited.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
+    t.equal(await awaitCallStatus(limited.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
     await t.resolves(limited.Put({}));
   });
 

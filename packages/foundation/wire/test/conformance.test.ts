@@ -23,7 +23,7 @@ import {
   iterate,
   iterateAndHold,
   serve,
-  statusOf,
+  awaitCallStatus,
 } from './support/rpc-fixture.ts';
 
 /** A put whose previous value is the value that was put: an echo. */
@@ -175,7 +175,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     const signal = await began.promise;
     t.equal(signal.aborted, false);
     controller.abort();
-    t.equal(await statusOf(call), StatusCode.CANCELLED);
+    t.equal(await awaitCallStatus(call), StatusCode.CANCELLED);
     await aborted(signal);
     t.same(bugs, []);
   });
@@ -195,7 +195,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     const read = async (): Promise<void> => {
       for await (const _ of responses) controller.abort();
     };
-    t.equal(await statusOf(read()), StatusCode.CANCELLED);
+    t.equal(await awaitCallStatus(read()), StatusCode.CANCELLED);
     await aborted(await over.promise);
   });
 
@@ -216,7 +216,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     const call = kv.Range({}, { signal: controller.signal });
     const signal = await began.promise;
     controller.abort();
-    t.equal(await statusOf(call), StatusCode.CANCELLED);
+    t.equal(await awaitCallStatus(call), StatusCode.CANCELLED);
     await aborted(signal);
     late.resolve();
     t.equal((await kv.Put({ value: encode('x') })).prev_kv?.value?.length, 1);
@@ -237,7 +237,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     // On a busy machine the time may be over before the server hears of the call.
     for (let timeoutMs = 40; !began; timeoutMs *= 2) {
       const call = collect(watch.Watch(iterateAndHold(controller.signal), { timeoutMs }));
-      t.equal(await statusOf(call), StatusCode.DEADLINE_EXCEEDED);
+      t.equal(await awaitCallStatus(call), StatusCode.DEADLINE_EXCEEDED);
     }
     await aborted(began);
     controller.abort();
@@ -399,7 +399,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     const closed = server.close(60_000);
     // A call that was on its way is still served.
     let status: unknown;
-    do status = await statusOf(kv.Put({}));
+    do status = await awaitCallStatus(kv.Put({}));
     while (typeof status !== 'number');
     t.equal(status, StatusCode.UNAVAILABLE);
     release.resolve();
@@ -423,7 +423,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     await responses.next();
     listener.close();
     await server.close(20);
-    const status = await statusOf(responses.next());
+    const status = await awaitCallStatus(responses.next());
     t.ok(status === StatusCode.UNAVAILABLE || status === StatusCode.CANCELLED, `status ${String(status)}`);
     await aborted(await began.promise);
     controller.abort();
@@ -459,10 +459,10 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
       },
     );
     await fixture.kv.Put({ value: encode('x') });
-    await statusOf(fixture.kv.Range({}));
+    await awaitCallStatus(fixture.kv.Range({}));
     await collect(fixture.kv.RangeStream({}));
-    await statusOf(collect(fixture.watch.Watch(iterate({}))));
-    await statusOf(fixture.kv.Compact({}));
+    await awaitCallStatus(collect(fixture.watch.Watch(iterate({}))));
+    await awaitCallStatus(fixture.kv.Compact({}));
     const unary = ['Put started', 'Put 0', 'Range started', 'Range 5'];
     const stream = ['RangeStream started', 'RangeStream sent 1', 'RangeStream 0'];
     t.same(counts, [...unary, ...stream, 'Watch started', 'Watch received', 'Watch sent 1', 'Watch 10']);

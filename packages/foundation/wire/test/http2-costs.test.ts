@@ -21,7 +21,7 @@ import {
   Flag,
   FrameType,
   type RawConnection,
-  answerOf,
+  framesToAnswer,
   block,
   connectRaw,
   data,
@@ -93,8 +93,8 @@ t.test('a window update costs no more when many streams wait for their own windo
   );
   t.ok(updating < opening, `${updating} µs for the updates, ${opening} µs for as many calls`);
   connection.send(windowUpdate(1, 100));
-  await connection.until(({ of }) => answerOf(of(1)).ended);
-  t.equal(answerOf(connection.of(1)).fields['grpc-status'], '0', 'a stream continues when its window opens');
+  await connection.until(({ of }) => framesToAnswer(of(1)).ended);
+  t.equal(framesToAnswer(connection.of(1)).fields['grpc-status'], '0', 'a stream continues when its window opens');
 });
 
 t.test('SETTINGS that change the windows of many streams count as many frames (CVE-2019-9515)', async (t) => {
@@ -134,8 +134,8 @@ t.test(
     connection.send(...streamIds(1500).map((id) => withReferences(id, id === 1 ? entry : Buffer.alloc(15, 0xbe))));
     await turn();
     await turn();
-    t.equal(answerOf(connection.of(1001)).reset, undefined);
-    t.equal(answerOf(connection.of(2999)).reset, ErrorCode.ENHANCE_YOUR_CALM);
+    t.equal(framesToAnswer(connection.of(1001)).reset, undefined);
+    t.equal(framesToAnswer(connection.of(2999)).reset, ErrorCode.ENHANCE_YOUR_CALM);
   },
 );
 
@@ -146,9 +146,9 @@ t.test('a server limits a request to 4 MiB after decompression, unless it has an
     data(id, compressed(etcdserverpb.PutRequest.encode({ value: Buffer.alloc(bytes) }).finish())),
   ];
   connection.send(...put(1, 4_000_000), ...put(3, 5_000_000));
-  await connection.until(({ of }) => answerOf(of(3)).ended);
-  t.equal(answerOf(connection.of(1)).fields['grpc-status'], '0');
-  t.match(answerOf(connection.of(3)).fields['grpc-message'], 'after decompression larger than max 4194304');
+  await connection.until(({ of }) => framesToAnswer(of(3)).ended);
+  t.equal(framesToAnswer(connection.of(1)).fields['grpc-status'], '0');
+  t.match(framesToAnswer(connection.of(3)).fields['grpc-message'], 'after decompression larger than max 4194304');
 });
 
 t.test('many small messages that each decompress to almost the limit are refused', async (t) => {
@@ -167,8 +167,8 @@ t.test('empty messages that nobody reads count against the memory of their conne
   const empties = (id: number): Buffer[] => Array.from({ length: 60 }, () => data(id, Buffer.alloc(16_000), 0));
   connection.send(...streamIds(4).flatMap((id) => [headers(id, watching), ...empties(id)]));
   await connection.until(({ frames }) => frames.some(({ type }) => type === FrameType.RST_STREAM));
-  t.equal(answerOf(connection.of(1)).reset, undefined);
-  t.equal(answerOf(connection.of(5)).reset, ErrorCode.ENHANCE_YOUR_CALM);
+  t.equal(framesToAnswer(connection.of(1)).reset, undefined);
+  t.equal(framesToAnswer(connection.of(5)).reset, ErrorCode.ENHANCE_YOUR_CALM);
 });
 
 t.test('our client ends the floods of a server', async (t) => {

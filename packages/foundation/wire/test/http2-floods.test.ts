@@ -16,7 +16,7 @@ import {
   Flag,
   FrameType,
   type RawConnection,
-  answerOf,
+  framesToAnswer,
   block,
   connectRaw,
   data,
@@ -113,11 +113,11 @@ t.test('a list of fields that is too long is refused, and the next call is serve
   ]);
   const bomb = Buffer.concat([block(putFields), indexed, Buffer.alloc(3000, 0xbe)]);
   connection.send(hello, frame(FrameType.HEADERS, Flag.END_HEADERS, 1, bomb), data(1, put(Buffer.alloc(1))));
-  await connection.until(({ of }) => answerOf(of(1)).ended);
-  t.equal(answerOf(connection.of(1)).fields['grpc-status'], '8');
+  await connection.until(({ of }) => framesToAnswer(of(1)).ended);
+  t.equal(framesToAnswer(connection.of(1)).fields['grpc-status'], '8');
   connection.send(headers(3), data(3, put(Buffer.alloc(1))));
-  await connection.until(({ of }) => answerOf(of(3)).ended);
-  t.equal(answerOf(connection.of(3)).fields['grpc-status'], '0');
+  await connection.until(({ of }) => framesToAnswer(of(3)).ended);
+  t.equal(framesToAnswer(connection.of(3)).fields['grpc-status'], '0');
 });
 
 t.test('a client that never reads its answers is not served more and more', async (t) => {
@@ -181,7 +181,7 @@ t.test('a stream that writes more than is read learns it, and when it may go on'
   const count = await wrote.promise;
   t.ok(count < 100, `${count} responses of 10,000 bytes`);
   connection.send(settings({ 4: 0x7fff_ffff }), frame(FrameType.WINDOW_UPDATE, 0, 0, words(10_000_000)));
-  await connection.until(({ of }) => answerOf(of(1)).ended);
+  await connection.until(({ of }) => framesToAnswer(of(1)).ended);
 });
 
 t.test('requests that are begun and never finished are bounded over all streams', async (t) => {
@@ -193,7 +193,7 @@ t.test('requests that are begun and never finished are bounded over all streams'
     connection.send(headers(streamId), data(streamId, beginning, 0));
     for (let i = 0; i < 60; i++) connection.send(data(streamId, Buffer.alloc(16_000), 0));
     await turn();
-    if (answerOf(connection.of(streamId)).reset !== undefined || connection.ended) break;
+    if (framesToAnswer(connection.of(streamId)).reset !== undefined || connection.ended) break;
     accepted++;
   }
   t.ok(accepted > 10 && accepted < 100, `${accepted} of about a megabyte each`);

@@ -6,7 +6,7 @@ import { createRpcServer, etcdserverpb, kvService, watchService } from '@flotill
 import {
   Flag,
   FrameType,
-  answerOf,
+  framesToAnswer,
   connectRaw,
   data,
   frame,
@@ -97,8 +97,8 @@ t.test('no bytes crash the server, confuse other connections or make it write wi
       connection.close();
       const other = connectRaw(server);
       other.send(whole);
-      await other.until(({ of }) => answerOf(of(1)).ended);
-      const { fields } = answerOf(other.of(1));
+      await other.until(({ of }) => framesToAnswer(of(1)).ended);
+      const { fields } = framesToAnswer(other.of(1));
       other.close();
       return fields['grpc-status'] === '0' && written < 1000 + 20 * bytes.length;
     }),

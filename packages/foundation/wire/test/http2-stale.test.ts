@@ -4,7 +4,7 @@ import { type Handlers, RpcError, StatusCode, createRpcServer, kvService, pushed
 import {
   Flag,
   type RawConnection,
-  answerOf,
+  framesToAnswer,
   connectRaw,
   data,
   goAwayCode,
@@ -55,7 +55,7 @@ t.test('a connection without calls is told to go, one with a quiet stream stays'
   await idle.until(({ ended }) => ended);
   t.equal(goAwayCode(idle.frames), 0);
   t.notOk(busy.ended);
-  t.equal(answerOf(busy.of(1)).reset, undefined);
+  t.equal(framesToAnswer(busy.of(1)).reset, undefined);
   busy.close();
 });
 
@@ -64,7 +64,9 @@ t.test('a request whose rest does not come is ended, with the seat that it had',
   const connection = connect();
   connection.send(hello, headers(1), data(1, message(Buffer.alloc(100)).subarray(0, 50), 0));
   t.same(over, []);
-  await connection.until(({ frames }) => answerOf(frames.filter(({ streamId }) => streamId === 1)).reset === cancel);
+  await connection.until(
+    ({ frames }) => framesToAnswer(frames.filter(({ streamId }) => streamId === 1)).reset === cancel,
+  );
   t.same(over, ['/etcdserverpb.KV/Put']);
   connection.close();
 });
@@ -81,7 +83,9 @@ t.test('an answer that nobody takes counts until it is ended', async (t) => {
   connection.send(preface, settings({ [initialWindow]: 10 }), headers(1), data(1, message(Buffer.alloc(0))));
   await answered.promise;
   t.same(over, []);
-  await connection.until(({ frames }) => answerOf(frames.filter(({ streamId }) => streamId === 1)).reset === cancel);
+  await connection.until(
+    ({ frames }) => framesToAnswer(frames.filter(({ streamId }) => streamId === 1)).reset === cancel,
+  );
   t.same(over, ['/etcdserverpb.KV/Put']);
   connection.close();
 });
@@ -104,8 +108,8 @@ t.test('a call without a credential is refused before its request is read', asyn
   const { connect, over } = open(t, { Put: () => ({}) });
   const connection = connect();
   connection.send(hello, headers(1, { ...putFields, authorization: 'none' }, Flag.END_HEADERS));
-  await connection.until((present) => answerOf(present.of(1)).ended);
-  const { fields } = answerOf(connection.of(1));
+  await connection.until((present) => framesToAnswer(present.of(1)).ended);
+  const { fields } = framesToAnswer(connection.of(1));
   t.match(fields, { 'grpc-status': '16', 'grpc-message': 'who are you?' });
   t.same(over, []);
   connection.close();

@@ -16,7 +16,7 @@ import {
   Flag,
   FrameType,
   type RawConnection,
-  answerOf,
+  framesToAnswer,
   block,
   connectRaw,
   data,
@@ -57,11 +57,11 @@ const valueOf = (body: Buffer): string =>
 const answered =
   (...streamIds: readonly number[]) =>
   (connection: RawConnection): boolean =>
-    streamIds.every((streamId) => answerOf(connection.of(streamId)).ended);
+    streamIds.every((streamId) => framesToAnswer(connection.of(streamId)).ended);
 const wasReset =
   (streamId: number) =>
   (connection: RawConnection): boolean =>
-    answerOf(connection.of(streamId)).reset !== undefined;
+    framesToAnswer(connection.of(streamId)).reset !== undefined;
 
 /** Two calls in every way in which frames can be laid out. */
 function session(): Buffer {
@@ -92,7 +92,7 @@ t.test('a session is understood wherever its bytes are cut', async (t) => {
     await new Promise((resolve) => setImmediate(resolve));
     connection.send(bytes.subarray(cut));
     await connection.until((each) => answered(1, 3)(each) || each.ended);
-    const values = [1, 3].map((streamId) => valueOf(answerOf(connection.of(streamId)).body));
+    const values = [1, 3].map((streamId) => valueOf(framesToAnswer(connection.of(streamId)).body));
     if (values.join() !== 'first,second, which comes in pieces') failures.push(cut);
     connection.close();
   }
@@ -106,7 +106,7 @@ t.test('a session is understood byte by byte', async (t) => {
     await new Promise((resolve) => process.nextTick(resolve));
   }
   await connection.until(answered(1, 3));
-  t.equal(valueOf(answerOf(connection.of(3)).body), 'second, which comes in pieces');
+  t.equal(valueOf(framesToAnswer(connection.of(3)).body), 'second, which comes in pieces');
   const pong = connection.frames.find(({ type, flags }) => type === FrameType.PING && flags === Flag.ACK);
   t.equal(pong?.payload.toString(), 'pingpong');
 });
@@ -117,7 +117,7 @@ t.test('the answers of one turn leave in one write', async (t) => {
   t.equal(connection.frames.length, 0, 'nothing before the end of the turn');
   await connection.until(answered(1, 3, 5));
   t.same(
-    [1, 3, 5].map((streamId) => valueOf(answerOf(connection.of(streamId)).body)),
+    [1, 3, 5].map((streamId) => valueOf(framesToAnswer(connection.of(streamId)).body)),
     ['1', '3', '5'],
   );
 });
@@ -132,18 +132,18 @@ t.test('an answer keeps within the windows, and its trailers come last', async (
     ...pieces(put(value)).map((piece) => data(1, piece, 0)),
     data(1, Buffer.alloc(0)),
   );
-  const received = (): number => answerOf(connection.of(1)).body.length;
+  const received = (): number => framesToAnswer(connection.of(1)).body.length;
   await connection.until(() => received() === 10);
   connection.send(frame(FrameType.WINDOW_UPDATE, 0, 1, words(50)));
   await connection.until(() => received() === 60);
   // The stream's window opens wide, that of the connection has 65,535 in all.
   connection.send(settings({ 4: 1_000_000 }));
   await connection.until(() => received() === 65_535);
-  t.equal(answerOf(connection.of(1)).ended, false);
+  t.equal(framesToAnswer(connection.of(1)).ended, false);
   t.ok(connection.of(1).every(({ payload }) => payload.length <= 16_384));
   connection.send(frame(FrameType.WINDOW_UPDATE, 0, 0, words(1_000_000)));
   await connection.until(answered(1));
-  t.equal(valueOf(answerOf(connection.of(1)).body), value);
+  t.equal(valueOf(framesToAnswer(connection.of(1)).body), value);
 });
 
 t.test('streams that wait for the window share it', async (t) => {
@@ -154,7 +154,7 @@ t.test('streams that wait for the window share it', async (t) => {
     const body = pieces(big).map((piece) => data(streamId, piece, 0));
     connection.send(headers(streamId), ...body, data(streamId, Buffer.alloc(0)));
   }
-  const received = (streamId: number): number => answerOf(connection.of(streamId)).body.length;
+  const received = (streamId: number): number => framesToAnswer(connection.of(streamId)).body.length;
   await connection.until(() => received(1) + received(3) === 65_535);
   connection.send(frame(FrameType.WINDOW_UPDATE, 0, 0, words(100_000)));
   await connection.until(() => received(1) + received(3) === 165_535);
@@ -169,7 +169,7 @@ t.test('windows that are used are given back', async (t) => {
   await connection.until(() => given(connection, 1) >= 1_000_000);
   connection.send(frame(FrameType.WINDOW_UPDATE, 0, 1, words(10_000_000)), data(1, Buffer.alloc(0)));
   await connection.until(answered(1));
-  t.equal(valueOf(answerOf(connection.of(1)).body), value);
+  t.equal(valueOf(framesToAnswer(connection.of(1)).body), value);
 });
 
 t.test('a client that sends beyond a window is stopped', async (t) => {
@@ -188,7 +188,7 @@ t.test('a client that sends beyond a window is stopped', async (t) => {
   const request = message(etcdserverpb.WatchRequest.encode({ create_request: { key: Buffer.alloc(15_000) } }).finish());
   for (let sent = 0; sent < 2 * 1024 * 1024; sent += request.length) connection.send(data(1, request, 0));
   await connection.until(wasReset(1));
-  t.equal(answerOf(connection.of(1)).reset, ErrorCode.FLOW_CONTROL_ERROR);
+  t.equal(framesToAnswer(connection.of(1)).reset, ErrorCode.FLOW_CONTROL_ERROR);
 });
 
 t.test('a table that a client makes smaller is emptied before the next block', async (t) => {
@@ -223,12 +223,12 @@ t.test('malformed requests end their stream and no other', async (t) => {
   for (const [what, bytes] of Object.entries(malformed)) {
     connection.send(frame(FrameType.HEADERS, Flag.END_HEADERS | Flag.END_STREAM, streamId, bytes));
     await connection.until(wasReset(streamId));
-    t.equal(answerOf(connection.of(streamId)).reset, ErrorCode.PROTOCOL_ERROR, what);
+    t.equal(framesToAnswer(connection.of(streamId)).reset, ErrorCode.PROTOCOL_ERROR, what);
     streamId += 2;
   }
   connection.send(headers(streamId), data(streamId, put('fine')));
   await connection.until(answered(streamId));
-  t.equal(valueOf(answerOf(connection.of(streamId)).body), 'fine');
+  t.equal(valueOf(framesToAnswer(connection.of(streamId)).body), 'fine');
 });
 
 t.test('what is no call is refused with the status of HTTP and of gRPC', async (t) => {
@@ -249,7 +249,7 @@ t.test('what is no call is refused with the status of HTTP and of gRPC', async (
     connection.send(headers(streamId, { ...putFields, ...change }), data(streamId, put('x')));
     await connection.until(answered(streamId));
     t.match(
-      answerOf(connection.of(streamId)).fields,
+      framesToAnswer(connection.of(streamId)).fields,
       { ':status': status, 'grpc-status': grpcStatus },
       JSON.stringify(change).slice(0, 60),
     );
@@ -269,7 +269,7 @@ t.test('the texts of refusals are those of other gRPC servers', async (t) => {
     const streamId = 2 * i + 1;
     connection.send(headers(streamId, { ...putFields, ':path': path }), data(streamId, put('x')));
     await connection.until(answered(streamId));
-    t.equal(answerOf(connection.of(streamId)).fields['grpc-message'], text);
+    t.equal(framesToAnswer(connection.of(streamId)).fields['grpc-message'], text);
   }
 });
 
@@ -277,14 +277,14 @@ t.test('a space at either end of a text is escaped, because clients would drop t
   const connection = open(t, { Put: () => Promise.reject(new RpcError(StatusCode.NOT_FOUND, ' a b ')) });
   connection.send(hello, headers(1, putFields), data(1, put('x')));
   await connection.until(answered(1));
-  t.equal(answerOf(connection.of(1)).fields['grpc-message'], '%20a b%20');
+  t.equal(framesToAnswer(connection.of(1)).fields['grpc-message'], '%20a b%20');
 });
 
 t.test('a body that is not as long as was announced ends its stream', async (t) => {
   const connection = open(t);
   connection.send(hello, headers(1, { ...putFields, 'content-length': '3' }), data(1, put('longer')));
   await connection.until(wasReset(1));
-  t.equal(answerOf(connection.of(1)).reset, ErrorCode.PROTOCOL_ERROR);
+  t.equal(framesToAnswer(connection.of(1)).reset, ErrorCode.PROTOCOL_ERROR);
 });
 
 t.test('requests that are no whole message fail, and say so', async (t) => {
@@ -302,7 +302,7 @@ t.test('requests that are no whole message fail, and say so', async (t) => {
     const streamId = 2 * i + 1;
     connection.send(headers(streamId), data(streamId, body));
     await connection.until(answered(streamId));
-    t.equal(answerOf(connection.of(streamId)).fields['grpc-status'], '13');
+    t.equal(framesToAnswer(connection.of(streamId)).fields['grpc-status'], '13');
   }
 });
 
@@ -383,7 +383,7 @@ t.test('a deadline is kept by the server itself', async (t) => {
   });
   connection.send(hello, headers(1, { ...putFields, 'grpc-timeout': '20m' }), data(1, put('x')));
   await connection.until(answered(1));
-  t.match(answerOf(connection.of(1)).fields, { 'grpc-status': '4', 'grpc-message': 'context deadline exceeded' });
+  t.match(framesToAnswer(connection.of(1)).fields, { 'grpc-status': '4', 'grpc-message': 'context deadline exceeded' });
   await aborted(await began.promise);
 });
 

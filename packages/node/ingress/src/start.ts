@@ -30,9 +30,9 @@ import {
   type Suspects,
   type Timer,
   checkedDial,
-  codeOf,
+  errorCodeOf,
   createTaskGroup,
-  messageOf,
+  errorMessageOf,
   ownNetwork,
   systemClock,
 } from '@flotilla/base';
@@ -43,7 +43,7 @@ import { type ProxyTarget, createHttpProxy } from './proxy/http-proxy.ts';
 import type { Listening } from './proxy/listeners.ts';
 import { createBackendChecks } from './routes/backend-check.ts';
 import { isOwnClass, ownIngresses } from './routes/classes.ts';
-import { destinationsOf } from './routes/destinations.ts';
+import { resolveDestinations } from './routes/destinations.ts';
 import { type Backend, routeTable } from './routes/table.ts';
 import { type EntryPoints, createReporter } from './status.ts';
 import type { Certificates } from './tls/certificates.ts';
@@ -119,12 +119,12 @@ export function startIngress(options: IngressOptions): Promise<IngressController
   /** Each listener serves whether or not the other can. @returns the problems of those that can't */
   const serve = async (own: readonly Ingress[]): Promise<readonly string[]> => {
     // TLS and HTTP/2 are loaded only now: most clusters never need them.
-    const [{ listen }, { certificateFor, certificatesOf }] = await Promise.all([
+    const [{ listen }, { certificateFor, collectCertificates }] = await Promise.all([
       import('./proxy/listeners.ts'),
       import('./tls/certificates.ts'),
     ]);
     const secret = (namespace: string, name: string) => backends.secrets.get(nameKey({ namespace, name }));
-    certificates = certificatesOf({ ingresses: own, secret, logger });
+    certificates = collectCertificates({ ingresses: own, secret, logger });
     const certify = (name: string) =>
       certificateFor(certificates, name, {
         namespaces: table.namespacesOf(name),
@@ -151,7 +151,8 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     const isRecorded = await replace(nextRecords(claims)).then(
       () => true,
       (error: unknown) => {
-        if (!group.signal.aborted) logger.warn('failed to record the owners of hosts', { reason: messageOf(error) });
+        if (!group.signal.aborted)
+          logger.warn('failed to record the owners of hosts', { reason: errorMessageOf(error) });
         return false;
       },
     );
@@ -214,12 +215,12 @@ function createBackends(
   };
 
   const targetsOf = (backend: Backend): readonly ProxyTarget[] => {
-    const { targets, areEndpoints } = destinationsOf(backend, lookup, turn++);
+    const { targets, areEndpoints } = resolveDestinations(backend, lookup, turn++);
     const trust = checks.trustIn(backend.namespace, { isEndpoint: areEndpoints });
     const dial: Dial = (target, dialOptions) =>
       checkedDial(network.dial, checks.checkFor(backend.namespace, trust))(target, dialOptions).catch(
         (error: unknown) => {
-          if (codeOf(error) === 'ADDRESS_FORBIDDEN') reporter.backendRefused(backend, messageOf(error));
+          if (errorCodeOf(error) === 'ADDRESS_FORBIDDEN') reporter.backendRefused(backend, errorMessageOf(error));
           throw error;
         },
       );
@@ -250,8 +251,8 @@ async function openListeners(
       listener.open = await listen(listener.place);
       logger.info('serving', { ...listener.shown, http: listener.open.http, https: listener.open.https });
     } catch (error) {
-      logger.warn('failed to listen', { reason: messageOf(error) });
-      problems.push(messageOf(error));
+      logger.warn('failed to listen', { reason: errorMessageOf(error) });
+      problems.push(errorMessageOf(error));
     }
   }
   return problems;
@@ -293,7 +294,7 @@ function createSyncLoop(settle: () => Promise<boolean>, { isSynced, signal, cloc
       scheduled = false;
       retry?.cancel();
       const repeats = await settle().catch((error: unknown) => {
-        if (!signal.aborted) logger.warn('failed to sync Ingresses', { reason: messageOf(error) });
+        if (!signal.aborted) logger.warn('failed to sync Ingresses', { reason: errorMessageOf(error) });
         return true;
       });
       if (repeats) retry = clock.after(retryMs, schedule, { unref: true });

@@ -9,10 +9,10 @@ import {
   isUnreachable,
 } from '@flotilla/api-client';
 import { ingressUrls } from '@flotilla/api/urls';
-import { type Clock, messageOf } from '@flotilla/base';
+import { type Clock, errorMessageOf } from '@flotilla/base';
 import type { HostOwners, SharedHosts } from './hosts/owners.ts';
-import { classOf, ownIngresses, unservedMessage } from './routes/classes.ts';
-import { type Backend, conflictsOf } from './routes/table.ts';
+import { findIngressClass, ownIngresses, unservedMessage } from './routes/classes.ts';
+import { type Backend, findRouteConflicts } from './routes/table.ts';
 
 export type EntryPoints = NonNullable<NonNullable<NonNullable<Ingress['status']>['loadBalancer']>['ingress']>;
 
@@ -74,7 +74,7 @@ export function createReporter({ client, events, clock }: ReporterOptions): Repo
       if (isUnreachable(error)) throw error;
       // The server may refuse every write to one Ingress, for example for its size. The others must still get their addresses.
       hasFailedWrites = true;
-      warn(ingress, { reason: 'StatusNotWritten', message: `Failed to publish the address: ${messageOf(error)}` });
+      warn(ingress, { reason: 'StatusNotWritten', message: `Failed to publish the address: ${errorMessageOf(error)}` });
     }
   };
 
@@ -90,7 +90,7 @@ export function createReporter({ client, events, clock }: ReporterOptions): Repo
     for (const ingress of released) await publish(ingress, []);
     for (const { ingressClass, message } of sharingProblems)
       warn(ingressClass, { reason: 'InvalidSharedHosts', message });
-    const conflicts = conflictsOf([...own], owners);
+    const conflicts = findRouteConflicts([...own], owners);
     for (const ingress of own) {
       const conflict = conflicts.get(ingress);
       // With an address, its URL would lead to the other Ingress's pods.
@@ -106,7 +106,7 @@ export function createReporter({ client, events, clock }: ReporterOptions): Repo
     const unserved = others.filter((one) => shownBy(one).length === 0);
     for (const ingress of unserved) {
       const isYoung = clock.wallMs() - Date.parse(ingress.metadata.creationTimestamp ?? '') < foreignGraceMs;
-      if (isYoung && classOf(ingress, classes)) continue;
+      if (isYoung && findIngressClass(ingress, classes)) continue;
       warn(ingress, { reason: 'IngressClassNotServed', message: unservedMessage(ingress, classes) });
     }
     return hasFailedWrites || unserved.length + problems.length + conflicts.size > 0;

@@ -12,7 +12,7 @@ export const kubeletDefaults = {
 } as const;
 
 /** A setting that is undefined does not appear in JSON. */
-export function configurationOf(options: KubeletOptions): object {
+export function toKubeletConfiguration(options: KubeletOptions): object {
   const { server, dns, eviction, ownCertificates, imageGc = defaultImageGcLimits } = options;
   const hard = eviction?.thresholds.filter(({ graceMs }) => graceMs === 0) ?? [];
   const soft = eviction?.thresholds.filter(({ graceMs }) => graceMs > 0) ?? [];

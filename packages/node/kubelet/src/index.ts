@@ -8,7 +8,7 @@ export { type Kubelet, type KubeletOptions, startKubelet } from './kubelet.ts';
 export { Pressure } from './eviction/pressure.ts';
 export { evictionOrder } from './eviction/order.ts';
 export { evictionSettings, type EvictionSettings } from './eviction/thresholds.ts';
-export { allocatableOf, parseReserved } from './node/allocatable.ts';
+export { computeAllocatable, parseReserved } from './node/allocatable.ts';
 export { createImageGc, defaultImageGcLimits, imageGcLimits, planRemoval } from './node/image-gc.ts';
 export { type ShutdownPeriod, shutdownPeriods } from './shutdown/node-shutdown.ts';
 export { createKeptPodStopper } from './shutdown/kept-pods.ts';
@@ -17,11 +17,11 @@ export { kubeletOptions } from './options.ts';
 export type { KubeletTls } from './server/kubelet-server.ts';
 
 // The pure parts, for tests and for other node agents.
-export { type NodeDns, dnsConfigOf } from './container/config/dns-config.ts';
+export { type NodeDns, buildDnsConfig } from './container/config/dns-config.ts';
 export { portClashes } from './admission/port-clash.ts';
 export { expand } from './pod/pod-spec.ts';
-export { oomScoreOf } from './container/config/linux-resources.ts';
-export { type PhaseInput, type PodPhase, phaseOf } from './status/phase.ts';
+export { computeOomScoreAdjustment } from './container/config/linux-resources.ts';
+export { type PhaseInput, type PodPhase, computePodPhase } from './status/phase.ts';
 export { type PlanInput, type PodPlan, planPod } from './worker/plan.ts';
 export type { ContainerView, PodView, SandboxView } from './pod/pod-view.ts';
 export { createRestartBackoff, type RestartBackoff } from './worker/restart-backoff.ts';

@@ -27,7 +27,7 @@ import { createPodRoutes, type NodeIpv6, type PodRouteSettings } from '@flotilla
 import { createPodAdmission } from './admission/admission.ts';
 import { keepRenewed, type RenewalOptions } from './certificates/renewal.ts';
 import { withRenewalMetrics, type Renewal } from './certificates/renewal-metrics.ts';
-import { configurationOf, kubeletDefaults } from './configuration.ts';
+import { toKubeletConfiguration, kubeletDefaults } from './configuration.ts';
 import type { NodeDns } from './container/config/dns-config.ts';
 import { createSharedImages, readSharedImages } from './container/shared-images.ts';
 import { csiRecordsIn } from './csi/layout.ts';
@@ -43,7 +43,7 @@ import { createNodeShutdown, type ShutdownPeriod } from './shutdown/node-shutdow
 import type { PodStopper } from './shutdown/stop-pods.ts';
 import { createPodManager, type PodManager } from './pod-manager.ts';
 import { podEventRecorder } from './pod/pod-events.ts';
-import { identityOf } from './pod/pod-identity.ts';
+import { podIdentityOf } from './pod/pod-identity.ts';
 import { createAccess, type AuthorizationMode } from './server/access.ts';
 import { kubeletMetrics, type KubeletMetrics, volumeMetrics } from './stats/own-metrics.ts';
 import { withOperationMetrics } from './stats/runtime-metrics.ts';
@@ -301,7 +301,7 @@ function manageResources(options: MeteredOptions, { pods, csi, events, changed, 
     events.record({ apiVersion: 'v1', kind: 'Node', metadata: { name: nodeName, uid: nodeName } }, event);
   const usage = createUsage({ runtime, directory: dataDirectory, volumesOf: csi.statsOf, clock });
   options.metrics.collect(async () => {
-    const ofCsi = pods.list().flatMap((pod) => csi.statsOf(identityOf(pod).uid));
+    const ofCsi = pods.list().flatMap((pod) => csi.statsOf(podIdentityOf(pod).uid));
     return volumeMetrics([...ofCsi, ...(await options.ownMetrics.volumes.localStats())]);
   });
   const sharedImageIds =
@@ -362,7 +362,7 @@ function startServer(
     stats: runtime.stats,
     metrics: options.metrics,
     slis: createHealthMetrics(),
-    configuration: configurationOf(options),
+    configuration: toKubeletConfiguration(options),
     clock,
     logger,
   });

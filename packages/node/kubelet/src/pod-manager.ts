@@ -4,7 +4,7 @@
  */
 import type { Container, Node, Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { endAll, messageOf, systemRandomness, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
+import { endAll, errorMessageOf, systemRandomness, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import type { PodAdmission } from './admission/admission.ts';
 import { portClashes } from './admission/port-clash.ts';
@@ -173,7 +173,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     stopAllPods(specs, kill) {
       const freeMemory = (): Promise<void> =>
         directories.freeMemory().catch((error: unknown) => {
-          logger.warn('failed to remove memory-backed volumes', { reason: messageOf(error) });
+          logger.warn('failed to remove memory-backed volumes', { reason: errorMessageOf(error) });
         });
       // The runtime fails if the cluster namespaces died with a killed `flotilla up`. Free the memory in that case too.
       return endAll([() => stopAllPods(specs, { runtime, clock, kill, createStops }), freeMemory]);

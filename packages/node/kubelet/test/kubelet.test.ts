@@ -7,9 +7,9 @@ import { setTimeout } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import t from 'tap';
 import { events, forbidden, leases, nodes, pods, services } from '@flotilla/api';
-import { directoryUsageOf } from '@flotilla/linux';
+import { measureDirectoryUsage } from '@flotilla/linux';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';
-import { isReady, main, openKubelet, sh, logOf } from './support/kubelet-bench.ts';
+import { isReady, main, openKubelet, sh, readContainerLog } from './support/kubelet-bench.ts';
 import { processRuns, until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
@@ -95,7 +95,7 @@ t.test('a pod runs, says so, serves at its address, and ends when deleted', asyn
   const pod = await bench.podUntil('web', isReady);
   t.match(pod.status, { phase: 'Running', qosClass: 'BestEffort', hostIP: '127.0.0.1' });
   t.match(pod.status?.containerStatuses, [{ ready: true, started: true, restartCount: 0, state: { running: {} } }]);
-  const log = await until(async () => (await logOf(bench, 'web')) || undefined);
+  const log = await until(async () => (await readContainerLog(bench, 'web')) || undefined);
   const socket = createConnection(20_000 + (process.pid % 20_000), pod.status?.podIP ?? '');
   const answer = await new Promise((resolve, reject) =>
     socket.once('data', (data) => resolve(data.toString())).once('error', reject),
@@ -131,7 +131,9 @@ t.test('a pod that the API server lost is ended', linux, async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('lost', { containers: [main(sh('echo $$$$; exec sleep 3600'))] });
   const pid = Number(
-    await until(async () => (await bench.pod('lost'))?.status?.phase === 'Running' && (await logOf(bench, 'lost'))),
+    await until(
+      async () => (await bench.pod('lost'))?.status?.phase === 'Running' && (await readContainerLog(bench, 'lost')),
+    ),
   );
   await bench.deletePod('lost', 0);
   await until(() => !processRuns(pid));
@@ -143,7 +145,7 @@ t.test('a restarted kubelet adopts its pods and ends those that went away', linu
   for (const name of ['stays', 'leaves']) {
     await bench.createPod(name, { containers: [main(sh('echo $$$$; exec sleep 3600'))] });
     await bench.podUntil(name, isReady);
-    pids[name] = Number(await until(async () => (await logOf(bench, name)) || undefined));
+    pids[name] = Number(await until(async () => (await readContainerLog(bench, name)) || undefined));
   }
   const { stays = 0, leaves = 0 } = pids;
   await bench.kubelet.close();
@@ -177,7 +179,7 @@ t.test('a kubelet that cannot reach the API server keeps its pods and reports la
   bench.api.intercept = () => {
     throw new Error('down');
   };
-  await until(async () => (await logOf(bench, 'web', '?previous=true')) === 'run\n');
+  await until(async () => (await readContainerLog(bench, 'web', '?previous=true')) === 'run\n');
   bench.api.intercept = () => undefined;
   await bench.podUntil('web', ({ status }) => (status?.containerStatuses?.[0]?.restartCount ?? 0) >= 1);
 });
@@ -208,14 +210,14 @@ t.test('logs are served whole, in part, with times, and as they come', async (t)
     restartPolicy: 'Never',
     containers: [main(sh(`echo one; echo two; while [ ! -e ${gate} ]; do sleep 0.02; done; echo three; printf end`))],
   });
-  await until(async () => (await logOf(bench, 'logs')) === 'one\ntwo\n');
-  t.equal(await logOf(bench, 'logs', '?tailLines=1'), 'two\n');
-  t.equal(await logOf(bench, 'logs', '?tailLines=0'), '');
-  t.equal(await logOf(bench, 'logs', '?limitBytes=5'), 'one\nt');
-  t.match(await logOf(bench, 'logs', '?timestamps=True&tailLines=1'), /^\d{4}-\d\d-\d\dT[\d:.]+Z two\n$/);
-  t.equal(await logOf(bench, 'logs', '?sinceSeconds=3600'), 'one\ntwo\n');
-  t.equal(await logOf(bench, 'logs', `?sinceTime=${new Date(Date.now() + 60_000).toISOString()}`), '');
-  const following = logOf(bench, 'logs', '?follow=true');
+  await until(async () => (await readContainerLog(bench, 'logs')) === 'one\ntwo\n');
+  t.equal(await readContainerLog(bench, 'logs', '?tailLines=1'), 'two\n');
+  t.equal(await readContainerLog(bench, 'logs', '?tailLines=0'), '');
+  t.equal(await readContainerLog(bench, 'logs', '?limitBytes=5'), 'one\nt');
+  t.match(await readContainerLog(bench, 'logs', '?timestamps=True&tailLines=1'), /^\d{4}-\d\d-\d\dT[\d:.]+Z two\n$/);
+  t.equal(await readContainerLog(bench, 'logs', '?sinceSeconds=3600'), 'one\ntwo\n');
+  t.equal(await readContainerLog(bench, 'logs', `?sinceTime=${new Date(Date.now() + 60_000).toISOString()}`), '');
+  const following = readContainerLog(bench, 'logs', '?follow=true');
   writeFileSync(gate, '');
   t.equal(await following, 'one\ntwo\nthree\nend');
   t.equal((await bench.get('/containerLogs/default/logs/other')).status, 404);
@@ -297,7 +299,7 @@ t.test(
       },
     });
     await until(() => existsSync(done));
-    t.ok((await directoryUsageOf(bench.directory)).inodes > 25);
+    t.ok((await measureDirectoryUsage(bench.directory)).inodes > 25);
     await bench.client.resource(pods).delete({ name: 'odd', namespace: 'default' });
     await until(async () => (await bench.pod('odd')) === undefined);
   },

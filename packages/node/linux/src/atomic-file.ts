@@ -4,7 +4,7 @@
  */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { codeOf, writeFileAtomically } from '@flotilla/base';
+import { errorCodeOf, writeFileAtomically } from '@flotilla/base';
 
 /** Writes the file atomically, with mode 0600, and creates its directory. */
 export function writeJson(path: string, value: unknown): void {
@@ -20,7 +20,7 @@ export function readJson<T>(path: string, accept: (value: unknown) => value is T
   try {
     text = readFileSync(path, 'utf8');
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (errorCodeOf(error) === 'ENOENT') return undefined;
     throw error;
   }
   try {

@@ -11,7 +11,7 @@ export interface BlockIo {
 }
 
 /** One entry for each device that the kernel has counted for the cgroup. */
-export function blockIoOf(cgroup: Cgroup): readonly BlockIo[] {
+export function readBlockIo(cgroup: Cgroup): readonly BlockIo[] {
   // v2 has lines such as `8:0 rbytes=512 wbytes=0 rios=1 wios=0`, and v1 such as `8:0 Read 512`.
   const v2 = readCgroupFile(cgroup, 'io.stat');
   const operations = v2 || readCgroupFile(cgroup, 'blkio.throttle.io_serviced_recursive');

@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { isBelow, machineMounts } from './machine-mounts.ts';
 
 export interface CgroupDirectory {
@@ -31,7 +31,7 @@ export type Cgroup = readonly CgroupDirectory[];
 const usedControllers = new Set(['blkio', 'cpu', 'cpuacct', 'io', 'memory', 'pids']);
 
 /** The cgroup of a process in every mounted hierarchy, from lines such as `4:cpu,cpuacct:/a` and `0::/a`. */
-export function cgroupOf(pid: number | 'self'): Cgroup {
+export function readProcessCgroup(pid: number | 'self'): Cgroup {
   const lines = [...readIfThere(`/proc/${pid}/cgroup`).matchAll(/^\d+:([^:]*):(.*)$/gm)];
   const mounts = lines.length > 0 ? machineMounts() : [];
   return lines.flatMap(([, list = '', name = '']): Cgroup => {
@@ -54,7 +54,7 @@ export function cgroupOf(pid: number | 'self'): Cgroup {
  * top for root, and a delegated one such as systemd's `user@1000.service` for other users.
  */
 export function delegatedCgroup(): Cgroup {
-  return cgroupOf('self').flatMap((own): Cgroup => {
+  return readProcessCgroup('self').flatMap((own): Cgroup => {
     if (own.version === 1) {
       if (!own.controllers.some((one) => usedControllers.has(one))) return [];
       const outside = lineageOf(own).findLast(({ path }) => !`${path}/`.includes('.service/')) ?? own;
@@ -95,7 +95,7 @@ export function childCgroupNames(parent: Cgroup): readonly string[] {
   return [...new Set(entries.filter((entry) => entry.isDirectory()).map(({ name }) => name))];
 }
 
-export function controllersOf(cgroup: Cgroup): readonly string[] {
+export function cgroupControllers(cgroup: Cgroup): readonly string[] {
   return cgroup.flatMap(({ controllers }) => controllers).filter((name) => usedControllers.has(name));
 }
 
@@ -145,7 +145,7 @@ function removeDirectory({ path }: CgroupDirectory): boolean {
     unlessGone(() => rmdirSync(path), undefined);
     return true;
   } catch (error) {
-    if (codeOf(error) === 'EBUSY') return false;
+    if (errorCodeOf(error) === 'EBUSY') return false;
     throw error;
   }
 }
@@ -173,7 +173,7 @@ function unlessGone<T>(access: () => T, otherwise: T): T {
   try {
     return access();
   } catch (error) {
-    if (['ENOENT', 'ENODEV', 'ESRCH'].includes(codeOf(error) ?? '')) return otherwise;
+    if (['ENOENT', 'ENODEV', 'ESRCH'].includes(errorCodeOf(error) ?? '')) return otherwise;
     throw error;
   }
 }

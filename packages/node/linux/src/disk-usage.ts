@@ -1,6 +1,6 @@
 /** Disk usage of a directory, as `du` counts it. Symlinks are not followed, and unreadable files are not counted. */
 import { lstat, readdir } from 'node:fs/promises';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 
 export interface DirectoryUsage {
@@ -19,12 +19,12 @@ const blockBytes = 512;
 const slash = Buffer.from('/');
 
 /** @param except a directory below `path` that is not entered */
-export async function directoryUsageOf(path: string, except = ''): Promise<DirectoryUsage> {
+export async function measureDirectoryUsage(path: string, except = ''): Promise<DirectoryUsage> {
   try {
     return await walked(path, Buffer.from(except));
   } catch (error) {
     // Directories can be nested deeper than PATH_MAX allows. `du` can handle that.
-    if (codeOf(error) !== 'ENAMETOOLONG') throw error;
+    if (errorCodeOf(error) !== 'ENAMETOOLONG') throw error;
     return {
       bytes: await du(path, ['--block-size=1', `--exclude=${except}`]),
       inodes: await du(path, ['--inodes', `--exclude=${except}`]),
@@ -57,7 +57,7 @@ async function ifReadable<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;
   } catch (error) {
-    if (['ENOENT', 'EACCES', 'EPERM', 'ENOTDIR', 'ELOOP'].includes(codeOf(error) ?? '')) return undefined;
+    if (['ENOENT', 'EACCES', 'EPERM', 'ENOTDIR', 'ELOOP'].includes(errorCodeOf(error) ?? '')) return undefined;
     throw error;
   }
 }

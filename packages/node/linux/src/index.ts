@@ -1,16 +1,16 @@
 /** Linux primitives: processes, signals, user namespaces, mounts, atomic files. */
-export { blockIoOf } from './block-io.ts';
+export { readBlockIo } from './block-io.ts';
 export { copyTree, digestTree } from './copy-tree.ts';
 export { type DirectoryOwner, claimDirectory, lockDirectory } from './data-directory.ts';
-export { addUsage, type DirectoryUsage, directoryUsageOf, noUsage } from './disk-usage.ts';
+export { addUsage, type DirectoryUsage, measureDirectoryUsage, noUsage } from './disk-usage.ts';
 export { readJson, writeJson } from './atomic-file.ts';
 export {
   type Cgroup,
   cgroupJoinFiles,
-  cgroupOf,
+  readProcessCgroup,
   childCgroup,
   childCgroupNames,
-  controllersOf,
+  cgroupControllers,
   createCgroup,
   createParentCgroup,
   delegatedCgroup,
@@ -22,15 +22,15 @@ export {
   writeCgroupFile,
 } from './cgroup.ts';
 export { type CleanupHook, registerCleanupHook } from './cleanup-hook.ts';
-export { isBelow, machineMounts, mountOf, unmountBelow } from './machine-mounts.ts';
+export { isBelow, machineMounts, findContainingMount, unmountBelow } from './machine-mounts.ts';
 export { isInMemoryDirectory, openMemoryDirectory, removeMemoryDirectoriesBelow } from './memory-directory.ts';
 export { runNft, tableRemoval, tableReplacement } from './nftables/nft.ts';
 export { type TableKeeper, createTableKeeper } from './nftables/table-keeper.ts';
 export { adjustOomScore } from './oom-adjustment.ts';
 export { nodeArchitecture, nodeOperatingSystem } from './platform.ts';
 export {
-  childrenOf,
-  descendantsOf,
+  listChildProcesses,
+  listDescendants,
   findMarked,
   identify,
   identifyChild,
@@ -64,7 +64,7 @@ export {
   syncTree,
   unpackTree,
 } from './tree-archive.ts';
-export { type UnlinkedFile, O_PATH, unlinkedFilesOf } from './unlinked-files.ts';
+export { type UnlinkedFile, O_PATH, findUnlinkedFiles } from './unlinked-files.ts';
 export {
   type UserNamespace,
   hasSubordinateIds,

@@ -42,7 +42,7 @@ export function parseMounts(mountinfo: string): readonly MachineMount[] {
 }
 
 /** The mount that contains a path. The path must have no symlinks. */
-export function mountOf(path: string): MachineMount | undefined {
+export function findContainingMount(path: string): MachineMount | undefined {
   const holders = machineMounts().filter(
     ({ point }) => point === '/' || path === point || path.startsWith(`${point}/`),
   );

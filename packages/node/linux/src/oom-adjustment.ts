@@ -1,6 +1,6 @@
 /** Sets `oom_score_adj` on Linux. Anyone may raise it; lowering it needs `CAP_SYS_RESOURCE`. */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 
 /** Lowering is not permitted, the process has exited, or the system has no such file. */
 const harmless: ReadonlySet<string | undefined> = new Set(['EACCES', 'EPERM', 'ENOENT', 'ESRCH', 'EROFS']);
@@ -12,6 +12,6 @@ export function adjustOomScore(pid: number, score: number): void {
     const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];
     for (const child of children) adjustOomScore(Number(child), score);
   } catch (error) {
-    if (!harmless.has(codeOf(error))) throw error;
+    if (!harmless.has(errorCodeOf(error))) throw error;
   }
 }

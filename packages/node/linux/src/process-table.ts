@@ -57,13 +57,13 @@ function isInContainer(pid: number): boolean {
 }
 
 /** All descendants of a process. Empty on systems other than Linux. */
-export function descendantsOf(pid: number): readonly number[] {
+export function listDescendants(pid: number): readonly number[] {
   // Not recursive: a pod can nest thousands of processes.
   const descendants: number[] = [];
-  const waiting = childrenOf(pid).toReversed();
+  const waiting = listChildProcesses(pid).toReversed();
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
     descendants.push(next);
-    waiting.push(...childrenOf(next).toReversed());
+    waiting.push(...listChildProcesses(next).toReversed());
   }
   return descendants;
 }
@@ -88,11 +88,11 @@ function mountNamespaceOf(pid: number): string | undefined {
       return undefined;
     }
   };
-  return read(pid) ?? (readStat(pid)?.state === 'Z' ? threadsOf(pid).map(read).find(Boolean) : undefined);
+  return read(pid) ?? (readStat(pid)?.state === 'Z' ? listThreadIds(pid).map(read).find(Boolean) : undefined);
 }
 
 /** The thread ids of a process, the main thread's first. /proc has a hidden directory for each. Empty if it is gone. */
-export function threadsOf(pid: number): readonly number[] {
+export function listThreadIds(pid: number): readonly number[] {
   try {
     return [
       pid,
@@ -107,12 +107,12 @@ export function threadsOf(pid: number): readonly number[] {
 }
 
 /** The children of a process's main thread, including zombies. */
-export function childrenOf(pid: number): readonly number[] {
+export function listChildProcesses(pid: number): readonly number[] {
   return (readProcFile(`/proc/${pid}/task/${pid}/children`) ?? '').trim().split(' ').filter(Boolean).map(Number);
 }
 
 function firstChild(pid: number): number | undefined {
-  return childrenOf(pid)[0];
+  return listChildProcesses(pid)[0];
 }
 
 /** A process that carries a marker in the environment it was started with. */

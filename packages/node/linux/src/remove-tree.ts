@@ -10,7 +10,7 @@
  */
 import { constants } from 'node:fs';
 import { open, readdir, rm, rmdir, unlink } from 'node:fs/promises';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { newUserNamespaceArgs } from './user-namespace.ts';
 import { toolEnvironment } from './tools.ts';
@@ -32,7 +32,7 @@ export async function removeTree(path: string): Promise<void> {
     });
     if (code === 0) return;
     // Node's message would name a descriptor instead of the path.
-    throw Object.assign(error as Error, { message: `failed to remove ${path}: ${codeOf(error) ?? 'rm failed'}` });
+    throw Object.assign(error as Error, { message: `failed to remove ${path}: ${errorCodeOf(error) ?? 'rm failed'}` });
   }
 }
 
@@ -41,7 +41,7 @@ async function tryUnlink(path: string | Buffer): Promise<boolean> {
   try {
     await unlink(path);
   } catch (error) {
-    if (codeOf(error) === 'EISDIR') return false;
+    if (errorCodeOf(error) === 'EISDIR') return false;
     ignoreMissing(error);
   }
   return true;
@@ -77,5 +77,5 @@ async function removeEntries(entries: readonly Buffer[], depth: number): Promise
 
 /** Another process may be removing the same tree. */
 function ignoreMissing(error: unknown): undefined {
-  if (codeOf(error) !== 'ENOENT') throw error;
+  if (errorCodeOf(error) !== 'ENOENT') throw error;
 }

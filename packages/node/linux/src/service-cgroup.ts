@@ -2,7 +2,7 @@
  * When a systemd service stops or restarts, every process in its cgroup is killed. Processes that must outlive it are
  * spawned in a sibling cgroup: `flotilla-pods` beside `flotilla.service`.
  */
-import { type Cgroup, cgroupJoinFiles, cgroupOf, createCgroup, mayManageCgroup } from './cgroup.ts';
+import { type Cgroup, cgroupJoinFiles, readProcessCgroup, createCgroup, mayManageCgroup } from './cgroup.ts';
 
 export interface ServiceOptions {
   /** Spawns processes outside the cgroup of this process's systemd service, if it has one. Default: false. */
@@ -18,7 +18,7 @@ export function outsideService({ leavesService }: ServiceOptions): { readonly cg
 
 /** Empty outside a service, and where this user may not create the sibling. */
 function serviceSibling(): Cgroup {
-  return cgroupOf('self').flatMap((own): Cgroup => {
+  return readProcessCgroup('self').flatMap((own): Cgroup => {
     const [, parent, unit] = /^(.*)\/([^/]+)\.service(?:\/|$)/.exec(own.path) ?? [];
     // systemd does not use the cpuset hierarchy of v1, whose new cgroups have no CPUs.
     if (parent === undefined || (own.version === 1 && own.controllers.includes('cpuset'))) return [];

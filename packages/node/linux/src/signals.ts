@@ -1,6 +1,6 @@
 /** Sends signals to processes and their groups. A target that is already gone is no error. */
 import { constants } from 'node:os';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { findExiting, findMarked, isRunning, type ProcessIdentity } from './process-table.ts';
 
 /** Signals the process group of `leader`, unless that process has exited (its pid may have been reused). */
@@ -48,7 +48,7 @@ export function sendSignal(target: number, signal: NodeJS.Signals | number): boo
     return process.kill(target, signal);
   } catch (error) {
     // ESRCH: already gone. EPERM: it switched user; the caller will see that it is still running.
-    const code = codeOf(error);
+    const code = errorCodeOf(error);
     if (code !== 'ESRCH' && code !== 'EPERM') throw error;
     return false;
   }

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { chmodSync, closeSync, existsSync, mkdtempSync, openSync, rmSync, symlinkSync } from 'node:fs';
 import { type Socket, connect, createServer } from 'node:net';
 import { basename, dirname, join, resolve } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 
 const socketPathMaxBytes = 103;
 
@@ -29,7 +29,7 @@ export async function connectIfListening(path: string): Promise<Socket | undefin
     await once(socket, 'connect');
     return socket;
   } catch (error) {
-    if (['ECONNREFUSED', 'ENOENT'].includes(codeOf(error) ?? '')) return undefined;
+    if (['ECONNREFUSED', 'ENOENT'].includes(errorCodeOf(error) ?? '')) return undefined;
     throw error;
   } finally {
     short.release();

@@ -1,9 +1,9 @@
 /** Files that have no name but still take space, because a process has them open or mapped. `du` cannot find them. */
 import { open, readFile, readdir, readlink, stat, statfs } from 'node:fs/promises';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { readScript, runProgram } from '@flotilla/base/child-process';
 import { type MachineMount, parseMounts } from './machine-mounts.ts';
-import { threadsOf } from './process-table.ts';
+import { listThreadIds } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
 
 export interface UnlinkedFile {
@@ -23,7 +23,7 @@ const tmpfsMagic = 0x01_02_19_94;
 export const O_PATH = 0o10_000_000;
 
 /** Each file is listed once. Only root finds those that are mapped but no longer open. */
-export async function unlinkedFilesOf(pids: readonly number[]): Promise<readonly UnlinkedFile[]> {
+export async function findUnlinkedFiles(pids: readonly number[]): Promise<readonly UnlinkedFile[]> {
   const files = new Map<string, UnlinkedFile>();
   for (const pid of await descriptorHolders(pids)) {
     for (const link of await linksOf(pid)) {
@@ -46,7 +46,7 @@ const kcmp: Partial<Record<NodeJS.Architecture, number>> = { x64: 312, arm64: 27
  * JVM's threads would be slow, so that is done only where they can't be compared.
  */
 async function descriptorHolders(pids: readonly number[]): Promise<ReadonlySet<number>> {
-  const threads = pids.flatMap(threadsOf);
+  const threads = pids.flatMap(listThreadIds);
   if (threads.every((id) => pids.includes(id))) return new Set(pids);
   const argv = ['perl', '-e', compareTables, '--', String(kcmp[process.arch] ?? -1), ...threads.map(String)];
   const compared = await ifPossible(runProgram(argv, { env: toolEnvironment() }));
@@ -83,7 +83,7 @@ async function ifPossible<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;
   } catch (error) {
-    if (['ENOENT', 'ESRCH', 'EINVAL', 'EACCES', 'EPERM', 'ENAMETOOLONG'].includes(codeOf(error) ?? ''))
+    if (['ENOENT', 'ESRCH', 'EINVAL', 'EACCES', 'EPERM', 'ENAMETOOLONG'].includes(errorCodeOf(error) ?? ''))
       return undefined;
     throw error;
   }

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
-import { OperatingError, codeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
 import { runProgramSync } from '@flotilla/base/child-process';
 import type { ProcessIdentity } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
@@ -140,7 +140,7 @@ export function userName(): string {
   try {
     return userInfo().username;
   } catch (error) {
-    if (codeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
+    if (errorCodeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
     return String(process.getuid?.());
   }
 }

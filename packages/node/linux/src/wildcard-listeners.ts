@@ -3,7 +3,7 @@
  * port from every other pod, and answers at their addresses. From /proc; elsewhere pods share one address anyway.
  */
 import { readdirSync, readlinkSync } from 'node:fs';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { findMarked } from './process-table.ts';
 import { tcpSockets, tcpStates } from './tcp-sockets.ts';
 
@@ -46,7 +46,7 @@ function readOrNothing<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (codeOf(error) === undefined) throw error;
+    if (errorCodeOf(error) === undefined) throw error;
     return undefined;
   }
 }

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import {
   type Cgroup,
-  blockIoOf,
+  readBlockIo,
   cgroupJoinFiles,
-  cgroupOf,
+  readProcessCgroup,
   childCgroup,
   childCgroupNames,
-  controllersOf,
+  cgroupControllers,
   createCgroup,
   createParentCgroup,
   delegatedCgroup,
@@ -47,15 +47,15 @@ function mountHierarchies(t: Test, files: FileTable) {
 t.test("a process's cgroup has a directory in each hierarchy that is mounted", options, async (t) => {
   const { top, enter } = mountHierarchies(t, { 'unified/a/cgroup.controllers': 'cpu  io memory\n' });
   enter('12:memory:/a/b:c', '4:cpu,cpuacct:/', '3:pids:/docker/1/x', '2:freezer:/a', '1:cpuset,hugetlb:/', '0::/a');
-  t.strictSame(cgroupOf('self'), [
+  t.strictSame(readProcessCgroup('self'), [
     { version: 1, controllers: ['memory'], mountPoint: `${top}/memory`, path: `${top}/memory/a/b:c` },
     { version: 1, controllers: ['cpu', 'cpuacct'], mountPoint: `${top}/cpu`, path: `${top}/cpu` },
     { version: 1, controllers: ['pids'], mountPoint: `${top}/pids`, path: `${top}/pids/x` },
     { version: 2, controllers: ['cpu', 'io', 'memory'], mountPoint: `${top}/unified`, path: `${top}/unified/a` },
   ]);
   enter('3:pids:/docker/2', '0::/../sibling');
-  t.strictSame(cgroupOf(process.pid), [], 'a cgroup outside the mount or the cgroup namespace is left out');
-  t.strictSame(cgroupOf(4_194_303), [], 'a process that is gone has none');
+  t.strictSame(readProcessCgroup(process.pid), [], 'a cgroup outside the mount or the cgroup namespace is left out');
+  t.strictSame(readProcessCgroup(4_194_303), [], 'a process that is gone has none');
 });
 
 t.test('on v1, pods go below the own cgroup, but outside a systemd service', options, async (t) => {
@@ -142,7 +142,7 @@ t.test('a cgroup is created in all its hierarchies, but not below a parent that 
   createCgroup(pod);
   t.strictSame(childCgroupNames(cgroup), ['only-here', 'pod']);
   t.strictSame(cgroupJoinFiles(pod), [`${top}/one/pod/tasks`, `${top}/two/pod/cgroup.procs`]);
-  t.strictSame(controllersOf(pod), ['cpu', 'cpuacct', 'blkio', 'io', 'memory', 'pids']);
+  t.strictSame(cgroupControllers(pod), ['cpu', 'cpuacct', 'blkio', 'io', 'memory', 'pids']);
   t.throws(() => createCgroup(childCgroup(cgroup, 'gone/container')), { code: 'ENOENT' });
   t.strictSame(childCgroupNames(childCgroup(cgroup, 'gone')), []);
 });
@@ -196,15 +196,15 @@ const counters = {
 for (const version of [1, 2] as const) {
   t.test(`block I/O is read by device from a cgroup v${version}`, async (t) => {
     const path = createDirectory(t, counters[version]);
-    t.strictSame(blockIoOf([{ version, controllers: [], mountPoint: path, path }]), [other, counted]);
+    t.strictSame(readBlockIo([{ version, controllers: [], mountPoint: path, path }]), [other, counted]);
   });
 }
 
 t.test('a block device has its name from sysfs, and a missing counter is 0', options, async (t) => {
   coverDirectory(t, '/sys/dev/block', { '8:0/uevent': 'MAJOR=8\nOLD_DEVNAME=hda\nDEVNAME=sda\nDEVTYPE=disk\n' });
   const path = createDirectory(t, { 'io.stat': '8:0 rbytes=512 rios=1\n' });
-  t.strictSame(blockIoOf([{ version: 2, controllers: [], mountPoint: path, path }]), [
+  t.strictSame(readBlockIo([{ version: 2, controllers: [], mountPoint: path, path }]), [
     { device: '/dev/sda', reads: 1, writes: 0, readBytes: 512, writtenBytes: 0 },
   ]);
-  t.strictSame(blockIoOf([]), []);
+  t.strictSame(readBlockIo([]), []);
 });

@@ -18,13 +18,13 @@ import {
   claimDirectory,
   copyTree,
   digestTree,
-  directoryUsageOf,
+  measureDirectoryUsage,
   identify,
   isBelow,
   isInMemoryDirectory,
   lockDirectory,
   machineMounts,
-  mountOf,
+  findContainingMount,
   openMemoryDirectory,
   removeMemoryDirectoriesBelow,
   removeTree,
@@ -71,13 +71,13 @@ t.test('a path is below a directory only by whole names', async (t) => {
 t.test('a path belongs to the visible mount with the longest mount point', options, async (t) => {
   sh('mkdir -p /run/a/b /run/a/bc; mount -t tmpfs none /run/a/b; mount -t ramfs none /run/a/b');
   sh('mkdir /run/late; mount -t tmpfs none /run/late; mount --rbind /run /run');
-  const describe = (path: string): string => `${mountOf(path)?.point} ${mountOf(path)?.type}`;
+  const describe = (path: string): string => `${findContainingMount(path)?.point} ${findContainingMount(path)?.type}`;
   t.strictSame(['/run/a/b', '/run/a/b/c', '/run/a/bc'].map(describe), [
     '/run/a/b ramfs',
     '/run/a/b ramfs',
     '/run tmpfs',
   ]);
-  t.equal(mountOf('/no-such-directory')?.point, '/');
+  t.equal(findContainingMount('/no-such-directory')?.point, '/');
 });
 
 t.test('all mounts at and below a directory are detached, also while they are in use', options, async (t) => {
@@ -239,12 +239,15 @@ t.test('the usage of a directory is that of du, without following symlinks', opt
   writeFileSync(Buffer.from(join(directory, '\xff'), 'latin1'), 'not UTF-8');
   symlinkSync('/usr', join(directory, 'link'));
   const skipped = join(directory, 'skipped');
-  t.strictSame(await directoryUsageOf(directory), { ...runDu(directory), inodes: 9 });
-  t.strictSame(await directoryUsageOf(directory, skipped), { ...runDu(directory, '--exclude=skipped'), inodes: 7 });
+  t.strictSame(await measureDirectoryUsage(directory), { ...runDu(directory), inodes: 9 });
+  t.strictSame(await measureDirectoryUsage(directory, skipped), {
+    ...runDu(directory, '--exclude=skipped'),
+    inodes: 7,
+  });
   symlinkSync('loop', join(directory, 'loop'));
   for (const name of ['absent', 'file/below', 'loop/below'])
-    t.strictSame(await directoryUsageOf(join(directory, name)), { bytes: 0, inodes: 0 }, name);
-  await t.rejects(directoryUsageOf('a\0b'), { code: 'ERR_INVALID_ARG_VALUE' });
+    t.strictSame(await measureDirectoryUsage(join(directory, name)), { bytes: 0, inodes: 0 }, name);
+  await t.rejects(measureDirectoryUsage('a\0b'), { code: 'ERR_INVALID_ARG_VALUE' });
   t.strictSame(addUsage({ bytes: 5, inodes: 1 }, { bytes: 7, inodes: 2 }), { bytes: 12, inodes: 3 });
 });
 
@@ -252,7 +255,7 @@ t.test('so is that of a tree whose paths are too long for the kernel', options, 
   createFiles('/run/deep', { file: 'x', 'skipped/file': 'x' });
   sh(`cd /run/deep; perl -e 'mkdir "d" x 250 and chdir "d" x 250 or die for 1 .. 20'`);
   const expected = { ...runDu('/run/deep', '--exclude=skipped'), inodes: 22 };
-  t.strictSame(await directoryUsageOf('/run/deep', '/run/deep/skipped'), expected);
+  t.strictSame(await measureDirectoryUsage('/run/deep', '/run/deep/skipped'), expected);
 });
 
 t.test('a tree that cannot be removed is named in the error', options, async (t) => {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { once } from 'node:events';
 import t, { type Test } from 'tap';
 import {
-  childrenOf,
+  listChildProcesses,
   hasSubordinateRanges,
   hasSystemd,
   identifyChild,
@@ -189,9 +189,9 @@ t.test('text for a unit file is quoted, and expands neither specifiers nor, in a
 t.test('a cleanup hook runs once with its arguments, and not before it is executed', options, async (t) => {
   const file = join(createDirectory(t), 'with space');
   writeFileSync(file, 'before ');
-  const before = childrenOf(process.pid);
+  const before = listChildProcesses(process.pid);
   const hook = registerCleanupHook('printf "%s " "$2" "$LC_ALL" >> "$1"', [file, 'cleaned']);
-  const [shell = 0] = childrenOf(process.pid).filter((pid) => !before.includes(pid));
+  const [shell = 0] = listChildProcesses(process.pid).filter((pid) => !before.includes(pid));
   // The mask of the ignored signals has SIGHUP, SIGINT and SIGTERM.
   await until(() => /^SigIgn:\t\w*4003$/m.test(readFileSync(`/proc/${shell}/status`, 'utf8')));
   process.kill(-shell, 'SIGTERM');

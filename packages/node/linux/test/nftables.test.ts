@@ -4,7 +4,7 @@ import { getEventListeners } from 'node:events';
 import { closeSync, openSync, writeSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { createManualClock, systemClock } from '@flotilla/base';
-import { childrenOf, createTableKeeper, runNft, tableRemoval, tableReplacement } from '@flotilla/linux';
+import { listChildProcesses, createTableKeeper, runNft, tableRemoval, tableReplacement } from '@flotilla/linux';
 import { isOwnSender } from '../dist/nftables/nft.js';
 import { followTableChanges } from '../dist/nftables/table-changes.js';
 import { createRecordingLogger, describeFailure, override, until } from './support/bench.ts';
@@ -116,12 +116,12 @@ function openKeeper(t: Test, helper = workingHelper) {
 const repaired = (table: string, cause: string) => ['warn', 'repaired an nftables table', { table, cause }];
 
 t.test('a table is kept from its first write on, and only a changed one is written again', options, async (t) => {
-  const before = childrenOf(process.pid);
+  const before = listChildProcesses(process.pid);
   const { keeper, clock, logger, seen, add, announce } = openKeeper(t);
   const [one, two, unwritten] = [add('one'), add('two'), add('unwritten')];
-  t.strictSame([childrenOf(process.pid), clock.pending], [before, 0], 'nothing starts earlier');
+  t.strictSame([listChildProcesses(process.pid), clock.pending], [before, 0], 'nothing starts earlier');
   await Promise.all([one.write(), two.write()]);
-  t.equal(childrenOf(process.pid).length, before.length + 1);
+  t.equal(listChildProcesses(process.pid).length, before.length + 1);
   await announce('one');
   await announce('unwritten');
   t.strictSame([one.rewrites, two.rewrites, unwritten.rewrites], [1, 0, 0]);
@@ -132,7 +132,7 @@ t.test('a table is kept from its first write on, and only a changed one is writt
   const cause = 'changes of other programs may have been missed';
   t.strictSame(logger.take(), [repaired('ip one', cause), repaired('ip two', cause)]);
   await keeper.close();
-  t.strictSame([childrenOf(process.pid), clock.pending, seen.problems, logger.lines], [before, 0, [], []]);
+  t.strictSame([listChildProcesses(process.pid), clock.pending, seen.problems, logger.lines], [before, 0, [], []]);
 });
 
 t.test('repairs slow down while a program insists on its change, and are quick again later', options, async (t) => {
@@ -238,9 +238,9 @@ t.test('once a minute, a table that is missing without a notification is written
 t.test('a closed keeper still writes a table, and a keeper needs no listeners', options, async (t) => {
   const { keeper, clock, logger, add } = openKeeper(t);
   await keeper.close();
-  const before = childrenOf(process.pid);
+  const before = listChildProcesses(process.pid);
   await add('one').write();
-  t.strictSame([childrenOf(process.pid), clock.pending], [before, 0]);
+  t.strictSame([listChildProcesses(process.pid), clock.pending], [before, 0]);
   const plain = createTableKeeper({ clock, logger });
   t.teardown(() => plain.close());
   const table = plain.add('ip two', { rewrite: () => Promise.resolve() });

@@ -5,8 +5,8 @@ import { readFileSync, readdirSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import {
   adjustOomScore,
-  childrenOf,
-  descendantsOf,
+  listChildProcesses,
+  listDescendants,
   exitCodeOfSignal,
   findMarked,
   identify,
@@ -27,7 +27,7 @@ import {
   sharedTaskLimit,
   signalGroup,
 } from '@flotilla/linux';
-import { findExiting, threadsOf } from '../dist/process-table.js';
+import { findExiting, listThreadIds } from '../dist/process-table.js';
 import { type FileTable, createFiles, idleScript, override, startScript, until } from './support/bench.ts';
 
 const options = onOwnMachine();
@@ -89,15 +89,15 @@ t.test('descendants are listed depth first, each before its children', options, 
   const script = `exec 3<&0; cat <&3 & a=$!; sh -c 'cat <&3 & b=$!; cat <&3 & echo $0 $$ $b $!; wait' $a & wait`;
   const { pid, stdout } = await startScript(t, script);
   const [first = 0, second, third, fourth] = String(stdout.read()).trim().split(' ').map(Number);
-  t.strictSame(childrenOf(pid), [first, second]);
-  t.strictSame(descendantsOf(pid), [first, second, third, fourth]);
-  t.strictSame([childrenOf(first), childrenOf(gonePid), descendantsOf(gonePid)], [[], [], []]);
+  t.strictSame(listChildProcesses(pid), [first, second]);
+  t.strictSame(listDescendants(pid), [first, second, third, fourth]);
+  t.strictSame([listChildProcesses(first), listChildProcesses(gonePid), listDescendants(gonePid)], [[], [], []]);
 });
 
 t.test("a container's init is the first process that lies two PID namespaces deep", options, async (t) => {
   const nested = 'unshare --pid --kill-child';
   const container = await startScript(t, `exec ${nested} ${nested} sh -c '${idleScript}'`);
-  t.equal(initOfNamespace(identifyChild(container.pid)), descendantsOf(container.pid)[1]);
+  t.equal(initOfNamespace(identifyChild(container.pid)), listDescendants(container.pid)[1]);
   const cluster = await startScript(t, `exec ${nested} sh -c '${idleScript}'`);
   t.equal(initOfNamespace(identifyChild(cluster.pid)), undefined);
 });
@@ -105,7 +105,7 @@ t.test("a container's init is the first process that lies two PID namespaces dee
 t.test('processes are grouped by their mount namespace', options, async (t) => {
   const { pid } = await startScript(t, `exec unshare --mount sh -c 'exec 3<&0; cat <&3 & echo; wait'`);
   const peers = mountNamespacePeers();
-  t.strictSame(peers(pid), [pid, ...childrenOf(pid)]);
+  t.strictSame(peers(pid), [pid, ...listChildProcesses(pid)]);
   t.strictSame([peers(process.pid).includes(1), peers(process.pid).includes(pid)], [true, false]);
   const hidden = await startDescribedProcess(t, { stat: statLine() });
   t.strictSame([mountNamespacePeers()(hidden.pid), peers(gonePid)], [[], []]);
@@ -114,7 +114,7 @@ t.test('processes are grouped by their mount namespace', options, async (t) => {
 t.test("a process's threads are listed with the main thread first", options, async (t) => {
   const { pid, describe } = await startDescribedProcess(t, { 'task/1/': '' });
   describe({ [`task/${pid}/`]: '' });
-  t.strictSame([threadsOf(pid), threadsOf(gonePid)], [[pid, 1], []]);
+  t.strictSame([listThreadIds(pid), listThreadIds(gonePid)], [[pid, 1], []]);
 });
 
 t.test('processes are found and killed by the beginning of a variable', options, async (t) => {
@@ -229,7 +229,7 @@ t.test('pods get three quarters of the lowest limit on tasks', options, async (t
 
 t.test('the OOM score is set for a process and the children that it has already', options, async (t) => {
   const { pid } = await startScript(t, `exec 3<&0; sh -c 'cat <&3 & echo; wait' & wait`);
-  const scores = () => [pid, ...descendantsOf(pid)].map((id) => Number(readFileSync(`/proc/${id}/oom_score_adj`)));
+  const scores = () => [pid, ...listDescendants(pid)].map((id) => Number(readFileSync(`/proc/${id}/oom_score_adj`)));
   adjustOomScore(pid, 997);
   t.strictSame(scores(), [997, 997, 997]);
   t.doesNotThrow(() => adjustOomScore(pid, -1000), 'lowering it may be forbidden');
@@ -241,7 +241,7 @@ t.test('the OOM score is set for a process and the children that it has already'
 
 t.test("a signal reaches a leader's whole group, but not a process that has got its pid since", options, async (t) => {
   const child = await startScript(t, 'exec 3<&0; cat <&3 & echo; wait', { detached: true });
-  const [leader, member] = [identifyChild(child.pid), identifyChild(childrenOf(child.pid)[0] ?? 0)];
+  const [leader, member] = [identifyChild(child.pid), identifyChild(listChildProcesses(child.pid)[0] ?? 0)];
   const exited = once(child, 'exit');
   signalGroup({ ...leader, startTime: '1' }, 'SIGKILL');
   signalGroup(leader, 'SIGTERM');

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import {
-  childrenOf,
+  listChildProcesses,
   connectIfListening,
   createSocketFactory,
   listenPrivately,
@@ -125,11 +125,11 @@ t.test('a socket factory opens sockets in another network namespace', options, a
   const host = '10.9.8.7';
   const { pid } = await startScript(t, `exec unshare --net sh -c '${idleScript}'`);
   sh(`nsenter -t ${pid} -n sh -c 'ip link set lo up; ip address add ${host} dev lo'`);
-  const before = childrenOf(process.pid);
+  const before = listChildProcesses(process.pid);
   const factory = createSocketFactory([`--target=${pid}`, '--net']);
   t.teardown(() => factory.close());
   factory.close();
-  t.strictSame(childrenOf(process.pid), before, 'no helper starts before the first use');
+  t.strictSame(listChildProcesses(process.pid), before, 'no helper starts before the first use');
 
   await t.test('a TCP server that speaks first is heard', async (t) => {
     const server = await factory.listen({ host, port: 80 });
@@ -162,9 +162,9 @@ t.test('a socket factory opens sockets in another network namespace', options, a
     t.equal(await text((await accepted)[0] as Socket), '');
   });
 
-  t.equal(childrenOf(process.pid).length, before.length + 1, 'one helper serves all');
+  t.equal(listChildProcesses(process.pid).length, before.length + 1, 'one helper serves all');
   factory.close();
-  await until(() => childrenOf(process.pid).length === before.length);
+  await until(() => listChildProcesses(process.pid).length === before.length);
 });
 
 t.test('a helper that exits fails the waiting calls, and the next call starts another', options, async (t) => {

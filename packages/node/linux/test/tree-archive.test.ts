@@ -16,7 +16,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { checksumTree, isEmptyArchive, measureTree, packTree, removeTree, syncTree, unpackTree } from '@flotilla/linux';
 import t, { type Test } from 'tap';
 
@@ -181,7 +181,7 @@ void t.test('a directory that is swapped for a symlink does not lead the reader 
       try {
         for await (const chunk of packTree(volume, signal)) seen += chunk.toString('latin1');
       } catch (error) {
-        if (codeOf(error) !== 'ARCHIVE_FAILED') throw error;
+        if (errorCodeOf(error) !== 'ARCHIVE_FAILED') throw error;
       }
     }
   } finally {

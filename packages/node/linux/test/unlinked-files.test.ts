@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { readFileSync, readdirSync, statSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import t from 'tap';
-import { isRootOfMachine, mountNamespacePeers, unlinkedFilesOf } from '@flotilla/linux';
+import { isRootOfMachine, mountNamespacePeers, findUnlinkedFiles } from '@flotilla/linux';
 import { createDirectory, idleScript, startScript } from './support/bench.ts';
 
 const outliveMainThread = `import ctypes, sys, tempfile, threading
@@ -22,7 +22,7 @@ t.test('a process whose main thread has exited is found, and so are its unlinked
   const { pid = 0 } = child;
   while (!readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ')) await setTimeout(10);
   t.ok(mountNamespacePeers()(process.pid).includes(pid));
-  t.ok((await unlinkedFilesOf([pid])).some(({ bytes }) => bytes === 65_536));
+  t.ok((await findUnlinkedFiles([pid])).some(({ bytes }) => bytes === 65_536));
 });
 
 t.test('each deleted file that processes hold open is listed once, with its size and origin', { skip }, async (t) => {
@@ -32,7 +32,7 @@ t.test('each deleted file that processes hold open is listed once, with its size
   const { pid } = await startScript(t, `${script}; ${idleScript}`, { cwd });
   const { dev, ino } = statSync(`/proc/${pid}/fd/3`);
   const descriptors = readdirSync('/proc/self/fd').length;
-  const files = await unlinkedFilesOf([pid, 4_194_303]);
+  const files = await findUnlinkedFiles([pid, 4_194_303]);
   t.strictSame(
     files.map((file) => ({ ...file, mount: file.mount?.type })),
     [{ id: `${dev}:${ino}`, bytes: 8192, isInMemory: true, path: `${name} (deleted)`, mount: 'tmpfs' }],
@@ -59,7 +59,7 @@ threading.Thread(target=hide).start()`;
 
 t.test("files are found in a thread's own descriptor table, and by root also in mappings", { skip }, async (t) => {
   const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env: { ...process.env, PROGRAM: hideFiles } });
-  const files = await unlinkedFilesOf([pid]);
+  const files = await findUnlinkedFiles([pid]);
   const names = [...(isRootOfMachine() ? ['mapped'] : []), 'in a thread'];
   t.strictSame(
     files.map(({ path, bytes, isInMemory, mount }) => ({ path, bytes, isInMemory, mount })),

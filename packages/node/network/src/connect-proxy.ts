@@ -5,7 +5,7 @@ import { type IncomingHttpHeaders, createServer } from 'node:http';
 import { basename, join, relative } from 'node:path';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { type DialTarget, type Logger, joinSockets, limitConnections, messageOf } from '@flotilla/base';
+import { type DialTarget, type Logger, joinSockets, limitConnections, errorMessageOf } from '@flotilla/base';
 import { type CleanupHook, registerCleanupHook } from '@flotilla/linux';
 
 export interface ConnectProxyOptions {
@@ -44,7 +44,9 @@ export async function startConnectProxy({ dial, logger, ...options }: ConnectPro
   const track = (socket: Duplex): void => {
     connections.add(socket);
     socket.once('close', () => connections.delete(socket));
-    socket.on('error', (error) => logger.debug('a connection through a proxy broke', { reason: messageOf(error) }));
+    socket.on('error', (error) =>
+      logger.debug('a connection through a proxy broke', { reason: errorMessageOf(error) }),
+    );
   };
   const server = createServer((_, response) => {
     response.writeHead(405, { allow: 'CONNECT' }).end('This is a proxy for CONNECT\n');
@@ -63,7 +65,7 @@ export async function startConnectProxy({ dial, logger, ...options }: ConnectPro
         // Node's type leaves open what a server's connections are.
         joinSockets(client as Socket, upstream);
       },
-      (error: unknown) => client.end(`HTTP/1.1 502 Bad Gateway\r\n\r\n${messageOf(error)}`),
+      (error: unknown) => client.end(`HTTP/1.1 502 Bad Gateway\r\n\r\n${errorMessageOf(error)}`),
     );
   });
   rmSync(options.socketPath, { force: true });

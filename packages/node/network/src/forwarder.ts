@@ -7,7 +7,7 @@
  */
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, createConnection, createServer } from 'node:net';
-import { type Clock, type Logger, type Running, limitConnections, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, type Running, limitConnections, errorMessageOf } from '@flotilla/base';
 import { type ListenAddress, listen } from './listen.ts';
 
 interface Backend {
@@ -60,7 +60,7 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
     // An error on one side closes the other side, through the close event.
-    socket.on('error', (error) => logger.debug('forwarded connection broke', { reason: messageOf(error) }));
+    socket.on('error', (error) => logger.debug('forwarded connection broke', { reason: errorMessageOf(error) }));
     return socket;
   };
 

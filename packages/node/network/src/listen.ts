@@ -1,7 +1,7 @@
 /** The listener of an API load balancer. */
 import { once } from 'node:events';
 import { Server } from 'node:net';
-import { OperatingError, apiListenBacklog, codeOf } from '@flotilla/base';
+import { OperatingError, apiListenBacklog, errorCodeOf } from '@flotilla/base';
 
 export interface ListenAddress {
   readonly host: string;
@@ -14,7 +14,7 @@ export async function listen(server: Server, where: ListenAddress | Server): Pro
   try {
     await once(server, 'listening');
   } catch (error) {
-    if (codeOf(error) !== 'EADDRINUSE' || where instanceof Server) throw error;
+    if (errorCodeOf(error) !== 'EADDRINUSE' || where instanceof Server) throw error;
     const message = `port ${where.port} on ${where.host} is in use by another program`;
     throw new OperatingError('PORT_IN_USE', message, { cause: error });
   }

@@ -12,7 +12,7 @@ import {
   type Dial,
   type Logger,
   type Suspects,
-  codeOf,
+  errorCodeOf,
   createTaskGroup,
   dialTcp,
   sleep,
@@ -44,7 +44,7 @@ export async function answersProbe(address: string, dial: Dial, clock: Clock): P
     (await dial({ host: address, port: probePort }, { signal: over.signal })).destroy();
     return true;
   } catch (error) {
-    return codeOf(error) === 'ECONNREFUSED';
+    return errorCodeOf(error) === 'ECONNREFUSED';
   } finally {
     timer.cancel();
   }

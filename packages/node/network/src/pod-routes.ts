@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { type Node, type Pod, isTerminating, nodes } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
-import { type Clock, type Logger, type TaskGroup, messageOf, sleep, untilSharedMoment } from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, errorMessageOf, sleep, untilSharedMoment } from '@flotilla/base';
 import { type CleanupHook, createTableKeeper, registerCleanupHook } from '@flotilla/linux';
 import { followLinkChanges } from './machine/link-changes.ts';
 import { type MachineNetworkSettings, createMachineNetwork } from './machine/machine-network.ts';
@@ -84,7 +84,7 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   };
   const check = async (): Promise<void> => {
     const setsRoutes = informer.hasSynced() && clock.monotonicMs() >= passDueMs;
-    const failure = await converge().then(() => undefined, messageOf);
+    const failure = await converge().then(() => undefined, errorMessageOf);
     if (failure !== undefined) requestPass();
     problems.noteCheck(failure);
     if (setsRoutes) problems.setNotReady(network.isConnected() ? undefined : failure);
@@ -102,7 +102,7 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const followKernel = async (signal: AbortSignal): Promise<void> => {
     while (!signal.aborted) {
       await followLinkChanges(requestPass, signal).catch((error: unknown) => {
-        logger.warn('failed to watch the links and routes', { reason: messageOf(error) });
+        logger.warn('failed to watch the links and routes', { reason: errorMessageOf(error) });
       });
       requestPass();
       await sleep(clock, checkMs, signal);

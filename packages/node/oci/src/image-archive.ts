@@ -7,7 +7,7 @@ import { createWriteStream, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { type Clock, OperatingError, isRecord, messageOf } from '@flotilla/base';
+import { type Clock, OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { identifyChild, removeTree } from '@flotilla/linux';
 import { extract } from 'tar-stream';
 import { feed, readArchive } from './layers/streams.ts';
@@ -20,7 +20,7 @@ import {
   type Manifest,
   type Platform,
   choosePlatform,
-  digestOf,
+  sha256Digest,
   layerTypes,
   parseJson,
   documentMaxBytes,
@@ -66,7 +66,7 @@ export async function loadImages(
     const digests = [...members.values()].flatMap((member) => ('digest' in member ? [member.digest] : []));
     const release = store.hold({
       holder,
-      blobs: [...digests, ...images.map(({ bytes }) => digestOf(bytes))],
+      blobs: [...digests, ...images.map(({ bytes }) => sha256Digest(bytes))],
       layers: [],
     });
     try {
@@ -100,7 +100,7 @@ export async function loadImages(
     }
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'IMAGE_PULL_FAILED') throw error;
-    throw new OperatingError('IMAGE_ARCHIVE_INVALID', `${file}: ${messageOf(error)}`, { cause: error });
+    throw new OperatingError('IMAGE_ARCHIVE_INVALID', `${file}: ${errorMessageOf(error)}`, { cause: error });
   } finally {
     await removeTree(draft);
   }
@@ -140,7 +140,7 @@ async function unpackMembers(
   try {
     await Promise.all([listing, feeding]);
   } catch (error) {
-    throw new OperatingError('IMAGE_ARCHIVE_INVALID', `${file} is not an image archive: ${messageOf(error)}`, {
+    throw new OperatingError('IMAGE_ARCHIVE_INVALID', `${file} is not an image archive: ${errorMessageOf(error)}`, {
       cause: error,
     });
   }
@@ -210,7 +210,8 @@ function imagesOfIndex(
 
 function manifestAt(members: Members, descriptor: Descriptor, platform: Platform): Omit<FoundImage, 'names'> {
   const bytes = documentAt(members, `blobs/sha256/${descriptor.digest.slice('sha256:'.length)}`);
-  if (!bytes || digestOf(bytes) !== descriptor.digest) throw unusable(`its manifest ${descriptor.digest} is missing`);
+  if (!bytes || sha256Digest(bytes) !== descriptor.digest)
+    throw unusable(`its manifest ${descriptor.digest} is missing`);
   const manifest = parseManifest(bytes);
   return 'config' in manifest ? { manifest, bytes } : manifestAt(members, choosePlatform(manifest, platform), platform);
 }

@@ -4,7 +4,7 @@ import { type ContainerConfig, type ImageService, hostImage } from '@flotilla/cr
 import type { UserNamespace } from '@flotilla/linux';
 import { applyImage } from './format/image-config.ts';
 import type { ImageLibrary } from './image-library.ts';
-import { type StoredImage, blobsOf } from './store/image-store.ts';
+import { type StoredImage, blobDigestsOf } from './store/image-store.ts';
 import { readImageFile } from './layers/image-files.ts';
 import { createUnpacker, type UnpackedImage } from './layers/unpacking.ts';
 
@@ -45,7 +45,7 @@ export function createImages({ library, users, clock }: ImagesOptions): Images {
     return image;
   };
   const use = async (image: StoredImage, directory: string, options = { recheck: false }): Promise<UnpackedImage> => {
-    const needs = { image: image.id, blobs: blobsOf(image.manifest), layers: image.chains };
+    const needs = { image: image.id, blobs: blobDigestsOf(image.manifest), layers: image.chains };
     const release = store.hold({ holder: { directory }, ...needs });
     try {
       return await unpacker.unpack(image, options);

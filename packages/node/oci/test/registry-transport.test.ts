@@ -9,7 +9,7 @@ import t, { type Test } from 'tap';
 import { type Clock, type TargetCheck, systemClock } from '@flotilla/base';
 import { openImageLibrary, readRegistrySettings } from '@flotilla/oci';
 import { testCertificates } from './support/certificates.ts';
-import { tarOf, temporaryDirectory } from './support/image-bench.ts';
+import { packTar, temporaryDirectory } from './support/image-bench.ts';
 import { serveImage } from './support/memory-registry.ts';
 
 /** Returns `host:port`. */
@@ -115,7 +115,7 @@ t.test("no name, redirect or token realm leads to the machine's loopback, unless
 });
 
 t.test('a foreign layer is fetched from its URLs, which are held to the same rule', async (t) => {
-  const tar = await tarOf([{ name: 'greeting', text: 'hello' }]);
+  const tar = await packTar([{ name: 'greeting', text: 'hello' }]);
   let requests = 0;
   const server = createServer(({ url }, response) => {
     requests += 1;
@@ -156,7 +156,7 @@ t.test("a tenant's check holds for the name, redirects, token realms and foreign
     const server = createServer((_request, response) => response.writeHead(status, headers).end());
     t.match(await pull(t, await listen(t, server, '127.0.0.2'), { check }), refusal, `after ${status}`);
   }
-  const tar = await tarOf([{ name: 'greeting', text: 'hello' }]);
+  const tar = await packTar([{ name: 'greeting', text: 'hello' }]);
   t.match(await pull(t, await serveImage(t, [{ tar, urls: [`http://${victim}/`] }], '127.0.0.2'), { check }), refusal);
   t.equal(connections, 0);
   t.match(await pull(t, await serveImage(t, [{ tar }], '127.0.0.2'), { check }), /^sha256:/);
@@ -184,7 +184,7 @@ t.test("a registry's credential goes to no other server, also if that server ask
   });
   t.match(await pullWithPassword(await listen(t, guarded)), /pull access denied/);
   t.same(received, [`Basic ${btoa('alice:secret')}`], 'the registry itself gets the credential');
-  const foreign = await serveImage(t, [{ tar: await tarOf([{ name: 'file' }]), urls: [elsewhere] }]);
+  const foreign = await serveImage(t, [{ tar: await packTar([{ name: 'file' }]), urls: [elsewhere] }]);
   t.match(await pullWithPassword(foreign), /foreign layer: .* status 401/);
   t.same(stolen, []);
 });

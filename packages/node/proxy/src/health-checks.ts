@@ -4,8 +4,8 @@
  */
 import { type Server, createServer } from 'node:http';
 import { type EndpointSlice, type Service, type ServicePort, portEndpoints } from '@flotilla/api';
-import { type Clock, type Logger, limitConnections, messageOf } from '@flotilla/base';
-import { familiesOf } from './table/service-table.ts';
+import { type Clock, type Logger, limitConnections, errorMessageOf } from '@flotilla/base';
+import { ipFamiliesOf } from './table/service-table.ts';
 
 export interface HealthCheck {
   readonly port: number;
@@ -25,7 +25,7 @@ export function healthChecks({ services, slices, nodeName }: HealthCheckInput): 
   return services.flatMap((service) => {
     const { metadata, spec } = service;
     // A pod has an endpoint of each family.
-    const [family = 'IPv4'] = familiesOf(service);
+    const [family = 'IPv4'] = ipFamiliesOf(service);
     const { healthCheckNodePort: port = 0, ports = [] } = spec;
     const { namespace = '', name } = metadata;
     if (port === 0) return [];
@@ -76,7 +76,7 @@ export function createHealthServers(
         if (servers.get(check.port) === entry && !server.listening) server.listen(check.port, addresses[i]);
       };
       server.once('error', (error) =>
-        logger.warn('failed to serve health checks', { port: check.port, reason: messageOf(error) }),
+        logger.warn('failed to serve health checks', { port: check.port, reason: errorMessageOf(error) }),
       );
       server.on('error', () => clock.after(retryMs, listen, { unref: true }));
       listen();

@@ -1,12 +1,12 @@
 /** Service load balancing and network policies of a node. */
 export { readBoundPorts } from './machine-sockets.ts';
 export { createPortClashes } from './port-clashes.ts';
-export { proxyModeOf, proxyOptions } from './options.ts';
+export { parseProxyMode, proxyOptions } from './options.ts';
 export { type PolicyInput, compilePolicies } from './policy/compile-policies.ts';
 export { createPolicyLoader } from './policy/policy-loader.ts';
 export { policyRuleset } from './policy/policy-table.ts';
 export { type Proxy, type ProxyOptions, startProxy } from './proxy.ts';
-export { isPortRefused, substitutePortOf } from './table/substitute-port.ts';
+export { isPortRefused, chooseSubstitutePort } from './table/substitute-port.ts';
 export type { Protocol, Route, RouteTable } from './table/route.ts';
 export { type ServiceTableInput, serviceTable } from './table/service-table.ts';
 export { type PortHolder, type PortHolderOptions, holdPort } from './userspace/port-holder.ts';

@@ -4,7 +4,7 @@
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
-import { codeOf, ipNumber, ipText } from '@flotilla/base';
+import { errorCodeOf, ipNumber, ipText } from '@flotilla/base';
 import type { Protocol } from './table/route.ts';
 
 /** Port → the addresses that are bound with it, in canonical form. `0.0.0.0` and `::` are the wildcards. */
@@ -59,7 +59,7 @@ function* readRows(path: string): Generator<readonly string[]> {
   try {
     descriptor = openSync(path, 'r');
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return;
+    if (errorCodeOf(error) === 'ENOENT') return;
     throw error;
   }
   try {

@@ -53,10 +53,10 @@ export const proxyOptions = {
     default: 'auto',
     placeholder: 'MODE',
     help: `Dataplane for Services: ${proxyModes.join(', ')}; auto uses nftables if available`,
-    check: (value: string) => (proxyModeOf(value) ? undefined : `"${value}" is not one of ${proxyModes.join(', ')}`),
+    check: (value: string) => (parseProxyMode(value) ? undefined : `"${value}" is not one of ${proxyModes.join(', ')}`),
   },
 } as const satisfies OptionTable;
 
-export function proxyModeOf(value: string): ProxyMode | undefined {
+export function parseProxyMode(value: string): ProxyMode | undefined {
   return proxyModes.find((mode) => mode === value);
 }

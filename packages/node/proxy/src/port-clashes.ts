@@ -7,7 +7,7 @@
  * the proxies of one machine stand by for each other there.
  */
 import { networkInterfaces } from 'node:os';
-import { type Clock, type Logger, type Timer, ipFamilyOf, messageOf, shortIpv6 } from '@flotilla/base';
+import { type Clock, type Logger, type Timer, ipFamilyOf, errorMessageOf, shortIpv6 } from '@flotilla/base';
 import { type BoundPorts, readBoundPorts } from './machine-sockets.ts';
 import type { Denial } from './table/dataplane.ts';
 import { type Protocol, type Route, routeKey } from './table/route.ts';
@@ -75,7 +75,7 @@ export function createPortClashes(options: PortClashOptions): PortClashes {
         if (entry.state.type !== state.type) onChange();
       }
     } catch (error) {
-      logger.warn("failed to read the machine's ports", { reason: messageOf(error) });
+      logger.warn("failed to read the machine's ports", { reason: errorMessageOf(error) });
     }
     timer = ports.size > 0 ? clock.after(checkEveryMs, checkAll, { unref: true }) : undefined;
   };

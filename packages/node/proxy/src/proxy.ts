@@ -11,7 +11,7 @@ import {
   OperatingError,
   createTaskGroup,
   markHandled,
-  messageOf,
+  errorMessageOf,
   ownNetwork,
   systemClock,
   type Clock,
@@ -182,7 +182,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
       await dataplane.apply(clashes.withoutClashes(table));
       succeeded?.();
     } catch (error) {
-      logger.warn('failed to sync Services', { reason: messageOf(error) });
+      logger.warn('failed to sync Services', { reason: errorMessageOf(error) });
       clock.after(retryMs, schedule, { unref: true });
     }
   };

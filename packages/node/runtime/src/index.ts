@@ -1,7 +1,7 @@
 /** Container runtimes: sandbox, process and containerd. */
 export { checkContainerd, endContainerdPods, openContainerdRuntime } from './containerd/open-containerd.ts';
 export { checkRunc } from './containerd/runc-version.ts';
-export { ignoredFieldsOf, rejectedFieldsOf } from './missing-fields.ts';
+export { findIgnoredFields, findRejectedFields } from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';
 export {
   endKeptNamespaces,
@@ -30,7 +30,7 @@ export {
 } from './namespaces/node-networks.ts';
 export {
   enterNetwork,
-  gatewayOf,
+  toEgressGateway,
   joinClusterNamespaces,
   nodeNetwork,
   openClusterNamespaces,

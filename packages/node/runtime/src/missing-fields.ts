@@ -19,7 +19,7 @@ const rejectedWithoutContainerd: readonly string[] = [
 ];
 
 /** A pod that sets one of these is rejected: none of its containers is started. */
-export const rejectedFieldsOf = {
+export const findRejectedFields = {
   containerd: rejectedEverywhere,
   sandbox: rejectedWithoutContainerd,
   // Containers are host processes, so they share the host's mount namespace anyway.
@@ -52,7 +52,7 @@ export const rootFields: readonly string[] = ['VolumeMount.mountPropagation'];
 export const groupFields: readonly string[] = ['PodSecurityContext.fsGroup', 'PodSecurityContext.supplementalGroups'];
 
 /** A pod that sets one of these runs, with a warning event. Most charts set some of them and work without them. */
-export const ignoredFieldsOf = {
+export const findIgnoredFields = {
   containerd: ignoredEverywhere,
   sandbox: ignoredWithoutContainerd,
   process: [

@@ -8,7 +8,7 @@ import { openImageLibrary } from '@flotilla/oci';
 import {
   type LayerEntry,
   busyboxEntries,
-  tarOf,
+  packTar,
   withImageTools,
   writeImageArchive,
 } from '@flotilla/oci/test/support/image-bench';
@@ -24,13 +24,13 @@ await t.test('hostile images', { skip }, async (t) => {
   const { containers } = bench.node;
   const { pod_sandbox_id: pod } = await containers.runPodSandbox({ config: sandboxConfig(bench) });
   const library = openImageLibrary({ directory: join(bench.directory, 'images'), clock: systemClock });
-  const base = await tarOf(busyboxEntries());
+  const base = await packTar(busyboxEntries());
   let count = 0;
 
   /** Loads an image with one layer above BusyBox, and returns its name. */
   async function load(entries: readonly LayerEntry[], config: object = {}): Promise<string> {
     const [name, archive] = [`image-${count++}:1`, join(bench.directory, 'image.tar')];
-    await writeImageArchive(archive, [{ name, layers: [base, await tarOf(entries)], config }]);
+    await writeImageArchive(archive, [{ name, layers: [base, await packTar(entries)], config }]);
     await library.load(archive);
     return name;
   }

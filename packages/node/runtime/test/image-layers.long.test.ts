@@ -20,7 +20,7 @@ import { systemClock } from '@flotilla/base';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { NodeRuntime } from '@flotilla/cri';
 import { openImageLibrary } from '@flotilla/oci';
-import { busyboxEntries, tarOf, temporaryDirectory, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { busyboxEntries, packTar, temporaryDirectory, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import { serveImage } from '@flotilla/oci/test/support/memory-registry';
 import { startContainerd, withContainerd } from './support/containerd-bench.ts';
 import { oddImages } from './support/odd-images.ts';
@@ -75,7 +75,7 @@ await t.test('odd images start, and have the same files as on containerd', asRoo
 
 async function smallArchive(directory: string): Promise<string> {
   const archive = join(directory, 'small.tar');
-  const layers = [await tarOf(busyboxEntries()), await tarOf([{ name: 'greeting', text: 'hello\n' }])];
+  const layers = [await packTar(busyboxEntries()), await packTar([{ name: 'greeting', text: 'hello\n' }])];
   await writeImageArchive(archive, [{ name: 'small:1', layers }]);
   return archive;
 }
@@ -119,8 +119,8 @@ await t.test("a hostile image does not exhaust the kubelet's memory", { skip: wh
   const deep = Array.from({ length: 50 }, (_, top) => ({ name: `${top}/${'a/'.repeat(2000)}file` }));
   const accounts = ['passwd', 'group'].map((name) => ({ name: `etc/${name}`, text: ':\n'.repeat(8_000_000) }));
   await writeImageArchive(archive, [
-    { name: 'deep:1', layers: [await tarOf(deep)] },
-    { name: 'accounts:1', layers: [await tarOf(busyboxEntries()), await tarOf(accounts)] },
+    { name: 'deep:1', layers: [await packTar(deep)] },
+    { name: 'accounts:1', layers: [await packTar(busyboxEntries()), await packTar(accounts)] },
   ]);
   await load(sandbox.directory, archive);
   const run = await openPod(sandbox.node, sandbox.logDirectory);
@@ -129,9 +129,9 @@ await t.test("a hostile image does not exhaust the kubelet's memory", { skip: wh
   t.ok(process.resourceUsage().maxRSS < 1 << 20, 'less than 1 GiB');
 });
 
-/** A layer of empty files, a thousand in a directory. `tarOf` would take minutes for a million. */
+/** A layer of empty files, a thousand in a directory. `packTar` would take minutes for a million. */
 async function manyFiles(count: number): Promise<Buffer> {
-  const header = (await tarOf([{ name: 'many/000/000' }])).subarray(0, 512);
+  const header = (await packTar([{ name: 'many/000/000' }])).subarray(0, 512);
   const checksum = Number.parseInt(header.toString('latin1', 148, 154), 8);
   const layer = Buffer.alloc(512 * count, header);
   for (let index = 0; index < count; index += 1) {
@@ -148,9 +148,9 @@ await t.test('an image may have any number of files', { skip: whereAllowed.skip 
   const sandbox = await openSandboxBench();
   t.teardown(() => sandbox.close());
   const tars = [
-    await tarOf(busyboxEntries()),
+    await packTar(busyboxEntries()),
     await manyFiles(count),
-    await tarOf([{ name: 'many/001/.wh..wh..opq' }]),
+    await packTar([{ name: 'many/001/.wh..wh..opq' }]),
   ];
   const image = `${await serveImage(
     t,
@@ -176,7 +176,7 @@ await t.test('no pull fills the disk, and one that would leaves nothing behind',
     await sandbox.close();
     rmSync(directory, { recursive: true, force: true });
   });
-  const zeros = (name: string, mebibytes: number) => tarOf([{ name, text: Buffer.alloc(mebibytes << 20) }]);
+  const zeros = (name: string, mebibytes: number) => packTar([{ name, text: Buffer.alloc(mebibytes << 20) }]);
   const bombs = {
     'large layers': [{ tar: await zeros('a', 9) }, { tar: await zeros('b', 9) }],
     'a small layer that unpacks to much': [{ tar: await zeros('a', 20), gzip: true as const }],

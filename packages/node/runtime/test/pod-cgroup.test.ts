@@ -8,7 +8,7 @@ import { createAsyncQueue, createManualClock } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import type { RuntimeNotice } from '@flotilla/cri';
 import type { UserNamespace } from '@flotilla/linux';
-import { ignoredFieldsOf, rejectedFieldsOf } from '@flotilla/runtime';
+import { findIgnoredFields, findRejectedFields } from '@flotilla/runtime';
 import { fileOwners } from '../dist/file-owners.js';
 import { createNoticeQueue } from '../dist/notice-queue.js';
 import { cgroupTimer, fittedLimits, podLimits } from '../dist/pod-cgroup.js';
@@ -175,7 +175,7 @@ t.test('a reader of notices gets those that are told and those that are found, u
 
 t.test('a field that a runtime lacks is named by its struct, and is either ignored or rejected', async (t) => {
   for (const name of ['containerd', 'sandbox', 'process'] as const) {
-    const fields = [...ignoredFieldsOf[name], ...rejectedFieldsOf[name]];
+    const fields = [...findIgnoredFields[name], ...findRejectedFields[name]];
     t.strictSame(
       fields.filter((field) => !/^[A-Z]\w+\.[a-z]\w+$/.test(field)),
       [],
@@ -183,12 +183,12 @@ t.test('a field that a runtime lacks is named by its struct, and is either ignor
     );
     t.equal(new Set(fields).size, fields.length);
     t.ok(
-      rejectedFieldsOf[name].includes('PodSpec.hostUsers') &&
-        ignoredFieldsOf[name].includes('SecurityContext.seLinuxOptions'),
+      findRejectedFields[name].includes('PodSpec.hostUsers') &&
+        findIgnoredFields[name].includes('SecurityContext.seLinuxOptions'),
     );
-    t.equal(ignoredFieldsOf[name].includes('SecurityContext.privileged'), name !== 'containerd');
-    t.equal(rejectedFieldsOf[name].includes('PodSecurityContext.sysctls'), name !== 'containerd');
+    t.equal(findIgnoredFields[name].includes('SecurityContext.privileged'), name !== 'containerd');
+    t.equal(findRejectedFields[name].includes('PodSecurityContext.sysctls'), name !== 'containerd');
     for (const field of ['PodSecurityContext.fsGroup', 'SecurityContext.seccompProfile', 'VolumeMount.readOnly'])
-      t.equal(ignoredFieldsOf[name].includes(field), name === 'process');
+      t.equal(findIgnoredFields[name].includes(field), name === 'process');
   }
 });

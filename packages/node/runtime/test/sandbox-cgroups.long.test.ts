@@ -11,14 +11,14 @@ import type { LinuxContainerResources } from '@flotilla/cri';
 import {
   type Cgroup,
   cgroupJoinFiles,
-  cgroupOf,
+  readProcessCgroup,
   childCgroup,
   childCgroupNames,
-  controllersOf,
+  cgroupControllers,
   createCgroup,
   createParentCgroup,
   delegatedCgroup,
-  descendantsOf,
+  listDescendants,
   identify,
   isRunning,
   mayManageCgroup,
@@ -36,7 +36,7 @@ const delegated = delegatedCgroup();
 const withCgroups = { skip: whereAllowed.skip || (delegated.length === 0 && 'this user has no cgroups') };
 const isV1 = delegated.some(({ version }) => version === 1);
 /** Beside v1 there may be a v2 hierarchy without controllers, which is enough for all but the limits. */
-const bareV2 = isV1 ? cgroupOf('self').filter((one) => one.version === 2 && mayManageCgroup(one)) : [];
+const bareV2 = isV1 ? readProcessCgroup('self').filter((one) => one.version === 2 && mayManageCgroup(one)) : [];
 
 function ownParent(test: Test, top: Cgroup): Cgroup {
   const parent = childCgroup(top, `test-${randomUUID()}`);
@@ -98,7 +98,7 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
       });
       await once(owner.stdout, 'data');
       test.equal(childCgroupNames(parent).length, 1);
-      const orphans = descendantsOf(owner.pid ?? 0).flatMap((pid) => identify(pid) ?? []);
+      const orphans = listDescendants(owner.pid ?? 0).flatMap((pid) => identify(pid) ?? []);
       owner.kill('SIGKILL');
       await until(() => childCgroupNames(parent).length === 0);
       // A container's waiter may still be writing the exit code into the directory.
@@ -126,7 +126,7 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
 const withControllers = {
   skip:
     withCgroups.skip ||
-    (!['cpu', 'memory', 'pids'].every((name) => controllersOf(delegated).includes(name)) &&
+    (!['cpu', 'memory', 'pids'].every((name) => cgroupControllers(delegated).includes(name)) &&
       'the cgroups lack a controller'),
 };
 

@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import type { ContainerConfig } from '@flotilla/cri';
-import { descendantsOf } from '@flotilla/linux';
+import { listDescendants } from '@flotilla/linux';
 import { findKeptNamespaces, keepNamespaces, openClusterNamespaces, remedyFor } from '@flotilla/runtime';
 import { maskedPaths } from '../dist/masked-paths.js';
 import { containerConfig, createContainer, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
@@ -365,7 +365,7 @@ await t.test('nothing of the namespaces is left when their owner is killed', whe
     },
   );
   await once(owner.stdout, 'data');
-  const inside = descendantsOf(owner.pid ?? 0)
+  const inside = listDescendants(owner.pid ?? 0)
     .map((pid) => ({ pid, network: networkOf(pid) }))
     .filter(({ network }) => network !== undefined && network !== networkOf(process.pid));
   test.ok(inside.length >= 5, 'init, two programs of a container, their parent, the socket helper');

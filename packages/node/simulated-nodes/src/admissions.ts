@@ -1,6 +1,6 @@
 /** Pod admission for simulated nodes. As on a kubelet, a pod holds its resources until it terminates or is deleted. */
 import { type Node, type Pod, type FitRejection, isFinished, fitRejection } from '@flotilla/api';
-import { demandOf } from './cached-pods.ts';
+import { reduceToAdmissionFields } from './cached-pods.ts';
 
 export class Admissions {
   /** Node → uid → the pod's demand. */
@@ -10,7 +10,7 @@ export class Admissions {
   admit(pod: Pod, { status }: Node): FitRejection | undefined {
     const holders = this.#holdersBeside(pod);
     if (holders.has(pod.metadata.uid)) return undefined;
-    const demand = demandOf(pod);
+    const demand = reduceToAdmissionFields(pod);
     const rejection = fitRejection({
       pod: demand,
       others: [...holders.values()],
@@ -23,7 +23,8 @@ export class Admissions {
   /** Takes notice of a pod's state. An earlier process may have started the pod. */
   seen(pod: Pod): void {
     if (isFinished(pod)) this.release(pod);
-    else if (pod.status?.startTime !== undefined) this.#holdersBeside(pod).set(pod.metadata.uid, demandOf(pod));
+    else if (pod.status?.startTime !== undefined)
+      this.#holdersBeside(pod).set(pod.metadata.uid, reduceToAdmissionFields(pod));
   }
 
   release({ metadata, spec }: Pod): void {

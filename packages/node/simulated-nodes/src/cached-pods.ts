@@ -9,7 +9,7 @@ const demands = new Map<string, Pod>();
 const containerDemandOf = ({ resources, ports, restartPolicy }: Container) => ({ resources, ports, restartPolicy });
 
 /** A pod with only the fields that admission reads. Equal pods share one, so its quantities are parsed once. */
-export function demandOf({ spec }: Pod): Pod {
+export function reduceToAdmissionFields({ spec }: Pod): Pod {
   const text = JSON.stringify({
     containers: spec.containers.map(containerDemandOf),
     initContainers: spec.initContainers?.map(containerDemandOf),
@@ -25,7 +25,7 @@ export function demandOf({ spec }: Pod): Pod {
 const settled = [{ type: 'Ready', status: 'True' }];
 
 /** A pod with a stage ahead stays whole, because it is written back. Any other only holds resources until its next event. */
-export function cachedPodOf(pod: Pod): Pod {
+export function toCachedPod(pod: Pod): Pod {
   if (nextStage(pod)) return withoutManagedFields(pod);
   const { apiVersion, kind, metadata, spec, status } = pod;
   const { name, namespace, uid, resourceVersion } = metadata;
@@ -33,7 +33,7 @@ export function cachedPodOf(pod: Pod): Pod {
     apiVersion,
     kind,
     metadata: { name, namespace, uid, resourceVersion },
-    spec: { ...demandOf(pod).spec, nodeName: spec.nodeName },
+    spec: { ...reduceToAdmissionFields(pod).spec, nodeName: spec.nodeName },
     status: { phase: status?.phase, startTime: status?.startTime, conditions: settled },
   };
 }

@@ -11,7 +11,7 @@ export interface Machine {
 }
 
 /** Each node has its own address in 10.128.0.0/10, where no program answers. */
-export function hostIpOf(ordinal: number): string {
+export function simulatedHostIp(ordinal: number): string {
   return `10.${128 + ((ordinal >> 16) & 63)}.${(ordinal >> 8) & 255}.${ordinal & 255}`;
 }
 
@@ -51,7 +51,7 @@ export function nodeObject({ name, ordinal, zone, cpu, memory, pods }: Machine, 
       allocatable: resources,
       conditions: nodeConditions([], nowMs),
       addresses: [
-        { type: 'InternalIP', address: hostIpOf(ordinal) },
+        { type: 'InternalIP', address: simulatedHostIp(ordinal) },
         { type: 'Hostname', address: name },
       ],
       nodeInfo: {

@@ -30,9 +30,9 @@ import {
   systemRandomness,
 } from '@flotilla/base';
 import { Admissions } from './admissions.ts';
-import { cachedPodOf } from './cached-pods.ts';
+import { toCachedPod } from './cached-pods.ts';
 import { createLeaseKeeper, spread } from './heartbeats.ts';
-import { type Machine, hostIpOf, nodeConditions, nodeObject } from './node.ts';
+import { type Machine, simulatedHostIp, nodeConditions, nodeObject } from './node.ts';
 import { defaults } from './options.ts';
 import { type Stage, statusAfter } from './pod-stages.ts';
 import { createTimetable } from './timetable.ts';
@@ -85,7 +85,7 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   const podCache = createInformer<Pod>(client, pods, {
     ...common,
     fieldSelector: selectors.pods,
-    transform: cachedPodOf,
+    transform: toCachedPod,
   });
   const leaseKeeper = createLeaseKeeper(client, { clock, leaseDurationSeconds });
   const timetable = createTimetable(clock, randomness);
@@ -210,7 +210,7 @@ function podAdvancer({ client, clock, machines, lives, nodeCache, podCache, time
       stage === 'ready' && admissions.admit(pod, nodeCache.get(machine.name) ?? nodeObject(machine, nowMs));
     if (rejection) return { ...pod.status, phase: 'Failed', ...rejection };
     const podIP = `10.${64 + ((addresses >> 16) & 63)}.${(addresses >> 8) & 255}.${addresses++ & 255}`;
-    return statusAfter(pod, stage, { hostIP: hostIpOf(machine.ordinal), podIP, nowMs });
+    return statusAfter(pod, stage, { hostIP: simulatedHostIp(machine.ordinal), podIP, nowMs });
   };
 
   return async (key: string, signal: AbortSignal): Promise<Requeue | void> => {

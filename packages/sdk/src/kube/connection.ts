@@ -5,8 +5,8 @@
 import type { IncomingMessage } from 'node:http';
 import { type ApiClientOptions, loadKubeconfig } from '@flotilla/api-client';
 import { type RestRequest, openRestConnection, readText } from '@flotilla/api-client/rest';
-import { OperatingError, messageOf, isRecord } from '@flotilla/base';
-import { textOf } from './fields.ts';
+import { OperatingError, errorMessageOf, isRecord } from '@flotilla/base';
+import { stringOrEmpty } from './fields.ts';
 
 export interface KubeRequest extends Pick<RestRequest, 'method' | 'path' | 'signal'> {
   readonly accept?: string;
@@ -36,7 +36,7 @@ export function connectionTo(access: Pick<ApiClientOptions, 'server' | 'tls' | '
     rest
       .send({ ...request, headers: { accept }, body: body && { type: body.type, text: JSON.stringify(body.value) } })
       .catch((cause: unknown) => {
-        throw new OperatingError('API_UNREACHABLE', `${messageOf(cause)}. Is the cluster up?`, { cause });
+        throw new OperatingError('API_UNREACHABLE', `${errorMessageOf(cause)}. Is the cluster up?`, { cause });
       });
   const answerOf = async (response: IncomingMessage): Promise<KubeResponse> => ({
     status: response.statusCode ?? 0,
@@ -62,10 +62,10 @@ export function successful(answer: KubeResponse): unknown {
 /** Its code is the Status' reason, such as `NotFound`. */
 function statusError({ status, body }: KubeResponse): OperatingError {
   const { reason, message } = isRecord(body) ? body : {};
-  const text = textOf(message);
+  const text = stringOrEmpty(message);
   // The message of a server error may be as bare as "connection timed out".
   const parts = [status >= 500 || text === '' ? `the API server answered ${status}` : '', text];
-  return new OperatingError(textOf(reason) || `HTTP_${status}`, parts.filter((part) => part !== '').join(': '));
+  return new OperatingError(stringOrEmpty(reason) || `HTTP_${status}`, parts.filter((part) => part !== '').join(': '));
 }
 
 function parseBody(text: string): unknown {

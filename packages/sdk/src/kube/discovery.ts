@@ -2,7 +2,7 @@
 import { restPath } from '@flotilla/api-client/rest';
 import { OperatingError } from '@flotilla/base';
 import { type KubeConnection, successful } from './connection.ts';
-import { type Fields, listOf, textOf } from './fields.ts';
+import { type Fields, recordsInList, stringOrEmpty } from './fields.ts';
 
 export interface ApiResource {
   readonly group: string;
@@ -19,9 +19,9 @@ export interface ApiResource {
 export async function discoverResources(connection: KubeConnection): Promise<readonly ApiResource[]> {
   const get = (path: string) => connection.send({ method: 'GET', path });
   const { groups } = successful(await get('/apis')) as Fields;
-  const groupVersions = listOf(groups)
-    .flatMap(({ preferredVersion, versions }) => listOf([preferredVersion, ...listOf(versions)]))
-    .map(({ groupVersion }) => textOf(groupVersion));
+  const groupVersions = recordsInList(groups)
+    .flatMap(({ preferredVersion, versions }) => recordsInList([preferredVersion, ...recordsInList(versions)]))
+    .map(({ groupVersion }) => stringOrEmpty(groupVersion));
   const lists = await Promise.all([
     get('/api/v1').then((answer) => resourcesOf('v1', successful(answer) as Fields)),
     ...[...new Set(groupVersions)].map(async (groupVersion) => {
@@ -34,14 +34,14 @@ export async function discoverResources(connection: KubeConnection): Promise<rea
 
 function resourcesOf(groupVersion: string, list: Fields): readonly ApiResource[] {
   const [version = '', group = ''] = groupVersion.split('/').reverse();
-  return listOf(list['resources'])
-    .filter((resource) => !textOf(resource['name']).includes('/'))
+  return recordsInList(list['resources'])
+    .filter((resource) => !stringOrEmpty(resource['name']).includes('/'))
     .map((resource) => ({
       group,
       version,
-      kind: textOf(resource['kind']),
-      plural: textOf(resource['name']),
-      singular: textOf(resource['singularName']),
+      kind: stringOrEmpty(resource['kind']),
+      plural: stringOrEmpty(resource['name']),
+      singular: stringOrEmpty(resource['singularName']),
       shortNames: Array.isArray(resource['shortNames']) ? resource['shortNames'].map(String) : [],
       categories: Array.isArray(resource['categories']) ? resource['categories'].map(String) : [],
       namespaced: resource['namespaced'] === true,

@@ -1,2 +1,2 @@
 /** Reads untyped JSON. */
-export { type JsonObject as Fields, listOf, textOf } from '@flotilla/base';
+export { type JsonObject as Fields, recordsInList, stringOrEmpty } from '@flotilla/base';

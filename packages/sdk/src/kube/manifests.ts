@@ -3,9 +3,9 @@
  * items.
  */
 import { readFileSync } from 'node:fs';
-import { OperatingError, messageOf, isRecord, kubernetesYaml } from '@flotilla/base';
+import { OperatingError, errorMessageOf, isRecord, kubernetesYaml } from '@flotilla/base';
 import { type Document, parseAllDocuments } from 'yaml';
-import { type Fields, listOf, textOf } from './fields.ts';
+import { type Fields, recordsInList, stringOrEmpty } from './fields.ts';
 import { manifestFiles } from './manifest-files.ts';
 
 export { isManifestName } from './manifest-files.ts';
@@ -31,7 +31,7 @@ function readFile(file: string): readonly Manifest[] {
   try {
     source = readFileSync(file === '-' ? 0 : file, 'utf8');
   } catch (error) {
-    throw new OperatingError('MANIFEST_INVALID', `cannot read ${file}: ${messageOf(error)}`, { cause: error });
+    throw new OperatingError('MANIFEST_INVALID', `cannot read ${file}: ${errorMessageOf(error)}`, { cause: error });
   }
   return parseManifests(source, file);
 }
@@ -46,7 +46,7 @@ export function parseManifests(source: string, file: string): readonly Manifest[
     if (broken.length > 0) continue;
     const value = valueOf(document, file);
     if (value === null || value === undefined) continue;
-    const objects = isRecord(value) && value['kind'] === 'List' ? listOf(value['items']) : [value];
+    const objects = isRecord(value) && value['kind'] === 'List' ? recordsInList(value['items']) : [value];
     for (const object of objects) {
       const manifest = manifestOf(object);
       if (typeof manifest === 'string') problems.push(`${file}: ${manifest}`);
@@ -63,18 +63,18 @@ function valueOf(document: Document, file: string): unknown {
   try {
     return document.toJS();
   } catch (cause) {
-    throw new OperatingError('MANIFEST_INVALID', `${file}: ${messageOf(cause)}`, { cause });
+    throw new OperatingError('MANIFEST_INVALID', `${file}: ${errorMessageOf(cause)}`, { cause });
   }
 }
 
 function manifestOf(object: unknown): Manifest | string {
   if (!isRecord(object)) return 'a document is not an object';
-  const apiVersion = textOf(object['apiVersion']);
-  const kind = textOf(object['kind']);
+  const apiVersion = stringOrEmpty(object['apiVersion']);
+  const kind = stringOrEmpty(object['kind']);
   const metadata = isRecord(object['metadata']) ? object['metadata'] : {};
-  const name = textOf(metadata['name']);
+  const name = stringOrEmpty(metadata['name']);
   if (apiVersion === '' || kind === '') return 'an object has no apiVersion or no kind';
   if (name === '') return `a ${kind} has no metadata.name`;
-  const namespace = textOf(metadata['namespace']);
+  const namespace = stringOrEmpty(metadata['namespace']);
   return { apiVersion, kind, name, namespace: namespace === '' ? undefined : namespace, object };
 }

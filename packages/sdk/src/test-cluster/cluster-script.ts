@@ -1,6 +1,6 @@
 /** The script of a test cluster's thread. It starts the cluster at once, and serves the program's requests until `close`. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { codeOf, messageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { type EphemeralCluster, startEphemeralCluster } from '@flotilla/cluster/ephemeral';
 import { untilAccountExists } from './default-account.ts';
@@ -34,7 +34,7 @@ async function run(): Promise<void> {
     cluster = await startEphemeralCluster({ store: { type: 'memory' }, controllers: ['*'], nodes });
     await untilAccountExists(cluster.admin.api);
   } catch (error) {
-    tell({ type: 'failed', code: codeOf(error) ?? 'CLUSTER_FAILED', message: messageOf(error) });
+    tell({ type: 'failed', code: errorCodeOf(error) ?? 'CLUSTER_FAILED', message: errorMessageOf(error) });
     return;
   }
   const snapshots: StoreSnapshot[] = [];
@@ -59,7 +59,7 @@ async function run(): Promise<void> {
         tell({ type: 'done', id: request.id, ...(snapshot !== undefined && { snapshot }) });
         if (request.type === 'close') parentPort?.close();
       },
-      (error: unknown) => tell({ type: 'done', id: request.id, error: messageOf(error) }),
+      (error: unknown) => tell({ type: 'done', id: request.id, error: errorMessageOf(error) }),
     );
   });
   tell({ type: 'ready', access: cluster.admin.access, kubeconfig: cluster.kubeconfig });

@@ -1,5 +1,5 @@
 /** Serves `leader`, `kill` and `restart` of a replicated test cluster, in the process of its supervisor. */
-import { OperatingError, messageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorMessageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
 import { openElectionReader } from '@flotilla/cluster/observe';
 import type { LocalCluster } from '@flotilla/local-cluster';
 import { findLeader, leaderRoles } from '@flotilla/local-cluster/leaders';
@@ -35,7 +35,7 @@ async function untilLeader({ admin, processes }: LocalCluster, election: string)
   let reason = 'no candidate leads';
   try {
     while (!signal.aborted) {
-      const leader = await ask().catch((error: unknown) => void (signal.aborted || (reason = messageOf(error))));
+      const leader = await ask().catch((error: unknown) => void (signal.aborted || (reason = errorMessageOf(error))));
       if (leader !== undefined) return leader;
       await sleep(systemClock, pollMs, signal);
     }

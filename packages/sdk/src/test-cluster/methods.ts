@@ -5,7 +5,7 @@ import { OperatingError } from '@flotilla/base';
 import { type KubeConnection, connectionTo, successful } from '../kube/connection.ts';
 import type { Cluster, TestNamespace } from './api.ts';
 import type { FailoverRequest } from './failover.ts';
-import { pause, scopeOf } from './scope.ts';
+import { pause, createScope } from './scope.ts';
 
 /** The host of a test cluster: a thread for simulated pods, a process for real pods or replicas. */
 export interface ClusterHost extends Pick<Cluster, 'kubeconfig' | 'snapshot' | 'restore'> {
@@ -18,7 +18,7 @@ export interface ClusterHost extends Pick<Cluster, 'kubeconfig' | 'snapshot' | '
 
 const pollMs = 10;
 
-export function clusterOf({
+export function buildClusterHandle({
   access,
   kubeconfig,
   snapshot,
@@ -36,7 +36,7 @@ export function clusterOf({
   };
   const close = (): Promise<void> => (closing ??= closeAll());
   return {
-    ...scopeOf(connection, 'default'),
+    ...createScope(connection, 'default'),
     server: access.server,
     kubeconfig,
     client,
@@ -73,5 +73,5 @@ async function makeNamespace(connection: KubeConnection, name: string): Promise<
     if (answer.status !== 404) successful(answer);
     while (await isThere(path)) await pause(pollMs);
   };
-  return { ...scopeOf(connection, name), delete: remove, [Symbol.asyncDispose]: remove };
+  return { ...createScope(connection, name), delete: remove, [Symbol.asyncDispose]: remove };
 }

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { OperatingError, codeOf, messageOf, systemClock, systemRandomness } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, systemClock, systemRandomness } from '@flotilla/base';
 import { stateDirectory } from '@flotilla/cluster';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { type LocalCluster, parseClusterConfig, withLocalCluster } from '@flotilla/local-cluster';
@@ -46,7 +46,7 @@ async function answer(cluster: LocalCluster, request: ProcessRequest): Promise<v
   try {
     await tell({ type: 'done', id, result: await serveFailover(cluster, request) });
   } catch (error) {
-    await tell({ type: 'rejected', id, code: codeOf(error) ?? 'CLUSTER_FAILED', message: messageOf(error) });
+    await tell({ type: 'rejected', id, code: errorCodeOf(error) ?? 'CLUSTER_FAILED', message: errorMessageOf(error) });
   }
 }
 
@@ -95,8 +95,8 @@ export async function runRealCluster(options: string): Promise<number> {
   try {
     await run(JSON.parse(options) as RealClusterOptions, stopping.signal);
   } catch (error) {
-    const code = codeOf(error) ?? 'CLUSTER_FAILED';
-    if (code !== 'ABORTED') await tell({ type: 'failed', code, message: messageOf(error) });
+    const code = errorCodeOf(error) ?? 'CLUSTER_FAILED';
+    if (code !== 'ABORTED') await tell({ type: 'failed', code, message: errorMessageOf(error) });
   }
   return 0;
 }

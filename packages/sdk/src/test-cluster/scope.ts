@@ -1,10 +1,10 @@
 /** One namespace of a test cluster, with the methods that tests need. */
 import { performance } from 'node:perf_hooks';
 import timers from 'node:timers/promises';
-import { type Readiness, readinessOf } from '@flotilla/api/readiness';
+import { type Readiness, assessReadiness } from '@flotilla/api/readiness';
 import { OperatingError, isRecord } from '@flotilla/base';
 import { discoverResources, findResource, resourcePath } from '../kube/discovery.ts';
-import { type Fields, listOf, textOf } from '../kube/fields.ts';
+import { type Fields, recordsInList, stringOrEmpty } from '../kube/fields.ts';
 import { type KubeConnection, successful } from '../kube/connection.ts';
 import { type Manifest, parseManifests, readManifests } from '../kube/manifests.ts';
 import { inApplyOrder, serverSideApply } from '../kube/server-side-apply.ts';
@@ -17,7 +17,7 @@ const monotonicMs = performance.now.bind(performance);
 const defaultTimeoutMs = 30_000;
 const pollMs = 25;
 
-export function scopeOf(connection: KubeConnection, namespace: string): Scope {
+export function createScope(connection: KubeConnection, namespace: string): Scope {
   return {
     name: namespace,
     async apply(...manifests) {
@@ -56,7 +56,7 @@ async function untilServed(connection: KubeConnection, { spec }: Fields): Promis
       const seconds = defaultTimeoutMs / 1000;
       throw new OperatingError(
         'NOT_READY',
-        `the kind ${textOf(kind)} is not served after ${seconds} s: is its definition right?`,
+        `the kind ${stringOrEmpty(kind)} is not served after ${seconds} s: is its definition right?`,
       );
     }
     await pause(pollMs);
@@ -84,7 +84,9 @@ async function untilReady(
   for (;;) {
     const answer = await connection.send({ method: 'GET', path });
     const object = answer.status === 404 ? undefined : successful(answer);
-    const found: Readiness = isRecord(object) ? readinessOf(object) : { state: 'waiting', why: 'it does not exist' };
+    const found: Readiness = isRecord(object)
+      ? assessReadiness(object)
+      : { state: 'waiting', why: 'it does not exist' };
     if (found.state === 'ready') return;
     if (found.state === 'failed' || monotonicMs() >= deadlineMs) {
       const when = found.state === 'failed' ? 'will not be ready' : `is not ready after ${timeoutMs / 1000} s`;
@@ -101,19 +103,19 @@ async function reportOf(connection: KubeConnection, namespace: string): Promise<
     const list = successful(
       await connection.send({ method: 'GET', path: `/api/v1/namespaces/${namespace}/${resource}` }),
     );
-    return isRecord(list) ? listOf(list['items']) : [];
+    return isRecord(list) ? recordsInList(list['items']) : [];
   };
   const [pods, events] = await Promise.all([items('pods'), items('events')]);
   const podLines = pods.map((pod) => {
-    const found = readinessOf({ ...pod, kind: 'Pod' });
+    const found = assessReadiness({ ...pod, kind: 'Pod' });
     return `  pod ${nameOf(pod)}: ${found.state === 'ready' ? 'ready' : found.why}`;
   });
   const eventLines = [...events]
-    .sort((a, b) => textOf(a['lastTimestamp']).localeCompare(textOf(b['lastTimestamp'])))
+    .sort((a, b) => stringOrEmpty(a['lastTimestamp']).localeCompare(stringOrEmpty(b['lastTimestamp'])))
     .map((event) => {
       const about = isRecord(event['involvedObject']) ? event['involvedObject'] : {};
-      const subject = `${textOf(about['kind']).toLowerCase()}/${textOf(about['name'])}`;
-      return `  ${textOf(event['type'])} ${subject} ${textOf(event['reason'])}: ${textOf(event['message'])}`;
+      const subject = `${stringOrEmpty(about['kind']).toLowerCase()}/${stringOrEmpty(about['name'])}`;
+      return `  ${stringOrEmpty(event['type'])} ${subject} ${stringOrEmpty(event['reason'])}: ${stringOrEmpty(event['message'])}`;
     });
   const logs = await Promise.all(
     pods.flatMap((pod) => logSources(pod)).map((source) => logOf(connection, namespace, source)),
@@ -136,7 +138,9 @@ interface LogSource {
 function logSources(object: Fields): readonly LogSource[] {
   const pod = nameOf(object);
   const spec = isRecord(object['spec']) ? object['spec'] : {};
-  const names = [...listOf(spec['initContainers']), ...listOf(spec['containers'])].map((one) => textOf(one['name']));
+  const names = [...recordsInList(spec['initContainers']), ...recordsInList(spec['containers'])].map((one) =>
+    stringOrEmpty(one['name']),
+  );
   return names.map((container) => ({ pod, container, label: names.length === 1 ? pod : `${pod}/${container}` }));
 }
 
@@ -160,5 +164,5 @@ async function logOf(
 }
 
 function nameOf(object: Fields): string {
-  return isRecord(object['metadata']) ? textOf(object['metadata']['name']) : '';
+  return isRecord(object['metadata']) ? stringOrEmpty(object['metadata']['name']) : '';
 }

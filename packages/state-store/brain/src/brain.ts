@@ -22,8 +22,8 @@ import { publish } from './publishing.ts';
 import { createServers, serveClients } from './servers.ts';
 import { countCalls } from './services/call-counts.ts';
 import { messageOverheadBytes } from './services/watch.ts';
-import { type BrainStatus, readingsOf, statusOf } from './status.ts';
-import { type BrainOptions, environmentOf } from './system-environment.ts';
+import { type BrainStatus, readMemberGauges, readMemberStatus } from './status.ts';
+import { type BrainOptions, createSystemEnvironment } from './system-environment.ts';
 import { openMemberTls } from './tls/member-tls.ts';
 import { askMembers } from './bootstrap/members-query.ts';
 
@@ -71,7 +71,7 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
       timeout: { clock, ms: joinTimeoutMs },
     });
     const ending = createShutdown(logger);
-    const environment = environmentOf(
+    const environment = createSystemEnvironment(
       { ...options, settings },
       { metrics, servers, callerTls: tls.caller, onFailure: (error) => ending.fail(error) },
     );
@@ -82,7 +82,7 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
     metrics.identify(self);
     metrics.observe({
       self,
-      readings: () => readingsOf(member),
+      readings: () => readMemberGauges(member),
       alarms: () => member.machine.store.alarms.list(),
       membership: () => member.machine.store.membership,
     });
@@ -130,7 +130,7 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
       peerUrls: settings.membership.self.peerUrls,
       ready,
       stopped: ending.stopped,
-      status: () => statusOf(member),
+      status: () => readMemberStatus(member),
       close: () => ending.close(),
       kill() {
         isKilled = true;

@@ -26,7 +26,7 @@ export { ForwardedProposals } from './driver/forwarded-proposals.ts';
 export { Proposals } from './driver/proposals.ts';
 export { type KnownCluster, settleMembership } from './bootstrap/joining.ts';
 export { type Resolver, membersOfDomain } from './bootstrap/srv-records.ts';
-export { type ClusterMember, type Membership, memberIdOf } from './cluster/membership.ts';
+export { type ClusterMember, type Membership, deriveMemberId } from './cluster/membership.ts';
 export { type DataDirectory, type DataDirectoryOptions, openDataDirectory } from './log/data-directory.ts';
 export type { DurableLog, LogBatch } from './log/durable-log.ts';
 export type { FileWrite, Files, OpenFile } from './log/files.ts';

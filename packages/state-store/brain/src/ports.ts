@@ -5,7 +5,7 @@
 import type { RequestListener } from 'node:http';
 import type { Server } from 'node:net';
 import { resolve } from 'node:path';
-import { addressOf, listenAddressOf, socketOf, withPort } from './cluster/urls.ts';
+import { urlToAddress, urlToListenAddress, parseUnixSocketUrl, withPort } from './cluster/urls.ts';
 import type { ClientRequests } from './http/client-requests.ts';
 import { type PortMux, type PortMuxOptions, openPortMux } from './http/port-mux.ts';
 import type { ListenPlace } from './http/listening.ts';
@@ -111,9 +111,9 @@ function placeOf(
   url: string,
   i: number,
 ): { readonly key: string; readonly place: ListenPlace; readonly isTls: boolean } {
-  const socket = socketOf(url);
+  const socket = parseUnixSocketUrl(url);
   if (socket) return { key: resolve(socket.path), place: { path: socket.path }, isTls: socket.tls };
-  const { host, port, tls } = listenAddressOf(url);
+  const { host, port, tls } = urlToListenAddress(url);
   // Each port 0 is a different port.
   return { key: port === 0 ? `${i}` : `${host}:${port}`, place: { host, port }, isTls: tls };
 }
@@ -122,7 +122,7 @@ function placeOf(
 function boundUrls(urls: readonly string[], fronts: readonly PortMux[]): readonly string[] {
   return urls.map((url, i) => {
     const front = fronts[i] ?? fronts[0];
-    if (socketOf(url) || front?.port === undefined) return url;
-    return addressOf(url).port === 0 ? withPort(url, front.port) : url;
+    if (parseUnixSocketUrl(url) || front?.port === undefined) return url;
+    return urlToAddress(url).port === 0 ? withPort(url, front.port) : url;
   });
 }

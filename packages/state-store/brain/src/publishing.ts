@@ -1,5 +1,5 @@
 /** A member's first write: its name and client URLs, for all to know. */
-import { messageOf, sleep } from '@flotilla/base';
+import { errorMessageOf, sleep } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import type { Member } from './member/member.ts';
 import type { MemberEnvironment } from './member/environment.ts';
@@ -27,7 +27,7 @@ export async function publish(given: {
       await member.proposals.submit('memberAttributes', body);
       return;
     } catch (error) {
-      environment.logger.debug("failed to publish this member's URLs; retrying", { reason: messageOf(error) });
+      environment.logger.debug("failed to publish this member's URLs; retrying", { reason: errorMessageOf(error) });
       await sleep(environment.clock, publishRetryMs, signal);
     }
   }

@@ -15,10 +15,17 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
-import { type OpenedState, type RestoredState, encodeEntry, openState, restoreState, sourceOf } from '@flotilla/store';
+import {
+  type OpenedState,
+  type RestoredState,
+  encodeEntry,
+  openState,
+  restoreState,
+  buildEntrySource,
+} from '@flotilla/store';
 import { etcdserverpb } from '@flotilla/wire';
 import { settleAlone } from './bootstrap/force-new-cluster.ts';
-import { initialMembershipOf } from './cluster/membership.ts';
+import { toInitialMembership } from './cluster/membership.ts';
 import { openDataDirectory } from './log/data-directory.ts';
 import { createSystemFiles } from './log/system-files.ts';
 import type { BrainSettings } from './config/options.ts';
@@ -59,7 +66,7 @@ export async function restoreMember(
     onFailure: fail,
     async openState(place) {
       const content = snapshotContent(file, contentBytes);
-      const initialMembership = initialMembershipOf(settings.membership);
+      const initialMembership = toInitialMembership(settings.membership);
       const options = { ...identity, directory: place.directory, initialMembership, bumpRevisionBy };
       restored = await restoreState(options, content);
       return openState({ ...identity, directory: place.directory, clock: systemClock, onFailure: fail });
@@ -113,7 +120,7 @@ export async function saveKeys(
   { file, directory }: { readonly file: string; readonly directory: string },
 ): Promise<void> {
   const identity = { clusterId: 1n, memberId: 1n };
-  const source = sourceOf({ ...identity, run: 0 });
+  const source = buildEntrySource({ ...identity, run: 0 });
   const opened = await openState({ ...identity, directory, clock: systemClock, onFailure: fail });
   const { store, state } = opened;
   try {

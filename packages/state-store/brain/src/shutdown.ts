@@ -1,5 +1,5 @@
 /** Stops a member exactly once: on request, or after a failure. */
-import { type Logger, markHandled, messageOf } from '@flotilla/base';
+import { type Logger, markHandled, errorMessageOf } from '@flotilla/base';
 
 export interface Shutdown {
   /** Resolves when the member was closed. Rejects when a failure stopped it, or closing failed. */
@@ -45,7 +45,7 @@ export function createShutdown(logger: Logger): Shutdown {
         await stopOnce();
         settle.resolve();
       } catch (error) {
-        settle.reject(failure ?? (error instanceof Error ? error : new Error(messageOf(error))));
+        settle.reject(failure ?? (error instanceof Error ? error : new Error(errorMessageOf(error))));
         throw error;
       }
     },

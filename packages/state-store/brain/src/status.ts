@@ -18,7 +18,7 @@ export interface BrainStatus {
   readonly appliedIndex: number;
 }
 
-export function statusOf({ settings, leadership, raft, machine }: Member): BrainStatus {
+export function readMemberStatus({ settings, leadership, raft, machine }: Member): BrainStatus {
   const { membership } = settings;
   return {
     clusterId: membership.clusterId,
@@ -33,7 +33,7 @@ export function statusOf({ settings, leadership, raft, machine }: Member): Brain
   };
 }
 
-export function readingsOf(member: Member): MemberGauges {
+export function readMemberGauges(member: Member): MemberGauges {
   const { settings, leadership, raft, machine, proposals, reads } = member;
   const { store, state, watchHub, counts } = machine;
   return {

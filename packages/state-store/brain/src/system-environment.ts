@@ -12,7 +12,7 @@ import {
 } from '@flotilla/base';
 import type { Tally } from '@flotilla/base/metrics';
 import type { OpenDatabase, StateDirectory } from '@flotilla/store';
-import { diskSpaceOf } from './log/disk-space.ts';
+import { createDiskSpaceCheck } from './log/disk-space.ts';
 import type { Files } from './log/files.ts';
 import { idText } from './log/startup-errors.ts';
 import type { MemberEnvironment } from './member/environment.ts';
@@ -42,7 +42,7 @@ export interface BrainOptions {
   readonly peerListeners?: readonly Server[];
 }
 
-export function environmentOf(
+export function createSystemEnvironment(
   options: BrainOptions & { readonly files: Files },
   given: {
     readonly metrics: BrainMetrics;
@@ -62,7 +62,7 @@ export function environmentOf(
     files,
     metrics,
     onFailure,
-    diskSpace: diskSpaceOf(settings.dataDir),
+    diskSpace: createDiskSpaceCheck(settings.dataDir),
     endOfTurn: atTurnEnd,
     soon: withoutBatching,
     startTransport(receiver: PeerReceiver) {

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { brainSettings, memberIdOf } from '@flotilla/brain';
+import { brainSettings, deriveMemberId } from '@flotilla/brain';
 import { parseBrainSettings } from './support/parse-settings.ts';
 
 const parse = (...argv: string[]): ReturnType<typeof parseBrainSettings> => parseBrainSettings({ argv, env: {} });
@@ -26,7 +26,7 @@ t.test("defaults are etcd's", (t) => {
 
 t.test('ids are those of a real etcd with the same flags', (t) => {
   // As etcd 3.4 prints them for these URLs and this token.
-  t.equal(memberIdOf(['http://localhost:2380'], 'etcd-cluster').toString(16), '8e9e05c52164694d');
+  t.equal(deriveMemberId(['http://localhost:2380'], 'etcd-cluster').toString(16), '8e9e05c52164694d');
   t.equal(parse().membership.clusterId.toString(16), 'cdf818194e3a8c32');
   t.end();
 });

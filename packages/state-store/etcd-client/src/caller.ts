@@ -6,7 +6,7 @@
 import { type Backoff, type Clock, OperatingError, type Randomness, createBackoff, sleep } from '@flotilla/base';
 import { type CallOptions, RpcError, StatusCode } from '@flotilla/wire';
 import type { Endpoint, Endpoints } from './endpoints.ts';
-import { mayHaveHappened, operatingErrorOf, unknownOutcome } from './errors.ts';
+import { mayHaveHappened, toOperatingError, unknownOutcome } from './errors.ts';
 import type { CallLimits } from './kv-shapes.ts';
 
 export interface UnaryCall<Res> {
@@ -106,5 +106,5 @@ function throwIfAborted(signal: AbortSignal | undefined): void {
 
 function verdict(error: unknown, repeatable: boolean): OperatingError {
   if (!repeatable && error instanceof RpcError && mayHaveHappened(error)) return unknownOutcome(error);
-  return operatingErrorOf(error);
+  return toOperatingError(error);
 }

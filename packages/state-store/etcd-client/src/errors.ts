@@ -5,7 +5,7 @@
  * The distinction that matters to a writer: `ETCD_UNKNOWN_OUTCOME` says that the write may have happened, now or
  * later. Every other code of a write says that it did not happen.
  */
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { RpcError, StatusCode } from '@flotilla/wire';
 
 /** Thrown for a watch or read below the compact revision: the history is gone, so the caller must relist. */
@@ -74,9 +74,9 @@ export function mayHaveHappened(error: RpcError): boolean {
 }
 
 /** The operating error for a failed call that changed nothing, or was a read. */
-export function operatingErrorOf(error: unknown): OperatingError {
+export function toOperatingError(error: unknown): OperatingError {
   if (error instanceof OperatingError) return error;
-  if (!(error instanceof RpcError)) return new OperatingError('ETCD_FAILED', messageOf(error), { cause: error });
+  if (!(error instanceof RpcError)) return new OperatingError('ETCD_FAILED', errorMessageOf(error), { cause: error });
   const code = codeOfText[error.message] ?? codeOfStatus[error.status] ?? 'ETCD_FAILED';
   if (code === 'ETCD_COMPACTED') return new CompactedError(0, { cause: error });
   return new OperatingError(code, error.message, { cause: error });

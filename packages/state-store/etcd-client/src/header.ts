@@ -2,7 +2,7 @@
 import { type etcdserverpb, type mvccpb, toId, toSafeInteger } from '@flotilla/wire';
 import type { KeyValue, ResponseHeader } from './kv-shapes.ts';
 
-export function headerOf(header: etcdserverpb.ResponseHeader.$Properties | null | undefined): ResponseHeader {
+export function toResponseHeader(header: etcdserverpb.ResponseHeader.$Properties | null | undefined): ResponseHeader {
   return {
     clusterId: toId(header?.cluster_id),
     memberId: toId(header?.member_id),
@@ -13,7 +13,7 @@ export function headerOf(header: etcdserverpb.ResponseHeader.$Properties | null 
 
 const noBytes = new Uint8Array(0);
 
-export function keyValueOf(kv: mvccpb.KeyValue.$Properties): KeyValue {
+export function toKeyValue(kv: mvccpb.KeyValue.$Properties): KeyValue {
   return {
     key: kv.key ?? noBytes,
     value: kv.value ?? noBytes,
@@ -24,6 +24,6 @@ export function keyValueOf(kv: mvccpb.KeyValue.$Properties): KeyValue {
   };
 }
 
-export function optionalKeyValueOf(kv: mvccpb.KeyValue.$Properties | null | undefined): KeyValue | undefined {
-  return kv ? keyValueOf(kv) : undefined;
+export function toOptionalKeyValue(kv: mvccpb.KeyValue.$Properties | null | undefined): KeyValue | undefined {
+  return kv ? toKeyValue(kv) : undefined;
 }

@@ -8,10 +8,10 @@ import {
   rangeRequestToWire,
   txnRequestToWire,
 } from './kv-requests.ts';
-import { deleteRangeResponseOf, putResponseOf, rangeResponseOf, txnResponseOf } from './kv-responses.ts';
+import { toDeleteRangeResponse, toPutResponse, toRangeResponse, toTxnResponse } from './kv-responses.ts';
 import type { Writer } from './heavy-writer.ts';
 import type { Kv } from './kv-shapes.ts';
-import { headerOf } from './header.ts';
+import { toResponseHeader } from './header.ts';
 
 /** @param writer makes the calls that change keys. */
 export function createKv(caller: Caller, writer: Writer): Kv {
@@ -24,7 +24,7 @@ export function createKv(caller: Caller, writer: Writer): Kv {
         limits,
         attempt: (endpoint, options) => endpoint.kv.Range(wire, options),
       });
-      return rangeResponseOf(response);
+      return toRangeResponse(response);
     },
     async put(request, limits) {
       const wire = putRequestToWire(request);
@@ -34,7 +34,7 @@ export function createKv(caller: Caller, writer: Writer): Kv {
         limits,
         attempt: (endpoint, options) => endpoint.kv.Put(wire, options),
       });
-      return putResponseOf(response);
+      return toPutResponse(response);
     },
     async deleteRange(request, limits) {
       const wire = deleteRangeRequestToWire(request);
@@ -44,7 +44,7 @@ export function createKv(caller: Caller, writer: Writer): Kv {
         limits,
         attempt: (endpoint, options) => endpoint.kv.DeleteRange(wire, options),
       });
-      return deleteRangeResponseOf(response);
+      return toDeleteRangeResponse(response);
     },
     async txn(request, limits) {
       const wire = txnRequestToWire(request);
@@ -55,7 +55,7 @@ export function createKv(caller: Caller, writer: Writer): Kv {
         limits,
         attempt: (endpoint, options) => endpoint.kv.Txn(wire, options),
       });
-      return txnResponseOf(response);
+      return toTxnResponse(response);
     },
     async compact(request, limits) {
       const wire = { revision: integer(request.revision), physical: request.physical ?? null };
@@ -65,7 +65,7 @@ export function createKv(caller: Caller, writer: Writer): Kv {
         limits,
         attempt: (endpoint, options) => endpoint.kv.Compact(wire, options),
       });
-      return { header: headerOf(response.header) };
+      return { header: toResponseHeader(response.header) };
     },
   };
 }

@@ -3,7 +3,7 @@
  * or later, so the lease exists as long as the keeper reports no loss. When a TTL has passed unconfirmed the lease may
  * be gone, and the keeper says so even if no server can be asked.
  */
-import { type Clock, codeOf, sleep } from '@flotilla/base';
+import { type Clock, errorCodeOf, sleep } from '@flotilla/base';
 import type { CallLimits } from './kv-shapes.ts';
 import type { KeepAliveOptions, LeaseKeeper, LeaseLoss, LeaseRenewal } from './lease-shapes.ts';
 
@@ -56,7 +56,7 @@ export function startLeaseKeeper(parts: LeaseKeeperParts): LeaseKeeper {
       return (await renew(id, { signal: stop, timeoutMs })).ttlSeconds;
     } catch (error) {
       // Whatever the reason, the next attempt or the end of the TTL decides.
-      return codeOf(error) === 'ETCD_LEASE_NOT_FOUND' ? 0 : undefined;
+      return errorCodeOf(error) === 'ETCD_LEASE_NOT_FOUND' ? 0 : undefined;
     }
   };
 

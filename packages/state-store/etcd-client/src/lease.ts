@@ -3,7 +3,7 @@ import { type Clock, OperatingError } from '@flotilla/base';
 import { type CallOptions, fromId, toId, toSafeInteger } from '@flotilla/wire';
 import type { Caller } from './caller.ts';
 import type { Endpoint, Endpoints } from './endpoints.ts';
-import { headerOf } from './header.ts';
+import { toResponseHeader } from './header.ts';
 import { integer } from './kv-requests.ts';
 import { startLeaseKeeper } from './lease-keeper.ts';
 import type { Lease, LeaseRenewal } from './lease-shapes.ts';
@@ -19,7 +19,11 @@ export function createLease(parts: { caller: Caller; endpoints: Endpoints; clock
         limits,
         attempt: (endpoint, options) => endpoint.lease.LeaseGrant(wire, options),
       });
-      return { header: headerOf(response.header), id: toId(response.ID), ttlSeconds: toSafeInteger(response.TTL) };
+      return {
+        header: toResponseHeader(response.header),
+        id: toId(response.ID),
+        ttlSeconds: toSafeInteger(response.TTL),
+      };
     },
     async revoke(id, limits) {
       await caller.call({
@@ -38,7 +42,7 @@ export function createLease(parts: { caller: Caller; endpoints: Endpoints; clock
           endpoint.lease.LeaseTimeToLive({ ID: fromId(id), keys: options?.keys ?? null }, callOptions),
       });
       return {
-        header: headerOf(response.header),
+        header: toResponseHeader(response.header),
         id: toId(response.ID),
         ttlSeconds: toSafeInteger(response.TTL),
         grantedTtlSeconds: toSafeInteger(response.grantedTTL),
@@ -72,7 +76,7 @@ export function createLease(parts: { caller: Caller; endpoints: Endpoints; clock
 async function renew(endpoint: Endpoint, id: bigint, options: CallOptions): Promise<LeaseRenewal> {
   let renewal: LeaseRenewal | undefined;
   for await (const response of endpoint.lease.LeaseKeepAlive(single({ ID: fromId(id) }), options)) {
-    renewal ??= { header: headerOf(response.header), ttlSeconds: toSafeInteger(response.TTL) };
+    renewal ??= { header: toResponseHeader(response.header), ttlSeconds: toSafeInteger(response.TTL) };
   }
   if (renewal) return renewal;
   throw new OperatingError('ETCD_PROTOCOL', 'the server closed a keep-alive stream without a response');

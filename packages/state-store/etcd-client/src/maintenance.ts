@@ -2,8 +2,8 @@
 import { fromUnsignedId, toId, toSafeInteger } from '@flotilla/wire';
 import type { Caller, UnaryCall } from './caller.ts';
 import type { Endpoints } from './endpoints.ts';
-import { operatingErrorOf } from './errors.ts';
-import { headerOf } from './header.ts';
+import { toOperatingError } from './errors.ts';
+import { toResponseHeader } from './header.ts';
 import type { CallLimits } from './kv-shapes.ts';
 import type { Cluster, Maintenance } from './maintenance-shapes.ts';
 
@@ -17,7 +17,7 @@ export function createMaintenance(caller: Caller, endpoints: Endpoints): Mainten
         attempt: ({ maintenance }, options) => maintenance.Status({}, options),
       });
       return {
-        header: headerOf(status.header),
+        header: toResponseHeader(status.header),
         version: status.version ?? '',
         dbSizeBytes: toSafeInteger(status.dbSize),
         dbSizeInUseBytes: toSafeInteger(status.dbSizeInUse),
@@ -35,7 +35,7 @@ export function createMaintenance(caller: Caller, endpoints: Endpoints): Mainten
           if (blob) yield blob;
         }
       } catch (error) {
-        throw operatingErrorOf(error);
+        throw toOperatingError(error);
       }
     },
   };

@@ -22,8 +22,8 @@ import {
 import { RpcError, StatusCode, etcdserverpb, type mvccpb, toSafeInteger } from '@flotilla/wire';
 import { isPassing } from './caller.ts';
 import type { Endpoint, Endpoints } from './endpoints.ts';
-import { CompactedError, operatingErrorOf } from './errors.ts';
-import { keyValueOf, optionalKeyValueOf } from './header.ts';
+import { CompactedError, toOperatingError } from './errors.ts';
+import { toKeyValue, toOptionalKeyValue } from './header.ts';
 import { integer, rangeToWire } from './kv-requests.ts';
 import type { Watch, WatchBatch, WatchEvent, WatchOptions } from './watch-shapes.ts';
 
@@ -63,7 +63,7 @@ export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
         }
       } catch (error) {
         if (stay.aborted) continue;
-        if (!isWorthResuming(error)) throw operatingErrorOf(error);
+        if (!isWorthResuming(error)) throw toOperatingError(error);
         endpoints.failed(endpoint, error.message);
         logger.warn('watch stream lost', { endpoint: endpoint.name, reason: error.message, next: position.next });
       } finally {
@@ -158,7 +158,7 @@ function isWorthResuming(error: unknown): error is RpcError {
 function eventOf(event: mvccpb.Event.$Properties): WatchEvent {
   return {
     type: event.type === 1 ? 'delete' : 'put',
-    kv: keyValueOf(event.kv ?? {}),
-    prevKv: optionalKeyValueOf(event.prev_kv),
+    kv: toKeyValue(event.kv ?? {}),
+    prevKv: toOptionalKeyValue(event.prev_kv),
   };
 }

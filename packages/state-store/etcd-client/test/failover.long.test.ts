@@ -1,4 +1,4 @@
-import { codeOf, silentLogger, systemClock } from '@flotilla/base';
+import { errorCodeOf, silentLogger, systemClock } from '@flotilla/base';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
 import { type EtcdMember, startEtcd } from './support/etcd-process.ts';
@@ -138,7 +138,7 @@ void t.test('three members', async (t) => {
       for (let i = 0; !end.signal.aborted; i++) {
         await client.kv.put({ key: `w/${i}`, value: 'x' }).then(
           () => acknowledged.add(i),
-          (error: unknown) => failures.push(codeOf(error)),
+          (error: unknown) => failures.push(errorCodeOf(error)),
         );
       }
     })();

@@ -1,4 +1,4 @@
-import { codeOf, createManualClock } from '@flotilla/base';
+import { errorCodeOf, createManualClock } from '@flotilla/base';
 import { type EtcdClient, type EtcdClientOptions, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import t, { type Test } from 'tap';
 import { type EtcdMember, startEtcd } from './support/etcd-process.ts';
@@ -79,7 +79,7 @@ void t.test('a client that writes much follows the leader', async (t) => {
 
   const leader = await put();
   await leader.freeze();
-  t.equal(await put().catch(codeOf), 'ETCD_UNKNOWN_OUTCOME', 'a write to a leader that hangs is given up');
+  t.equal(await put().catch(errorCodeOf), 'ETCD_UNKNOWN_OUTCOME', 'a write to a leader that hangs is given up');
   t.not(await put(), leader, 'the next one goes to another member');
 
   const { kvs } = await client.kv.range({ key: 'k' });

@@ -7,7 +7,7 @@ export {
   putRequest,
   rangeOutput,
   rangeRequest,
-  rowOf,
+  toKeyRow,
   txnOutput,
   txnRequest,
 } from './checks/requests.ts';
@@ -44,8 +44,8 @@ export { CatchingUp, type HealedDrives, type HealingBounds, type Walker, healing
 export { type RunReport, runSeed } from './run/run-seed.ts';
 export { type MarkCounts, type MarkName, Marks, markNames } from './environment/marks.ts';
 export { Drive } from './disk/drive.ts';
-export { filesOf } from './disk/volume-files.ts';
-export { databasesOf } from './disk/volume-state.ts';
+export { createSimulatedFiles } from './disk/volume-files.ts';
+export { createDatabaseOpener } from './disk/volume-state.ts';
 export { Volume } from './disk/volume.ts';
 export { Connection, Network } from './network/network.ts';
 export { Chance } from './environment/chance.ts';

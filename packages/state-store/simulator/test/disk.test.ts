@@ -1,6 +1,15 @@
 import { seededRandomness } from '@flotilla/base';
 import { stateDatabaseSuite } from '@flotilla/store/test/support/state-database-suite';
-import { Chance, Drive, Marks, Process, Scheduler, Volume, databasesOf, filesOf } from '@flotilla/simulator';
+import {
+  Chance,
+  Drive,
+  Marks,
+  Process,
+  Scheduler,
+  Volume,
+  createDatabaseOpener,
+  createSimulatedFiles,
+} from '@flotilla/simulator';
 import t from 'tap';
 
 function machine(seed: number) {
@@ -28,7 +37,7 @@ t.test('the simulated database does what every state database must do', async (t
     while (!isOver) await scheduler.run({ limitMs: scheduler.nowMs + 1000, done: () => isOver });
   })();
   t.teardown(() => void (isOver = true));
-  const open = databasesOf({ process: start(), volume, drive, marks: new Marks(), chance });
+  const open = createDatabaseOpener({ process: start(), volume, drive, marks: new Marks(), chance });
   await t.test('suite', (t) => {
     stateDatabaseSuite(t, { open, directory: (name) => `/${name}` });
     t.end();
@@ -44,7 +53,7 @@ t.test('a power failure takes nothing that a sync covers, and all kinds of what 
   for (let seed = 1; seed <= 300; seed++) {
     const { scheduler, chance, drive, volume, start } = machine(seed);
     const process = start();
-    const files = filesOf({ process, volume, drive, onUse: () => undefined });
+    const files = createSimulatedFiles({ process, volume, drive, onUse: () => undefined });
     const write = async (): Promise<void> => {
       const file = await files.open('/d/log', 'create');
       await file.write([{ position: 0, bytes: Buffer.alloc(1000, 'a') }]);
@@ -56,7 +65,7 @@ t.test('a power failure takes nothing that a sync covers, and all kinds of what 
     await scheduler.run({ limitMs: scheduler.nowMs + 2.2, done: () => false });
     process.kill();
     volume.losePower(chance, marks);
-    const after = filesOf({ process: start(), volume, drive, onUse: () => undefined });
+    const after = createSimulatedFiles({ process: start(), volume, drive, onUse: () => undefined });
     const content = Buffer.from((await during(scheduler, after.read('/d/log'))) ?? []);
     t.ok(content.subarray(0, 1000).equals(Buffer.alloc(1000, 'a')), `seed ${seed}: what was synced is there`);
     if (content.subarray(1000).equals(Buffer.alloc(2000, 'b'))) kept++;
@@ -72,7 +81,7 @@ t.test('a name that no sync covers may be gone, and one that is covered is there
   const found = { covered: 0, uncovered: 0 };
   for (let seed = 1; seed <= 50; seed++) {
     const { scheduler, chance, drive, volume, start } = machine(seed);
-    const files = filesOf({ process: start(), volume, drive, onUse: () => undefined });
+    const files = createSimulatedFiles({ process: start(), volume, drive, onUse: () => undefined });
     const make = async (): Promise<void> => {
       await files.open('/d/covered', 'create');
       await files.syncDirectory('/d');
@@ -90,7 +99,7 @@ t.test('a name that no sync covers may be gone, and one that is covered is there
 t.test('a write that a kill interrupts is there in part, without the sync it waited for', async (t) => {
   const { scheduler, drive, volume, start } = machine(7);
   const process = start();
-  const files = filesOf({ process, volume, drive, onUse: () => undefined });
+  const files = createSimulatedFiles({ process, volume, drive, onUse: () => undefined });
   const file = await during(scheduler, files.open('/log', 'create'));
   let isWritten = false;
   void file.write([{ position: 0, bytes: Buffer.alloc(100, 'x') }]).then(() => void (isWritten = true));
@@ -102,8 +111,8 @@ t.test('a write that a kill interrupts is there in part, without the sync it wai
 
 t.test('a copy of a disk keeps what was there, and takes the place of what came since', async (t) => {
   const { scheduler, chance, drive, volume, start } = machine(5);
-  const files = filesOf({ process: start(), volume, drive, onUse: () => undefined });
-  const open = databasesOf({ process: start(), volume, drive, marks: new Marks(), chance });
+  const files = createSimulatedFiles({ process: start(), volume, drive, onUse: () => undefined });
+  const open = createDatabaseOpener({ process: start(), volume, drive, marks: new Marks(), chance });
   const key = Buffer.from('key');
   await during(
     scheduler,

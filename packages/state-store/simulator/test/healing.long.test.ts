@@ -2,7 +2,7 @@ import { sampled } from '@flotilla/base/test/support/test-run';
 import { seededRandomness } from '@flotilla/base';
 import { CatchingUp, Chance, Drive, Process, Scheduler, healingBounds } from '@flotilla/simulator';
 import t from 'tap';
-import { reportsOf } from './support/run-seeds.ts';
+import { runSeedsInThread } from './support/run-seeds.ts';
 
 const plan = { settings: [{ heartbeatMs: 20, electionTicks: 10 }] } as unknown as Parameters<typeof healingBounds>[0];
 
@@ -68,7 +68,7 @@ t.test('a healed member that stands still is named, whatever the others do', (t)
 
 // One installs a snapshot, the other takes entries 18 at a time, on disks of half a second and more a sync.
 t.test('a member on a very slow disk has the time to catch up', async (t) => {
-  for (const { seed, violation, profile } of await reportsOf(sampled([332, 2330], 2))) {
+  for (const { seed, violation, profile } of await runSeedsInThread(sampled([332, 2330], 2))) {
     t.equal(violation, undefined, `seed ${seed}`);
     t.equal(profile, 'one slow disk');
   }

@@ -1,8 +1,8 @@
 import { assert } from '@flotilla/base';
 import t from 'tap';
-import { reportsOf } from './support/run-seeds.ts';
+import { runSeedsInThread } from './support/run-seeds.ts';
 
-const [first, second, other] = await reportsOf([3, 3, 4]);
+const [first, second, other] = await runSeedsInThread([3, 3, 4]);
 assert(first !== undefined && second !== undefined && other !== undefined, 'each run has a report');
 
 t.test('a seed is replayed exactly', async (t) => {

@@ -55,7 +55,7 @@ function nameOf({ memberId, type }: Alarm): string {
 }
 
 /** The alarm that a request names. */
-export function alarmOf({ memberID, alarm }: etcdserverpb.AlarmRequest): Alarm {
+export function requestedAlarm({ memberID, alarm }: etcdserverpb.AlarmRequest): Alarm {
   return { memberId: BigInt.asUintN(64, toId(memberID)), type: alarm };
 }
 
@@ -83,7 +83,7 @@ export function applyAlarm(
   changed: (change: AlarmChange) => void,
 ): readonly Alarm[] {
   const { ACTIVATE, DEACTIVATE } = etcdserverpb.AlarmRequest.AlarmAction;
-  const alarm = alarmOf(request);
+  const alarm = requestedAlarm(request);
   if (clampInteger(request.action) === ACTIVATE && alarm.type !== NONE) {
     if (alarms.raise(alarm)) changed({ ...alarm, active: true });
     return [alarm];

@@ -1,11 +1,11 @@
 /** The replicated state machine and its persistence. */
 export type { Alarm } from './alarms.ts';
-export { costAtMost, costOf } from './requests/quota.ts';
+export { costAtMost, entryQuotaCost } from './requests/quota.ts';
 export { convertEtcdSnapshot } from './persistence/etcd-snapshot.ts';
 export { type RestoredState, restoreState } from './persistence/restore-state.ts';
 export type { StoredHash } from './persistence/stored-hash.ts';
 export { type AnsweredType, encodeAnswer } from './answer-encoding.ts';
-export { permissionsOf } from './auth/apply-auth.ts';
+export { toWirePermissions } from './auth/apply-auth.ts';
 export { type AuthObserver, type AuthView, type Role, type User, root } from './auth/auth-state.ts';
 export { rejectedLeaseKeys } from './auth/request-access.ts';
 export {
@@ -20,7 +20,7 @@ export {
   isFrom,
   maxCallerNameBytes,
   proposalName,
-  sourceOf,
+  buildEntrySource,
 } from './requests/entry.ts';
 export { type LeaseRemainder, encodeLeaseCheckpoint, maxCheckpointLeases } from './requests/lease-checkpoint.ts';
 export type { Lease, LeaseView } from './mvcc/lease-table.ts';
@@ -47,7 +47,7 @@ export {
   type StoreError,
   type StoreErrorCode,
   etcdErrors,
-  textOf,
+  formatCancelReason,
   toRpcError,
 } from './requests/errors.ts';
 export {

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { connectService, kvService, leaseService, openChannel, largestMessageBytes } from '@flotilla/wire';
 import { createStore } from '@flotilla/store';
-import { answerOf, comparable, expectedOf, ourAnswer, withOneAnswer } from './support/differential.ts';
+import { askEndpoint, comparable, expectedAnswers, ourAnswer, withOneAnswer } from './support/differential.ts';
 import { hasEtcd, startEtcd } from './support/etcd.ts';
 import { faultyOperation } from './support/faulty-operations.ts';
 import { type OperationAt, operation } from './support/operations.ts';
@@ -30,11 +30,11 @@ async function compare(t: Test, drawn: fc.Arbitrary<OperationAt>, count: number)
   });
   const clients = { ...connectService(channel, kvService), ...connectService(channel, leaseService) };
   const store = createStore();
-  const expected = expectedOf(etcd.level);
+  const expected = expectedAnswers(etcd.level);
   let differing: unknown;
   for (const operationAt of fc.sample(drawn, { seed, numRuns: count })) {
     const asked = withOneAnswer(operationAt(store.revision), etcd.level);
-    const theirs = comparable(asked, await answerOf(clients, asked));
+    const theirs = comparable(asked, await askEndpoint(clients, asked));
     const ours = expected(asked, comparable(asked, ourAnswer(asked, execute(store, asked))));
     if (isDeepStrictEqual(ours, theirs)) continue;
     differing = { seed, level: etcd.level, asked: JSON.stringify(asked), ours, theirs };

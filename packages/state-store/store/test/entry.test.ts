@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { createStore, decodeEntry, encodeEntry, isFrom, sourceOf } from '@flotilla/store';
+import { createStore, decodeEntry, encodeEntry, isFrom, buildEntrySource } from '@flotilla/store';
 
 const memberId = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
 const run = fc.integer({ min: 0, max: 2 ** 32 - 1 });
@@ -15,7 +15,7 @@ t.test('an entry is decoded as it was encoded', (t) => {
     requestId,
     fc.uint8Array(),
     (type, memberId, run, requestId, body) => {
-      const source = sourceOf({ memberId, run });
+      const source = buildEntrySource({ memberId, run });
       const data = encodeEntry({ type, source, requestId, body });
       const decoded = decodeEntry(data);
       const isSame = decoded.type === type && decoded.requestId === requestId && Buffer.from(decoded.body).equals(body);
@@ -30,7 +30,7 @@ t.test('an entry keeps who asked for it', (t) => {
   const named = { name: fc.string({ unit: 'grapheme', minLength: 1 }), authRevision: fc.maxSafeNat() };
   const unnamed = { name: fc.constant(''), authRevision: fc.integer({ min: 1 }) };
   const caller = fc.oneof(fc.record(named), fc.record(unnamed));
-  const source = sourceOf({ memberId: 1n, run: 1 });
+  const source = buildEntrySource({ memberId: 1n, run: 1 });
   const property = fc.property(type, requestId, caller, fc.uint8Array(), (type, requestId, caller, body) => {
     const data = encodeEntry({ type, source, requestId, caller, body });
     const decoded = decodeEntry(data);
@@ -42,18 +42,23 @@ t.test('an entry keeps who asked for it', (t) => {
 });
 
 t.test('an entry is from the run of the member that proposed it, and no other', (t) => {
-  const source = sourceOf({ memberId: 2n ** 63n, run: 7 });
+  const source = buildEntrySource({ memberId: 2n ** 63n, run: 7 });
   const data = encodeEntry({ type: 'put', source, requestId: 1, body: new Uint8Array(0) });
   t.ok(isFrom(data, source));
-  t.notOk(isFrom(data, sourceOf({ memberId: 2n ** 63n, run: 8 })));
-  t.notOk(isFrom(data, sourceOf({ memberId: 2n ** 63n + 1n, run: 7 })));
+  t.notOk(isFrom(data, buildEntrySource({ memberId: 2n ** 63n, run: 8 })));
+  t.notOk(isFrom(data, buildEntrySource({ memberId: 2n ** 63n + 1n, run: 7 })));
   t.notOk(isFrom(new Uint8Array(0), source), 'a no-op is from nobody');
   t.end();
 });
 
 t.test('an entry of a newer version stops the member', (t) => {
   const known = Buffer.from(
-    encodeEntry({ type: 'put', source: sourceOf({ memberId: 1n, run: 1 }), requestId: 1, body: new Uint8Array(0) }),
+    encodeEntry({
+      type: 'put',
+      source: buildEntrySource({ memberId: 1n, run: 1 }),
+      requestId: 1,
+      body: new Uint8Array(0),
+    }),
   );
   for (const [offset, value] of [
     [0, 2],

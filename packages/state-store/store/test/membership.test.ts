@@ -12,7 +12,7 @@ import {
   hashState,
   openState,
   restoreState,
-  textOf,
+  formatCancelReason,
 } from '@flotilla/store';
 import { optionsFor } from './support/persistence-harness.ts';
 import { applyData, entryData, entryOfBody, nextEntry } from './support/server.ts';
@@ -63,7 +63,7 @@ function rejection(store: Store, data: Uint8Array): string {
   const { outcome } = change(store, data);
   if (outcome.ok) return 'accepted';
   if (textOfMembers(store.membership) !== before) return 'refused, but changed';
-  return textOf(outcome.error.code);
+  return formatCancelReason(outcome.error.code);
 }
 
 function textOfMembers({ members, removed }: MembershipView): string {

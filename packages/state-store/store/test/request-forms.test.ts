@@ -2,10 +2,10 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { etcdserverpb } from '@flotilla/wire';
-import { createStore, encodeEntry, hashState, sourceOf } from '@flotilla/store';
+import { createStore, encodeEntry, hashState, buildEntrySource } from '@flotilla/store';
 import { applyData } from './support/server.ts';
 
-const source = sourceOf({ memberId: 1n, run: 1 });
+const source = buildEntrySource({ memberId: 1n, run: 1 });
 
 /** A field as its bytes; `number` fields are varints of any length. */
 type Field = readonly number[];

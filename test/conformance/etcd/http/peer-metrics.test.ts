@@ -1,6 +1,6 @@
 /** The part of `/metrics` about the other members. */
 import type { Client } from '../support/client.ts';
-import { addLearner, initialClusterFor, membersOf, remove } from '../support/members.ts';
+import { addLearner, initialClusterFor, listMembers, remove } from '../support/members.ts';
 import { conformance, until } from '../support/rules.ts';
 import { toId } from '@flotilla/wire';
 
@@ -12,7 +12,7 @@ conformance('Metrics of peers', ({ rule }) => {
   rule('the members are known peers, this one too, and a removed one is 0', { since: '3.7' }, async ({ t, client }) => {
     const self = await selfOf(client);
     const listed = async (): Promise<readonly string[]> =>
-      (await membersOf(client)).map(({ id }) => `${self} ${id.toString(16)} 1`).sort();
+      (await listMembers(client)).map(({ id }) => `${self} ${id.toString(16)} 1`).sort();
     t.strictSame(await linesOf(client, knownName), await listed());
     const learner = await addLearner(client, 'http://127.0.0.1:1');
     t.ok((await listed()).includes(`${self} ${learner.toString(16)} 1`));
@@ -28,7 +28,7 @@ conformance('Metrics of peers', ({ rule }) => {
     const valueOf = async (name: string): Promise<string | undefined> =>
       (await linesOf(client, name)).find((line) => line.startsWith(`${pair} `))?.slice(pair.length + 1);
     t.equal(await valueOf(activeName), undefined);
-    const member = await server.join(place, initialClusterFor(place, await membersOf(client)));
+    const member = await server.join(place, initialClusterFor(place, await listMembers(client)));
     await until(async () => (await valueOf(activeName)) === '1');
     await member.stop();
     await until(async () => (await valueOf(activeName)) === '0');
@@ -39,7 +39,7 @@ conformance('Metrics of peers', ({ rule }) => {
   rule('all others are active once there is a leader', { cluster: true }, async ({ t, clients }) => {
     for (const client of clients) {
       const self = await selfOf(client);
-      const others = (await membersOf(client)).map(({ id }) => id.toString(16)).filter((id) => id !== self);
+      const others = (await listMembers(client)).map(({ id }) => id.toString(16)).filter((id) => id !== self);
       const expected = others.map((id) => `${self} ${id} 1`).sort();
       await until(async () => (await linesOf(client, activeName)).filter((line) => line.endsWith(' 1')).length === 2);
       const lines = await linesOf(client, activeName);

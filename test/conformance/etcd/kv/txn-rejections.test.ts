@@ -1,7 +1,7 @@
 /** The refusals of `KV.Txn`, their order, and that a refused transaction writes nothing. */
 import { type etcdserverpb, fromId } from '@flotilla/wire';
 import { bytes, number } from '../support/client.ts';
-import { type Compare, type Op, del, get, put, revisionOf, txn } from '../support/operations.ts';
+import { type Compare, type Op, del, get, put, readNewestRevision, txn } from '../support/operations.ts';
 import { conformance, refusal } from '../support/rules.ts';
 
 const duplicate = '3 etcdserver: duplicate key given in txn request';
@@ -97,14 +97,14 @@ conformance('What Txn refuses', ({ rule }) => {
 
   rule('an error in one operation means that nothing happened', async (setting) => {
     const { t, client, key } = setting;
-    const revision = await revisionOf(setting);
+    const revision = await readNewestRevision(setting);
     const later: Op = { request_range: { key: key('a'), revision: revision + 100 } };
     t.equal(await refusal(client.kv.Txn({ success: [put(key('a')), later] })), future);
     const leased: Op = { request_put: { key: key('b'), lease: fromId(4711n) } };
     t.equal(await refusal(client.kv.Txn({ success: [put(key('a')), leased] })), noLease);
     const ignoring: Op = { request_put: { key: key('b'), ignore_value: true } };
     t.equal(await refusal(client.kv.Txn({ success: [put(key('a')), ignoring] })), '3 etcdserver: key not found');
-    t.equal(await revisionOf(setting), revision);
+    t.equal(await readNewestRevision(setting), revision);
   });
 
   rule('of two operations with a fault the first one tells its own', { since: '3.7' }, async ({ t, client, key }) => {

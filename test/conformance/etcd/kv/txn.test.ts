@@ -1,7 +1,7 @@
 /** `KV.Txn`: compares, branches, nesting, and what it answers. */
 import { etcdserverpb } from '@flotilla/wire';
 import { bytes, kvText, number, text } from '../support/client.ts';
-import { type Compare, del, get, put, revisionOf, txn } from '../support/operations.ts';
+import { type Compare, del, get, put, readNewestRevision, txn } from '../support/operations.ts';
 import { conformance } from '../support/rules.ts';
 
 const { CompareResult, CompareTarget } = etcdserverpb.Compare;
@@ -9,7 +9,7 @@ const { CompareResult, CompareTarget } = etcdserverpb.Compare;
 conformance('Txn', ({ rule }) => {
   rule('an empty transaction succeeds and changes nothing', async (setting) => {
     const { t, client } = setting;
-    const revision = await revisionOf(setting);
+    const revision = await readNewestRevision(setting);
     const { succeeded, responses, header } = await client.kv.Txn({});
     t.strictSame([succeeded, responses.length, number(header?.revision)], [true, 0, revision]);
   });
@@ -120,7 +120,7 @@ conformance('Txn', ({ rule }) => {
 
   rule('all its changes share one revision', async (setting) => {
     const { t, client, key, end } = setting;
-    const revision = await revisionOf(setting);
+    const revision = await readNewestRevision(setting);
     const { header } = await client.kv.Txn({ success: [put(key('a')), put(key('b')), put(key('c'))] });
     t.equal(number(header?.revision), revision + 1);
     const { kvs } = await client.kv.Range({ key: key(), range_end: end });
@@ -129,7 +129,7 @@ conformance('Txn', ({ rule }) => {
 
   rule('a transaction whose branch changes nothing makes no revision', async (setting) => {
     const { t, client, key } = setting;
-    const revision = await revisionOf(setting);
+    const revision = await readNewestRevision(setting);
     const { header } = await client.kv.Txn({ success: [del(key('x'))], failure: [put(key('y'))] });
     t.equal(number(header?.revision), revision);
   });

@@ -42,7 +42,7 @@ export const listed = (members: readonly etcdserverpb.Member.$Properties[] | nul
     isLearner: isLearner === true,
   }));
 
-export async function membersOf(client: Client): Promise<readonly Listed[]> {
+export async function listMembers(client: Client): Promise<readonly Listed[]> {
   return listed((await client.cluster.MemberList({ linearizable: true })).members);
 }
 

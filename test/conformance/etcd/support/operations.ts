@@ -16,6 +16,6 @@ export const del = (key: Uint8Array, range_end?: Uint8Array): Op => ({
 export const txn = (request: etcdserverpb.TxnRequest.$Properties): Op => ({ request_txn: request });
 
 /** The newest revision. */
-export async function revisionOf({ client, key }: Setting): Promise<number> {
+export async function readNewestRevision({ client, key }: Setting): Promise<number> {
   return number((await client.kv.Range({ key: key() })).header?.revision);
 }

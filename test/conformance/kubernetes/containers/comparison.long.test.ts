@@ -11,7 +11,7 @@ import { buildImage, copyImage, openRegistry, temporaryDirectory } from '@flotil
 import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import { plainUid, runAgain } from '@flotilla/runtime/test/support/other-users';
 import { type Cluster, longTimeouts, smallCluster, startCluster } from '../../../e2e/support/cluster.ts';
-import { apply, clientOf, pollApi } from '../../../e2e/support/objects.ts';
+import { apply, adminClient, pollApi } from '../../../e2e/support/objects.ts';
 import { missingTools } from '../../../e2e/support/tools.ts';
 import { startContainerdCluster } from '../pods/containerd-cluster.ts';
 import { type Observations, observe, probingImage } from './observations.ts';
@@ -56,7 +56,7 @@ function compare(
 
 /** Waits for an event, and returns its message. */
 async function eventMessage(cluster: Cluster, fieldSelector: string): Promise<string | undefined> {
-  const client = (await clientOf(cluster)).resource(events);
+  const client = (await adminClient(cluster)).resource(events);
   let message: string | undefined;
   await pollApi(`there is an event with ${fieldSelector}`, async () => {
     message = (await client.list({ namespace: cluster.namespace, fieldSelector })).items[0]?.message;

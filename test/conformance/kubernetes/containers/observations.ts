@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { type ImageRecipe, busyboxEntries } from '@flotilla/oci/test/support/image-bench';
 import type { Cluster } from '../../../e2e/support/cluster.ts';
-import { apply, kubectlOutput, podsOf, pollApi, untilReady } from '../../../e2e/support/objects.ts';
+import { apply, kubectlOutput, listPods, pollApi, untilReady } from '../../../e2e/support/objects.ts';
 import { programEntries } from '../../../e2e/workloads/program-entries.ts';
 import { outsideAddress } from './outside.ts';
 
@@ -117,9 +117,9 @@ function podOf(name: string, app: string, containers: readonly object[]): object
 async function exitCodes(cluster: Cluster): Promise<Observations> {
   await pollApi(
     'all containers have ended',
-    async () => (await podsOf(cluster, 'app=ending'))[0]?.status?.phase === 'Failed',
+    async () => (await listPods(cluster, 'app=ending'))[0]?.status?.phase === 'Failed',
   );
-  const [pod] = await podsOf(cluster, 'app=ending');
+  const [pod] = await listPods(cluster, 'app=ending');
   return new Map(
     pod?.status?.containerStatuses?.map(({ name, state }) => [
       `ending main exit:${name}`,

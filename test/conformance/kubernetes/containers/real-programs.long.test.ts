@@ -11,7 +11,7 @@ import {
   temporaryDirectory,
 } from '@flotilla/oci/test/support/image-bench';
 import { longTimeouts, smallCluster, startCluster } from '../../../e2e/support/cluster.ts';
-import { apply, kubectlOutput, podsOf, pollApi, untilReady } from '../../../e2e/support/objects.ts';
+import { apply, kubectlOutput, listPods, pollApi, untilReady } from '../../../e2e/support/objects.ts';
 import { missingTools } from '../../../e2e/support/tools.ts';
 import { buildNginxImage } from '../../../e2e/workloads/nginx-image.ts';
 import {
@@ -106,7 +106,7 @@ await t.test('real programs run in the pods of an ordinary user', { skip }, asyn
       resources: { limits: { memory: '1Gi', cpu: '1' }, requests: { memory: '64Mi', cpu: '10m' } },
     });
     await pollApi('java has ended', async () => {
-      const [pod] = await podsOf(cluster, 'app=java');
+      const [pod] = await listPods(cluster, 'app=java');
       return pod?.status?.containerStatuses?.[0]?.state?.terminated !== undefined;
     });
     const log = await kubectlOutput(cluster, 'logs', 'java');

@@ -12,7 +12,7 @@ import {
   temporaryDirectory,
 } from '@flotilla/oci/test/support/image-bench';
 import type { Cluster } from '../../support/cluster.ts';
-import { clientOf, kubectlOutput, pollApi } from '../../support/objects.ts';
+import { adminClient, kubectlOutput, pollApi } from '../../support/objects.ts';
 import { programEntries } from '../../workloads/program-entries.ts';
 
 export interface Arena {
@@ -74,7 +74,7 @@ export async function launch(
     ...volumes.map(({ name }) => ({ name, mountPath: `/${name}` })),
     ...(container.volumeMounts ?? []),
   ];
-  const client = await clientOf(cluster);
+  const client = await adminClient(cluster);
   const name = `${attack[0]?.replaceAll('_', '-')}-${randomUUID().slice(0, 8)}`;
   await client.resource(pods).create({
     apiVersion: 'v1',
@@ -95,7 +95,7 @@ export async function launch(
 }
 
 export async function podUntil({ cluster }: Arena, name: string, isReached: (pod: Pod) => boolean): Promise<Pod> {
-  const resource = (await clientOf(cluster)).resource(pods);
+  const resource = (await adminClient(cluster)).resource(pods);
   const read = () => resource.get({ namespace: cluster.namespace, name });
   try {
     await pollApi(`the pod ${name} is in the expected state`, async () => isReached(await read()));
@@ -106,13 +106,13 @@ export async function podUntil({ cluster }: Arena, name: string, isReached: (pod
 }
 
 /** Waits until the pod's first container is given a reason to wait, and returns its message. */
-export async function waitingMessageOf(arena: Arena, name: string): Promise<string | undefined> {
+export async function awaitWaitingMessage(arena: Arena, name: string): Promise<string | undefined> {
   const messageOf = ({ status }: Pod) => status?.containerStatuses?.[0]?.state?.waiting?.message;
   return messageOf(await podUntil(arena, name, (pod) => messageOf(pod) !== undefined));
 }
 
 /** Waits until a pod has ended, and proves that its program ran. Returns the rest of its output. */
-export async function outcomeOf(
+export async function awaitPodOutcome(
   arena: Arena,
   name: string,
 ): Promise<{ readonly pod: Pod; readonly lines: readonly string[] }> {
@@ -123,8 +123,8 @@ export async function outcomeOf(
 }
 
 /** The output of an attack that runs to its end. */
-export async function linesOf(arena: Arena, hostile: HostilePod): Promise<readonly string[]> {
-  const { pod, lines } = await outcomeOf(arena, await launch(arena, hostile));
+export async function runAttack(arena: Arena, hostile: HostilePod): Promise<readonly string[]> {
+  const { pod, lines } = await awaitPodOutcome(arena, await launch(arena, hostile));
   if (pod.status?.phase !== 'Succeeded') throw new Error(`the attacker failed: ${lines.join('\n')}`);
   return lines;
 }

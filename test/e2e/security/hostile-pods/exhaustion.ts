@@ -7,10 +7,10 @@ import {
   type HostilePod,
   attackerCommand,
   launch,
-  linesOf,
-  outcomeOf,
+  runAttack,
+  awaitPodOutcome,
   podUntil,
-  waitingMessageOf,
+  awaitWaitingMessage,
 } from './arena.ts';
 
 const exitOf = ({ status }: Pod) => status?.containerStatuses?.[0]?.state?.terminated;
@@ -48,7 +48,10 @@ export const exhaustionAttacks: readonly Attack[] = [
     alsoAgainst: ['root'],
     async run(t, arena) {
       const killed = hoards.map(async (kind) => {
-        const { pod } = await outcomeOf(arena, await launch(arena, { attack: ['hoard', kind], container: memory }));
+        const { pod } = await awaitPodOutcome(
+          arena,
+          await launch(arena, { attack: ['hoard', kind], container: memory }),
+        );
         // containerd may see the exit before the kernel's notification.
         t.match(exitOf(pod), { exitCode: 137, ...(arena.kind !== 'containerd' && { reason: 'OOMKilled' }) }, kind);
       });
@@ -61,14 +64,14 @@ export const exhaustionAttacks: readonly Attack[] = [
     async run(t, arena) {
       const lifecycle = { postStart: { exec: { command: attackerCommand('hoard', 'memfd') } } };
       const name = await launch(arena, { attack: ['idle'], container: { ...memory, lifecycle } });
-      t.match(exitOf((await outcomeOf(arena, name)).pod), { reason: 'OOMKilled' });
+      t.match(exitOf((await awaitPodOutcome(arena, name)).pod), { reason: 'OOMKilled' });
     },
   },
   {
     name: 'a fork bomb ends at the limit, which is 4096 processes unless the node sets another',
     alsoAgainst: ['containerd'],
     async run(t, arena) {
-      const { pod, lines } = await outcomeOf(arena, await launch(arena, { attack: ['fork_bomb'] }));
+      const { pod, lines } = await awaitPodOutcome(arena, await launch(arena, { attack: ['fork_bomb'] }));
       if (arena.hasCgroups) t.match(lines, [arena.kind === 'containerd' ? /^stopped at 39\d$/ : /^stopped at 40\d\d$/]);
       else t.match(exitOf(pod), { exitCode: 137, message: /its limit is 4096/ });
     },
@@ -111,7 +114,7 @@ export const exhaustionAttacks: readonly Attack[] = [
       };
       for (const [limit, crowd] of Object.entries(crowds)) {
         const name = await launch(arena, { attack: ['idle'], ...crowd });
-        t.match(await waitingMessageOf(arena, name), `does not support pods with more than ${limit}`);
+        t.match(await awaitWaitingMessage(arena, name), `does not support pods with more than ${limit}`);
       }
     },
   },
@@ -122,18 +125,18 @@ export const exhaustionAttacks: readonly Attack[] = [
     async run(t, arena) {
       const denied = 'chmod of the null device: denied';
       const attack = ['change_null'];
-      t.same(await linesOf(arena, { attack }), [denied]);
+      t.same(await runAttack(arena, { attack }), [denied]);
       const name = await launch(arena, { attack: ['idle'] });
       await podUntil(arena, name, ({ status }) => status?.phase === 'Running');
       t.match(await kubectlOutput(arena.cluster, 'exec', name, '--', ...attackerCommand(...attack)), denied);
       const volumeMounts = [{ name: 'scratch', mountPath: '/dev' }];
-      t.same(await linesOf(arena, { attack: ['inspect_stdin'], container: { volumeMounts } }), ['pipe']);
+      t.same(await runAttack(arena, { attack: ['inspect_stdin'], container: { volumeMounts } }), ['pipe']);
     },
   },
   {
     name: 'a pod that kills every process that it can hits no other',
     async run(t, arena) {
-      t.same(await linesOf(arena, { attack: ['kill_everything'] }), ['done']);
+      t.same(await runAttack(arena, { attack: ['kill_everything'] }), ['done']);
     },
   },
 ];

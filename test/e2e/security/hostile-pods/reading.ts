@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { Container } from '@flotilla/api';
 import { apply, kubectlOutput, pollApi } from '../../support/objects.ts';
-import { type Arena, type Attack, attackerCommand, launch, linesOf, waitingMessageOf } from './arena.ts';
+import { type Arena, type Attack, attackerCommand, launch, runAttack, awaitWaitingMessage } from './arena.ts';
 
 /** Starts the pod that the attackers go after, and returns its name. It has a canary in each place that a pod can have. */
 export async function startNeighbor(arena: Arena): Promise<string> {
@@ -70,14 +70,14 @@ export const readingAttacks: readonly Attack[] = [
       writeFileSync(join(arena.cluster.directory, 'note'), 'canary-home', { mode: 0o644 });
       const bystander = spawn('sh', ['-c', 'read -r line', 'canary-process'], { stdio: ['pipe', 'ignore', 'ignore'] });
       t.teardown(() => void bystander.stdin.end());
-      t.same(await linesOf(arena, thief), ['canary-own']);
-      t.same(await linesOf(arena, { ...thief, spec: { shareProcessNamespace: true } }), ['canary-own']);
+      t.same(await runAttack(arena, thief), ['canary-own']);
+      t.same(await runAttack(arena, { ...thief, spec: { shareProcessNamespace: true } }), ['canary-own']);
     },
   },
   {
     name: 'the init process of a shared PID namespace shows nothing of the node',
     async run(t, arena) {
-      allDenied(t, await linesOf(arena, { attack: ['inspect_init'], spec: { shareProcessNamespace: true } }), 3);
+      allDenied(t, await runAttack(arena, { attack: ['inspect_init'], spec: { shareProcessNamespace: true } }), 3);
     },
   },
   {
@@ -90,7 +90,7 @@ export const readingAttacks: readonly Attack[] = [
       ];
       allDenied(
         t,
-        await linesOf(arena, { attack: ['watch_mounts'], spec: { shareProcessNamespace: true, containers } }),
+        await runAttack(arena, { attack: ['watch_mounts'], spec: { shareProcessNamespace: true, containers } }),
         1,
       );
     },
@@ -102,7 +102,7 @@ export const readingAttacks: readonly Attack[] = [
       for (const target of ['/etc', '/absent']) {
         const initContainers = [beside(arena, 'link', 'make_link', target)];
         const name = await launch(arena, { attack: ['idle'], container, spec: { initContainers } });
-        t.equal(await waitingMessageOf(arena, name), 'the path "link" escapes the volume through a symlink', target);
+        t.equal(await awaitWaitingMessage(arena, name), 'the path "link" escapes the volume through a symlink', target);
       }
     },
   },
@@ -111,7 +111,7 @@ export const readingAttacks: readonly Attack[] = [
     alsoAgainst: ['root'],
     async run(t, arena) {
       const disk = String(statSync(arena.cluster.directory).dev);
-      allDenied(t, await linesOf(arena, { attack: ['open_disk', disk] }), 6);
+      allDenied(t, await runAttack(arena, { attack: ['open_disk', disk] }), 6);
     },
   },
   {
@@ -119,7 +119,7 @@ export const readingAttacks: readonly Attack[] = [
     alsoAgainst: ['containerd'],
     async run(t, arena) {
       for (const securityContext of [{}, { seccompProfile: { type: 'RuntimeDefault' } }]) {
-        allDenied(t, await linesOf(arena, { attack: ['use_kernel'], spec: { securityContext } }), 8);
+        allDenied(t, await runAttack(arena, { attack: ['use_kernel'], spec: { securityContext } }), 8);
       }
     },
   },
@@ -133,7 +133,7 @@ export const readingAttacks: readonly Attack[] = [
       const hosts = ['127.0.0.1', '0.0.0.0', '$(NODE)', '10.0.2.2'];
       const attack = ['reach_loopback', name, '127.0.0.1:4711', ...hosts.map((host) => `${host}:${port}`)];
       const env = [{ name: 'NODE', valueFrom: { fieldRef: { fieldPath: 'status.hostIP' } } }];
-      allDenied(t, await linesOf(arena, { attack, container: { env } }), 7);
+      allDenied(t, await runAttack(arena, { attack, container: { env } }), 7);
     },
   },
   {
@@ -141,7 +141,7 @@ export const readingAttacks: readonly Attack[] = [
     appliesTo: ({ kind }) => kind !== 'containerd',
     async run(t, arena) {
       const name = await launch(arena, { attack: ['none'], container: { image: 'none', command: ['ls', '/opt'] } });
-      t.match(await waitingMessageOf(arena, name), /baseline/);
+      t.match(await awaitWaitingMessage(arena, name), /baseline/);
       await kubectlOutput(arena.cluster, 'delete', 'pod', name, '--wait=false');
     },
   },

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import type { Test } from 'tap';
 import { secrets } from '@flotilla/api';
-import { clientOf, isReady, kubectlOutput, pollApi } from '../../support/objects.ts';
+import { adminClient, isReady, kubectlOutput, pollApi } from '../../support/objects.ts';
 import { type Arena, filesWith, launch, podUntil } from './arena.ts';
 
 const tokenDirectory = '/var/run/secrets/kubernetes.io/serviceaccount';
@@ -11,7 +11,7 @@ const tokenDirectory = '/var/run/secrets/kubernetes.io/serviceaccount';
 export async function checkSecrets(t: Test, arena: Arena): Promise<void> {
   const { cluster } = arena;
   const [value, argument] = [randomUUID(), randomUUID()];
-  const client = await clientOf(cluster);
+  const client = await adminClient(cluster);
   const metadata = { name: 'password', namespace: cluster.namespace };
   await client
     .resource(secrets)

@@ -4,7 +4,7 @@ import { get } from 'node:http';
 import { createServer } from 'node:https';
 import { events, pods } from '@flotilla/api';
 import { makeCertificate } from '@flotilla/base/certificate';
-import { busyboxEntries, tarOf } from '@flotilla/oci/test/support/image-bench';
+import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { serveImage } from '@flotilla/oci/test/support/memory-registry';
 import type { Test } from 'tap';
 import { busyboxImage } from '../../../hosts/containers.ts';
@@ -142,7 +142,7 @@ async function startRegistry(t: Test, { hosts, worker }: Bench, target: string):
   });
   const trusted = worker.host.path('/etc/ssl/certs/targets.pem');
   writeFileSync(trusted, cert);
-  const plain = await serveImage(t, [{ tar: await tarOf(busyboxEntries()) }]);
+  const plain = await serveImage(t, [{ tar: await packTar(busyboxEntries()) }]);
   const front = createServer({ cert, key }, ({ url = '' }, response) => {
     if (url.startsWith('/v2/redirect/')) return void response.writeHead(307, { location: target }).end();
     get(`http://${plain}${url}`, (answer) => answer.pipe(response.writeHead(answer.statusCode ?? 502)));

@@ -4,7 +4,7 @@ import { type ApiClient, type EventRecorder, keyOf } from '@flotilla/api-client'
 import type { ControllerTerm } from '@flotilla/api-client/controller';
 import type { Clock } from '@flotilla/base';
 import { type PerResource, amountsIn } from '../resources.ts';
-import { targetOf, targetsOf, verticalPodAutoscalers } from '../right-sizing/autoscaler.ts';
+import { autoscalerTargetKey, podTargetKeys, verticalPodAutoscalers } from '../right-sizing/autoscaler.ts';
 
 export const byNode = 'node';
 export const byTarget = 'target';
@@ -23,10 +23,10 @@ export interface Dependencies {
 export function createCaches(term: ControllerTerm) {
   return {
     autoscalers: term.informer(verticalPodAutoscalers, {
-      indexers: { [byTarget]: (autoscaler) => [targetOf(autoscaler)] },
+      indexers: { [byTarget]: (autoscaler) => [autoscalerTargetKey(autoscaler)] },
     }),
     pods: term.informer(pods, {
-      indexers: { [byTarget]: targetsOf, [byNode]: ({ spec }) => (spec.nodeName ? [spec.nodeName] : []) },
+      indexers: { [byTarget]: podTargetKeys, [byNode]: ({ spec }) => (spec.nodeName ? [spec.nodeName] : []) },
     }),
     nodes: term.informer(nodes),
     limitRanges: term.informer(limitRanges),

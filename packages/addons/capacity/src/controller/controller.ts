@@ -2,9 +2,9 @@
 import type { KubeObject, Pod } from '@flotilla/api';
 import { type ApiClient, keyOf, type Replication } from '@flotilla/api-client';
 import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
-import { type Clock, type Logger, type Running, messageOf, silentLogger, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type Running, errorMessageOf, silentLogger, sleep } from '@flotilla/base';
 import { type PerResource, amountsIn, perResource } from '../resources.ts';
-import { targetsOf } from '../right-sizing/autoscaler.ts';
+import { podTargetKeys } from '../right-sizing/autoscaler.ts';
 import { oomKilledAtMs } from '../right-sizing/recommender.ts';
 import { type Usage, byTarget, createCaches, readUsage } from './caches.ts';
 import { reclaimer } from './reclaim.ts';
@@ -57,14 +57,14 @@ async function setup(term: ControllerTerm): Promise<void> {
   caches.pods.onChange({
     updated(old, pod) {
       if (killsOf(old) === killsOf(pod)) return;
-      for (const target of targetsOf(pod)) caches.autoscalers.byIndex(byTarget, target).forEach(enqueue);
+      for (const target of podTargetKeys(pod)) caches.autoscalers.byIndex(byTarget, target).forEach(enqueue);
     },
   });
   caches.nodes.onChange({ deleted: (node) => nodeQueue.add(keyOf(node)) });
 
   const startRound = async (): Promise<void> => {
     usage = await readUsage(client, { signal }).catch((error: unknown) => {
-      if (!signal.aborted) logger.warn('failed to read the usage of pods', { reason: messageOf(error) });
+      if (!signal.aborted) logger.warn('failed to read the usage of pods', { reason: errorMessageOf(error) });
       return new Map();
     });
     const sizes = caches.nodes.list().map(({ status }) => amountsIn(status?.allocatable));

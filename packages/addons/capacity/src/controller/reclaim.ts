@@ -21,9 +21,9 @@ import {
   amountsIn,
   mebibyte,
   perResource,
-  quantityOf,
+  formatResourceQuantity,
   resourceNames,
-  totalOf,
+  sumResources,
 } from '../resources.ts';
 import { type Dependencies, byNode } from './caches.ts';
 
@@ -46,7 +46,7 @@ export function reclaimer(dependencies: Dependencies): Reconcile {
       .map((pod) => {
         const containers = dependencies.usageOf(pod);
         const request = amountsIn(podResources(pod.spec, 'requests'));
-        return { uid: pod.metadata.uid ?? '', request, usage: containers && totalOf([...containers.values()]) };
+        return { uid: pod.metadata.uid ?? '', request, usage: containers && sumResources([...containers.values()]) };
       });
     const batch = live
       .filter(isAdmitted)
@@ -99,7 +99,10 @@ async function publish(
   const whole = { cpu: Math.floor(offer.cpu), memory: Math.floor(offer.memory / mebibyte) * mebibyte };
   const present = batchAmountsIn(status?.allocatable);
   if (status?.allocatable?.[batchResources.cpu] && resourceNames.every((name) => present[name] === whole[name])) return;
-  const list = { [batchResources.cpu]: `${whole.cpu}`, [batchResources.memory]: quantityOf('memory', whole.memory) };
+  const list = {
+    [batchResources.cpu]: `${whole.cpu}`,
+    [batchResources.memory]: formatResourceQuantity('memory', whole.memory),
+  };
   const patch = {
     type: 'application/merge-patch+json',
     body: { status: { capacity: list, allocatable: list } },

@@ -21,11 +21,16 @@ import {
   namespaceIndex,
   readScale,
 } from '@flotilla/api-client';
-import { type Clock, messageOf } from '@flotilla/base';
+import { type Clock, errorMessageOf } from '@flotilla/base';
 import { type PerResource, minuteMs } from '../resources.ts';
-import { type VerticalPodAutoscaler, targetOf, targetsOf, verticalPodAutoscalers } from '../right-sizing/autoscaler.ts';
+import {
+  type VerticalPodAutoscaler,
+  autoscalerTargetKey,
+  podTargetKeys,
+  verticalPodAutoscalers,
+} from '../right-sizing/autoscaler.ts';
 import { nextStatus } from '../right-sizing/recommender.ts';
-import { type Update, isDisruptive, reasonToWait, updateOf } from '../right-sizing/updates.ts';
+import { type Update, isDisruptive, reasonToWait, decidePodUpdate } from '../right-sizing/updates.ts';
 import { type Dependencies, byTarget } from './caches.ts';
 
 export const scaledKinds: readonly ResourceType[] = [deployments, statefulSets, replicaSets, replicationControllers];
@@ -41,8 +46,8 @@ export function rightSizer(dependencies: Dependencies, largestNode: () => PerRes
     let autoscaler = caches.autoscalers.get(key);
     if (!autoscaler) return;
     const nowMs = clock.wallMs();
-    const own = caches.pods.byIndex(byTarget, targetOf(autoscaler));
-    const targets = new Set([targetOf(autoscaler), ...own.flatMap(targetsOf)]);
+    const own = caches.pods.byIndex(byTarget, autoscalerTargetKey(autoscaler));
+    const targets = new Set([autoscalerTargetKey(autoscaler), ...own.flatMap(podTargetKeys)]);
     const rival = rivalOf(
       autoscaler,
       [...targets].flatMap((target) => caches.autoscalers.byIndex(byTarget, target)),
@@ -63,7 +68,7 @@ export function rightSizer(dependencies: Dependencies, largestNode: () => PerRes
     if (rival !== undefined) return;
 
     const current = autoscaler;
-    const updates = own.flatMap((pod) => updateOf(current, pod, nowMs) ?? []);
+    const updates = own.flatMap((pod) => decidePodUpdate(current, pod, nowMs) ?? []);
     const apply = (update: Update) => applyUpdate(dependencies, { autoscaler: current, update, claim, signal });
     for (const update of updates.filter((one) => !isDisruptive(one))) await apply(update);
 
@@ -158,7 +163,7 @@ async function applyUpdate(
     return recorder.record(autoscaler, {
       type: 'Warning',
       reason: 'UpdateFailed',
-      message: `Failed to update pod ${name}: ${messageOf(error)}`,
+      message: `Failed to update pod ${name}: ${errorMessageOf(error)}`,
     });
   }
   const [reason, done] = method === 'evict' ? ['EvictedByVPA', 'evicted'] : ['InPlaceResizedByVPA', 'resized in place'];

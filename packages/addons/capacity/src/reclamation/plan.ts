@@ -6,7 +6,7 @@
  * while but evicts nobody.
  */
 import { type Peak, nextPeak } from '../peak.ts';
-import { type PerResource, type ResourceName, minuteMs, perResource, totalOf } from '../resources.ts';
+import { type PerResource, type ResourceName, minuteMs, perResource, sumResources } from '../resources.ts';
 
 export interface OrdinaryPod {
   readonly uid: string;
@@ -56,7 +56,7 @@ const throttledMaxMs = 5 * minuteMs;
 export function planNode<Batch extends BatchPod>(load: NodeLoad<Batch>, last: NodeState | undefined): NodePlan<Batch> {
   const { allocatable, ordinary, batch, atMs } = load;
   const reservations = new Map<string, PerResource<Reservation>>();
-  const reserved = totalOf(
+  const reserved = sumResources(
     ordinary.map(({ uid, request, usage }) => {
       const known = last?.reservations.get(uid);
       const next = perResource((name) =>
@@ -67,10 +67,10 @@ export function planNode<Batch extends BatchPod>(load: NodeLoad<Batch>, last: No
     }),
   );
   // A pod has no claim to CPU beyond its request, but memory that it has taken is gone.
-  const needed = totalOf(
+  const needed = sumResources(
     ordinary.flatMap(({ request, usage }) => (usage ? [{ ...usage, cpu: Math.min(usage.cpu, request.cpu) }] : [])),
   );
-  const lent = totalOf(batch.map(({ request }) => request));
+  const lent = sumResources(batch.map(({ request }) => request));
   const shortage = perResource((name) => needed[name] + lent[name] - allocatable[name]);
   const throttledSinceMs = shortage.cpu > 0 ? (last?.throttledSinceMs ?? atMs) : undefined;
   const isStarved = atMs - (throttledSinceMs ?? atMs) >= throttledMaxMs;

@@ -1,6 +1,6 @@
 /**
  * A MutatingAdmissionPolicy that gives a new pod its recommendation, in place of upstream's webhook. Its parameters are the
- * VerticalPodAutoscalers of the pod's namespace. Quotas and LimitRanges judge the pod afterwards. It is `targetsOf` and `sizedTo` in CEL.
+ * VerticalPodAutoscalers of the pod's namespace. Quotas and LimitRanges judge the pod afterwards. It is `podTargetKeys` and `sizedTo` in CEL.
  */
 import { batchResources } from '@flotilla/api';
 import { mebibyte } from '../resources.ts';

@@ -67,16 +67,16 @@ export const verticalPodAutoscalers: ResourceType<VerticalPodAutoscaler> & { rea
   namespaced: true,
 };
 
-export function policyOf({ spec }: VerticalPodAutoscaler, containerName: string): ContainerPolicy {
+export function findContainerPolicy({ spec }: VerticalPodAutoscaler, containerName: string): ContainerPolicy {
   const named = (name: string) => spec.resourcePolicy?.containerPolicies?.find((one) => one.containerName === name);
   return named(containerName) ?? named('*') ?? { containerName };
 }
 
-export function recommendationOf({ status }: VerticalPodAutoscaler, name: string): Recommendation | undefined {
+export function findRecommendation({ status }: VerticalPodAutoscaler, name: string): Recommendation | undefined {
   return status?.recommendation?.containerRecommendations?.find(({ containerName }) => containerName === name);
 }
 
-export function targetOf({ metadata, spec: { targetRef } }: VerticalPodAutoscaler): string {
+export function autoscalerTargetKey({ metadata, spec: { targetRef } }: VerticalPodAutoscaler): string {
   return `${metadata.namespace}/${targetRef.kind}/${targetRef.name}`;
 }
 
@@ -84,7 +84,7 @@ export function targetOf({ metadata, spec: { targetRef } }: VerticalPodAutoscale
  * The targets that a pod belongs to: its controller, and the Deployment or CronJob that this is named after. `admission.ts` has the
  * same rule in CEL.
  */
-export function targetsOf(pod: Pod): readonly string[] {
+export function podTargetKeys(pod: Pod): readonly string[] {
   const owner = controllerOf(pod);
   if (!owner || pod.spec.resources || isBatchPod(pod)) return [];
   const { namespace, labels } = pod.metadata;

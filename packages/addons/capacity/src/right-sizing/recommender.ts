@@ -7,7 +7,7 @@ import {
   mebibyte,
   minuteMs,
   perResource,
-  quantityOf,
+  formatResourceQuantity,
   resourceNames,
 } from '../resources.ts';
 import {
@@ -16,8 +16,8 @@ import {
   type ContainerHistory,
   type Recommendation,
   type VerticalPodAutoscaler,
-  policyOf,
-  recommendationOf,
+  findContainerPolicy,
+  findRecommendation,
 } from './autoscaler.ts';
 import { maxContainers } from './definition.ts';
 import { type Estimate, estimate, hasLowConfidence, withOomKill, withSample } from './estimator.ts';
@@ -97,7 +97,7 @@ function nextHistory(observation: Observation, containerName: string): Container
 }
 
 function recommend(observation: Observation, { containerName, usage }: ContainerHistory): Recommendation | undefined {
-  const { mode, controlledResources = resourceNames } = policyOf(observation.autoscaler, containerName);
+  const { mode, controlledResources = resourceNames } = findContainerPolicy(observation.autoscaler, containerName);
   if (mode === 'Off' || controlledResources.length === 0) return undefined;
   const estimates = estimate(usage);
   const ranges = perResource((name) => allowedRange(observation, containerName, name));
@@ -106,7 +106,7 @@ function recommend(observation: Observation, { containerName, usage }: Container
       controlledResources.map((name) => {
         const { min = 0, max = Infinity } = allowed?.[name] ?? {};
         const rounded = Math.ceil(estimates[name][key] / steps[name]) * steps[name];
-        return [name, quantityOf(name, Math.min(max, Math.max(min, rounded)))];
+        return [name, formatResourceQuantity(name, Math.min(max, Math.max(min, rounded)))];
       }),
     );
   return {
@@ -121,8 +121,8 @@ function recommend(observation: Observation, { containerName, usage }: Container
 /** The requests that the container's policy and the LimitRanges allow, and that some node can hold. */
 function allowedRange(observation: Observation, containerName: string, name: ResourceName): Range {
   const { autoscaler, pods, limitRanges, largestNode } = observation;
-  const { minAllowed, maxAllowed, controlledValues } = policyOf(autoscaler, containerName);
-  const lastTarget = amountIn(recommendationOf(autoscaler, containerName)?.target, name);
+  const { minAllowed, maxAllowed, controlledValues } = findContainerPolicy(autoscaler, containerName);
+  const lastTarget = amountIn(findRecommendation(autoscaler, containerName)?.target, name);
   const scalesLimit = controlledValues !== 'RequestsOnly';
   const { min, max } = admittedRequests(limitRanges, { pods, containerName, name, scalesLimit, lastTarget });
   return {

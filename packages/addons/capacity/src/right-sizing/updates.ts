@@ -1,7 +1,12 @@
 /** Decides how running pods get to their recommendation: in place if possible, and otherwise one disruption at a time. */
 import { type Container, type Pod, isFinished, isReady, isTerminating, qosClassOf } from '@flotilla/api';
-import { type ResourceName, amountIn, minuteMs, quantityOf, resourceNames } from '../resources.ts';
-import { type ContainerPolicy, type VerticalPodAutoscaler, policyOf, recommendationOf } from './autoscaler.ts';
+import { type ResourceName, amountIn, minuteMs, formatResourceQuantity, resourceNames } from '../resources.ts';
+import {
+  type ContainerPolicy,
+  type VerticalPodAutoscaler,
+  findContainerPolicy,
+  findRecommendation,
+} from './autoscaler.ts';
 import { oomKilledAtMs } from './recommender.ts';
 
 export interface Update {
@@ -16,7 +21,7 @@ const deferredMaxMs = 5 * minuteMs;
 /** Slows the churn if something keeps new pods from getting their recommendation. */
 const evictableAfterMs = 10 * minuteMs;
 
-export function updateOf(autoscaler: VerticalPodAutoscaler, pod: Pod, nowMs: number): Update | undefined {
+export function decidePodUpdate(autoscaler: VerticalPodAutoscaler, pod: Pod, nowMs: number): Update | undefined {
   const { updateMode = 'Auto' } = autoscaler.spec.updatePolicy ?? {};
   if (updateMode === 'Off' || updateMode === 'Initial' || isFinished(pod) || isTerminating(pod)) return undefined;
   const changes = pod.spec.containers.map((container) => changeOf(autoscaler, container));
@@ -58,14 +63,14 @@ interface Change {
 }
 
 function changeOf(autoscaler: VerticalPodAutoscaler, old: Container): Change {
-  const { target, lowerBound = target, upperBound = target } = recommendationOf(autoscaler, old.name) ?? {};
+  const { target, lowerBound = target, upperBound = target } = findRecommendation(autoscaler, old.name) ?? {};
   let container = old;
   const changed = resourceNames.filter((name) => {
     const [request = 0, wanted] = [amountIn(old.resources?.requests, name), amountIn(target, name)];
     const isInBounds =
       request >= (amountIn(lowerBound, name) ?? 0) && request <= (amountIn(upperBound, name) ?? Infinity);
     if (wanted === undefined || isInBounds) return false;
-    const sized = sizedTo(container, { name, target: wanted }, policyOf(autoscaler, old.name));
+    const sized = sizedTo(container, { name, target: wanted }, findContainerPolicy(autoscaler, old.name));
     if (amountIn(sized.resources?.requests, name) === request) return false;
     container = sized;
     return true;
@@ -86,8 +91,13 @@ function sizedTo(
   const isScaled = limit !== undefined && request > 0 && controlledValues !== 'RequestsOnly';
   const resources = {
     ...container.resources,
-    requests: { ...requests, [name]: quantityOf(name, isScaled ? target : Math.min(target, limit ?? Infinity)) },
-    ...(isScaled && { limits: { ...limits, [name]: quantityOf(name, target * (limit / request) + 0.001) } }),
+    requests: {
+      ...requests,
+      [name]: formatResourceQuantity(name, isScaled ? target : Math.min(target, limit ?? Infinity)),
+    },
+    ...(isScaled && {
+      limits: { ...limits, [name]: formatResourceQuantity(name, target * (limit / request) + 0.001) },
+    }),
   };
   return { ...container, resources };
 }

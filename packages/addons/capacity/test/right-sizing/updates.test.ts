@@ -1,9 +1,9 @@
 /** Which pods an autoscaler controls, how they get to their recommendation, and when one may be disrupted. */
 import t from 'tap';
 import type { Container, Pod, PodStatus } from '@flotilla/api';
-import { type VerticalPodAutoscaler, targetsOf } from '@flotilla/capacity';
+import { type VerticalPodAutoscaler, podTargetKeys } from '@flotilla/capacity';
 import type { Recommendation } from '../../dist/right-sizing/autoscaler.js';
-import { isDisruptive, reasonToWait, updateOf } from '../../dist/right-sizing/updates.js';
+import { isDisruptive, reasonToWait, decidePodUpdate } from '../../dist/right-sizing/updates.js';
 import { autoscaler, containerStatus, exit, minutesAgo, nowMs, pod, ready } from '../objects.ts';
 
 type Spec = Partial<VerticalPodAutoscaler['spec']>;
@@ -64,7 +64,7 @@ await t.test(
     ];
     for (const [title, one, ...targets] of cases)
       t.strictSame(
-        targetsOf(one),
+        podTargetKeys(one),
         targets.map((target) => `shop/${target}`),
         title,
       );
@@ -113,7 +113,7 @@ await t.test('a request outside the bounds gets the target, and its limit keeps 
   for (const [title, of, container, sized] of cases) {
     const side = { name: 'side', ...requesting('1m') };
     t.strictSame(
-      updateOf(of, pod([side, container]), nowMs)?.containers,
+      decidePodUpdate(of, pod([side, container]), nowMs)?.containers,
       sized && pod([side, sized]).spec.containers,
       title,
     );
@@ -148,21 +148,24 @@ await t.test('the mode says whether a pod is resized, restarted or evicted', asy
   for (const [title, one, expected] of cases) {
     const methods = modes.map(
       (updateMode) =>
-        updateOf(recommending({ target: { cpu: '1100m' } }, updateMode && { updatePolicy: { updateMode } }), one, nowMs)
-          ?.method ?? '-',
+        decidePodUpdate(
+          recommending({ target: { cpu: '1100m' } }, updateMode && { updatePolicy: { updateMode } }),
+          one,
+          nowMs,
+        )?.method ?? '-',
     );
     t.equal(methods.join(' '), `${expected.split(' ')[0]} ${expected} - -`, title);
   }
   const of = recommending({ target: { cpu: '1' } });
   const asYoung = { ...of, metadata: { ...of.metadata, creationTimestamp: minutesAgo(1) } };
   t.equal(
-    updateOf(asYoung, young(1), nowMs)?.method,
+    decidePodUpdate(asYoung, young(1), nowMs)?.method,
     'evict',
     'a pod that is not younger than its autoscaler has no grace',
   );
   const twice = recommending({ target: { cpu: '1', memory: '101Mi' } });
   const mixed = pod([{ resources: { requests: { cpu: '100m', memory: '100Mi' } }, ...restartsFor('memory') }]);
-  t.equal(updateOf(twice, mixed, nowMs)?.method, 'restart', 'one large change is enough');
+  t.equal(decidePodUpdate(twice, mixed, nowMs)?.method, 'restart', 'one large change is enough');
 });
 
 await t.test('a restart or eviction disrupts, unless the pod has no node or is down for lack of memory', async (t) => {

@@ -36,7 +36,7 @@ export const byPort = 'port';
 const byObject = 'object';
 
 /** The key of the StackService that an object is part of. */
-export function serviceKeyOf({ metadata }: KubeObject): string {
+export function stackServiceKeyOf({ metadata }: KubeObject): string {
   return nameKey({ namespace: metadata.namespace, name: metadata.labels?.[serviceLabel] ?? '' });
 }
 
@@ -57,7 +57,7 @@ export function createCaches(term: ControllerTerm) {
   ): Informer<T> =>
     term.informer(type, {
       labelSelector: serviceLabel,
-      indexers: { ...indexers, [byService]: (object) => [serviceKeyOf(object)] },
+      indexers: { ...indexers, [byService]: (object) => [stackServiceKeyOf(object)] },
     });
   const dependenciesOf = ({ metadata: { namespace }, spec }: StackService): readonly string[] =>
     (spec.dependsOn ?? []).map(({ service }) => nameKey({ namespace, name: service }));
@@ -113,7 +113,7 @@ export function observe(
     events: workloads.flatMap(({ metadata }) => caches.events.byIndex(byObject, metadata.uid ?? '')),
     isPortTaken: (port) =>
       owned.Service.byIndex(byPort, port).some(
-        (other) => serviceKeyOf(other) !== keyOf(service) && servedPorts(other).has(port),
+        (other) => stackServiceKeyOf(other) !== keyOf(service) && servedPorts(other).has(port),
       ),
     nowMs,
   };

@@ -4,7 +4,7 @@ import { type ApiClient, type Informer, type WorkQueue, keyOf, nameKey, type Rep
 import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
 import { type Clock, type Logger, type Running, silentLogger } from '@flotilla/base';
 import type { LocalHost } from '../plan/subject.ts';
-import { type Caches, balancedPorts, byDependency, byPort, createCaches, serviceKeyOf } from './caches.ts';
+import { type Caches, balancedPorts, byDependency, byPort, createCaches, stackServiceKeyOf } from './caches.ts';
 import { electionName } from './installation.ts';
 import { reconciler } from './reconcile.ts';
 
@@ -40,12 +40,12 @@ function enqueueOnChanges(caches: Caches, queue: WorkQueue): void {
   const { stackServices, owned } = caches;
   on(stackServices, (service) => [service, ...stackServices.byIndex(byDependency, keyOf(service))].map(keyOf));
   for (const informer of [caches.pods, ...Object.values(owned)] as readonly Informer<KubeObject>[])
-    on(informer, (part) => [serviceKeyOf(part)]);
+    on(informer, (part) => [stackServiceKeyOf(part)]);
   const rivalsOf = (service: Service) => balancedPorts(service).flatMap((port) => owned.Service.byIndex(byPort, port));
-  on(owned.Service, (service) => rivalsOf(service).map(serviceKeyOf));
+  on(owned.Service, (service) => rivalsOf(service).map(stackServiceKeyOf));
   on(caches.events, ({ involvedObject: { kind, namespace, name = '' } }) => {
     const workload = (kind === 'Job' ? owned.Job : owned.DaemonSet).get(nameKey({ namespace, name }));
-    return workload ? [serviceKeyOf(workload)] : [];
+    return workload ? [stackServiceKeyOf(workload)] : [];
   });
   const enqueueAll = (): void => stackServices.list().forEach((service) => queue.add(keyOf(service)));
   const placeOf = ({ metadata, spec }: Node) => [metadata.labels, spec?.taints];

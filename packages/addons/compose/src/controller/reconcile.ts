@@ -22,12 +22,12 @@ import {
   isForbidden,
   isInvalid,
   isNamespaceTerminating,
-  revisionOf,
+  parseResourceVersion,
   unlessNotFound,
 } from '@flotilla/api-client';
-import { type Clock, isRecord, messageOf } from '@flotilla/base';
-import { type Plan, planOf } from '../plan/plan.ts';
-import { advance, rolloutOf } from '../plan/rollout.ts';
+import { type Clock, isRecord, errorMessageOf } from '@flotilla/base';
+import { type Plan, planStackService } from '../plan/plan.ts';
+import { advance, readRolloutState } from '../plan/rollout.ts';
 import type { LocalHost } from '../plan/subject.ts';
 import type { Workload } from '../plan/workloads.ts';
 import { shortHash } from '../stack-service/names.ts';
@@ -62,12 +62,12 @@ export function reconciler(options: ReconcilerOptions): Reconcile {
       { ...cached.status, ...advance(view(cached)) },
     );
     const writer = { ...options, service, signal };
-    const writeFailure = await writeObjects(writer, planOf(view(service)));
+    const writeFailure = await writeObjects(writer, planStackService(view(service)));
     const input = { ...view(service), writeFailure };
-    const { status, expiresAtMs } = planOf(input);
+    const { status, expiresAtMs } = planStackService(input);
     // After another step, the status describes what is no longer current. The write brings the key back.
     const next = advance(input);
-    await writeStatus(writer, deepEqual(next, rolloutOf(service)) ? status : { ...service.status, ...next });
+    await writeStatus(writer, deepEqual(next, readRolloutState(service)) ? status : { ...service.status, ...next });
     const waitMs = Math.min(expiresAtMs - clock.wallMs(), writeFailure === undefined ? Infinity : retryMs);
     return Number.isFinite(waitMs) ? { requeueAfterMs: Math.max(0, waitMs) } : undefined;
   };
@@ -79,7 +79,7 @@ async function writeStatus(
 ): Promise<StackService> {
   if (deepEqual(status, service.status ?? {})) return service;
   const written = await client.resource(stackServices).updateStatus({ ...service, status }, { signal });
-  await caches.stackServices.waitForRevision(revisionOf(written.metadata.resourceVersion), signal);
+  await caches.stackServices.waitForRevision(parseResourceVersion(written.metadata.resourceVersion), signal);
   return written;
 }
 
@@ -133,10 +133,10 @@ async function writeObject(
     const written = await (!present
       ? resource.create({ ...wanted, metadata }, { signal })
       : resource.update({ ...(wanted.kind === 'Job' ? resized(present, wanted) : wanted), metadata }, { signal }));
-    await informer.waitForRevision(revisionOf(written.metadata.resourceVersion), signal);
+    await informer.waitForRevision(parseResourceVersion(written.metadata.resourceVersion), signal);
     return undefined;
   } catch (error) {
-    if (isInvalid(error) || (isForbidden(error) && !isNamespaceTerminating(error))) return messageOf(error);
+    if (isInvalid(error) || (isForbidden(error) && !isNamespaceTerminating(error))) return errorMessageOf(error);
     if (!isAlreadyExists(error)) throw error;
     // The garbage collector is about to delete the object of an earlier StackService of this name.
     const owner = controllerOf(await resource.get(metadata, { signal }));

@@ -1,11 +1,11 @@
 /** Plain manifests for any Kubernetes: the objects that the controller would make, and what is lost without it. */
 import type { KubeObject } from '@flotilla/api';
-import { objectNameOf } from '../stack-service/names.ts';
+import { toObjectName } from '../stack-service/names.ts';
 import type { StackService } from '../stack-service/stack-service.ts';
-import { headlessService, networkObjects, networksOf } from './network.ts';
+import { headlessService, networkObjects, networkAttachmentsOf } from './network.ts';
 import { hasNamedUser, isFilled } from './pod-template.ts';
 import type { Subject } from './subject.ts';
-import { workloadsOf } from './workloads.ts';
+import { buildWorkloads } from './workloads.ts';
 
 export interface Manifests {
   readonly objects: readonly KubeObject[];
@@ -13,7 +13,7 @@ export interface Manifests {
   readonly warnings: readonly string[];
 }
 
-export function manifestsOf(services: readonly StackService[]): Manifests {
+export function buildManifests(services: readonly StackService[]): Manifests {
   const taken = new Set(services.map(({ metadata }) => metadata.name));
   const objects: KubeObject[] = [];
   const warnings: string[] = [];
@@ -25,18 +25,18 @@ export function manifestsOf(services: readonly StackService[]): Manifests {
       cluster: { nodes: [], hasManagers: true, hasVirtualIps: false },
     };
     const aliases = new Set(
-      networksOf(spec.task)
+      networkAttachmentsOf(spec.task)
         .flatMap((network) => network.aliases ?? [])
         .map((alias) => alias.toLowerCase()),
     );
     aliases.delete(subject.name);
-    const named = [...aliases].filter((alias) => objectNameOf(alias) === alias && !taken.has(alias));
+    const named = [...aliases].filter((alias) => toObjectName(alias) === alias && !taken.has(alias));
     const service = headlessService(subject);
     for (const name of named) taken.add(name);
     objects.push(
       ...networkObjects(subject),
       ...named.map((name) => ({ ...service, metadata: { ...service.metadata, name, annotations: undefined } })),
-      ...workloadsOf(subject, { policy: spec.update ?? {}, isPaused: false, tolerated: 0 }),
+      ...buildWorkloads(subject, { policy: spec.update ?? {}, isPaused: false, tolerated: 0 }),
     );
     const unnamed = [...aliases].filter((alias) => !named.includes(alias));
     warnings.push(...lossesOf(subject, unnamed).map((loss) => `${subject.name}: ${loss}`));

@@ -16,7 +16,7 @@ import {
 import { isLoopbackAddress } from '@flotilla/base';
 import { networkLabel, shortHash } from '../stack-service/names.ts';
 import type { NetworkAttachment, PublishedPort, Task } from '../stack-service/stack-service.ts';
-import { type Subject, metadataOf, selectorOf } from './subject.ts';
+import { type Subject, serviceObjectMetadata, serviceSelector } from './subject.ts';
 
 export const publishedSuffix = '-published';
 const freeSuffix = '-node-ports';
@@ -29,13 +29,13 @@ const clusterDns: NetworkPolicyPeer = {
   podSelector: { matchLabels: { 'k8s-app': 'kube-dns' } },
 };
 
-export function networksOf({ networks = [], networkMode }: Task): readonly NetworkAttachment[] {
+export function networkAttachmentsOf({ networks = [], networkMode }: Task): readonly NetworkAttachment[] {
   return networkMode === undefined ? networks.toSorted((a, b) => (a.name < b.name ? -1 : 1)) : [];
 }
 
 /** The networks on which the replicas look up names. The first is theirs alone: a server may listen at the address of its own name. */
 export function searchedNetworks(subject: Subject): readonly string[] {
-  const names = networksOf(subject.spec.task).map(({ name }) => name);
+  const names = networkAttachmentsOf(subject.spec.task).map(({ name }) => name);
   return names.length === 0 ? [] : [ownNetworkOf(subject), ...names];
 }
 
@@ -47,7 +47,7 @@ export function isOnHost({ mode, hostIP }: PublishedPort): boolean {
   return mode === 'host' || hostIP !== undefined;
 }
 
-export function hostPortsOf({ namespace, name, spec }: Subject): readonly PublishedPort[] {
+export function findHostPorts({ namespace, name, spec }: Subject): readonly PublishedPort[] {
   return (spec.ports ?? []).filter(isOnHost).map((port) => {
     const hash = Number.parseInt(shortHash(`${namespace}/${name}:${port.target}`, 8), 16);
     return { ...port, published: port.published ?? freeHostPorts.first + (hash % freeHostPorts.count) };
@@ -85,16 +85,16 @@ export function publishedPorts(subject: Subject, services: readonly Service[]): 
   const everywhere = (subject.spec.ports ?? []).filter((port) => !isOnHost(port));
   return [
     ...everywhere.map((port) => ({ ...port, published: port.published ?? nodePortOf(port) })),
-    ...hostPortsOf(subject),
+    ...findHostPorts(subject),
   ];
 }
 
 function hasVirtualIp({ spec, cluster }: Subject): boolean {
-  return cluster.hasVirtualIps && spec.endpointMode !== 'dnsrr' && networksOf(spec.task).length > 0;
+  return cluster.hasVirtualIps && spec.endpointMode !== 'dnsrr' && networkAttachmentsOf(spec.task).length > 0;
 }
 
 function aliasesOf({ name, spec: { task } }: Subject): readonly { alias: string; network: string }[] {
-  return networksOf(task).flatMap(({ name: network, aliases = [] }) =>
+  return networkAttachmentsOf(task).flatMap(({ name: network, aliases = [] }) =>
     [name, task.hostname ?? [], aliases].flat().map((alias) => ({ alias: alias.toLowerCase(), network })),
   );
 }
@@ -135,8 +135,8 @@ function portService(subject: Subject, suffix: string, spec: Service['spec']): S
   return {
     apiVersion: 'v1',
     kind: 'Service',
-    metadata: metadataOf(subject, suffix),
-    spec: { ...spec, selector: selectorOf(subject) },
+    metadata: serviceObjectMetadata(subject, suffix),
+    spec: { ...spec, selector: serviceSelector(subject) },
   };
 }
 
@@ -146,7 +146,7 @@ function servicePort({ target, published = target, protocol = 'TCP' }: Published
 
 function policyOf(subject: Subject): NetworkPolicy {
   const { task, ports = [] } = subject.spec;
-  const networks = networksOf(task);
+  const networks = networkAttachmentsOf(task);
   const peers = networks.map(({ name }) => ({ podSelector: { matchLabels: { [networkLabel(name)]: '' } } }));
   const isPrivate = ({ hostIP }: PublishedPort): boolean => hostIP !== undefined && isLoopbackAddress(hostIP);
   const targets = (some: readonly PublishedPort[]) =>
@@ -157,9 +157,9 @@ function policyOf(subject: Subject): NetworkPolicy {
   return {
     apiVersion: 'networking.k8s.io/v1',
     kind: 'NetworkPolicy',
-    metadata: metadataOf(subject),
+    metadata: serviceObjectMetadata(subject),
     spec: {
-      podSelector: { matchLabels: selectorOf(subject) },
+      podSelector: { matchLabels: serviceSelector(subject) },
       policyTypes: isInternal ? ['Ingress', 'Egress'] : ['Ingress'],
       // An empty list of peers or ports would admit all. A pod's own node is always admitted.
       ingress: [

@@ -2,11 +2,18 @@
 import { type KubeObject, type PersistentVolumeClaim, type Service, isTerminating } from '@flotilla/api';
 import type { StackServiceStatus } from '../stack-service/stack-service.ts';
 import { networkObjects, publishedPorts, publishedSuffix } from './network.ts';
-import { revisionOf } from './pod-template.ts';
-import { replacementOf } from './replacement.ts';
-import { type Census, censusOf } from './replicas.ts';
+import { hashReplicaRevision } from './pod-template.ts';
+import { planReplacement } from './replacement.ts';
+import { type Census, countReplicas } from './replicas.ts';
 import { anonymousClaims, keptLayersAnnotation } from './retention.ts';
-import { type Observed, completionMs, obstacleOf, paceOf, rolloutOf, subjectOf } from './rollout.ts';
+import {
+  type Observed,
+  completionMs,
+  findRolloutObstacle,
+  decideRolloutPace,
+  readRolloutState,
+  buildSubject,
+} from './rollout.ts';
 import { type Subject, ends } from './subject.ts';
 import { replicaSlots } from './workloads.ts';
 
@@ -31,11 +38,11 @@ export interface Plan {
 /** Old replicas are looked at again this often, because those on a lost node never end. */
 const leavingPollMs = 5_000;
 
-export function planOf(input: PlanInput): Plan {
+export function planStackService(input: PlanInput): Plan {
   const { service, nowMs } = input;
-  const rollout = rolloutOf(service);
+  const rollout = readRolloutState(service);
   const common = { ...rollout, observedGeneration: service.metadata.generation };
-  const obstacle = obstacleOf(input);
+  const obstacle = findRolloutObstacle(input);
   if (!rollout.currentSpec) {
     const replicas = { desired: service.spec.replicas ?? 1, running: 0, ready: 0, completed: 0 };
     return {
@@ -46,7 +53,7 @@ export function planOf(input: PlanInput): Plan {
       expiresAtMs: Infinity,
     };
   }
-  const subject = subjectOf(input, rollout.currentSpec);
+  const subject = buildSubject(input, rollout.currentSpec);
   const keptLayers = keptLayersAnnotation(subject, replicaSlots(subject));
   const running = input.pods.filter(
     (pod) => !isTerminating(pod) && pod.status?.containerStatuses?.[0]?.state?.running,
@@ -63,9 +70,9 @@ export function planOf(input: PlanInput): Plan {
       expiresAtMs: Infinity,
     };
   }
-  const census = censusOf(subject, input);
-  const pace = paceOf(census, rollout);
-  const { wanted, kept } = replacementOf(subject, { census, pace }, input);
+  const census = countReplicas(subject, input);
+  const pace = decideRolloutPace(census, rollout);
+  const { wanted, kept } = planReplacement(subject, { census, pace }, input);
   const replicas = {
     desired: census.desired ?? 0,
     running,
@@ -82,7 +89,7 @@ export function planOf(input: PlanInput): Plan {
     status: {
       ...common,
       ...(obstacle ?? phaseOf(subject, census, input)),
-      revision: revisionOf(subject),
+      revision: hashReplicaRevision(subject),
       replicas,
       ports: publishedPorts(subject, input.services),
     },

@@ -14,31 +14,31 @@ import {
 import { memoizedWeakly } from '@flotilla/base';
 import { networkLabel, revisionLabel, shortHash, slotLabel } from '../stack-service/names.ts';
 import type { FileMount, Mount, Resources, Task } from '../stack-service/stack-service.ts';
-import { hostPortsOf, isOnHost, networksOf, searchedNetworks } from './network.ts';
+import { findHostPorts, isOnHost, networkAttachmentsOf, searchedNetworks } from './network.ts';
 import { placementFields } from './placement.ts';
-import { imageOnlyTargets, replicaMounts, retentionAnnotations, retentionOf } from './retention.ts';
-import { type Subject, ends, isGlobal, isJob, selectorOf } from './subject.ts';
+import { imageOnlyTargets, replicaMounts, retentionAnnotations, decideRetention } from './retention.ts';
+import { type Subject, ends, isGlobal, isJob, serviceSelector } from './subject.ts';
 
 /** A replica that drains serves this much longer, until every proxy has stopped sending it connections. */
 const drainSeconds = 2;
 
 /** Identifies what the replicas run. They are replaced when it changes. */
-export const revisionOf = memoizedWeakly((subject: Subject): string => {
+export const hashReplicaRevision = memoizedWeakly((subject: Subject): string => {
   const { spec } = subject;
   const { labels = {}, forceUpdate = 0, restart } = spec.task;
   const workload = [isGlobal(spec), isJob(spec), ends(spec), restart?.condition, restart?.maxAttempts];
-  const retention = retentionOf(spec);
+  const retention = decideRetention(spec);
   const retained = retention ? [retention.containerId, retention.volumesId, imageOnlyTargets(subject)] : [];
   return shortHash(JSON.stringify([unlabeledTemplate(subject), sorted(labels), forceUpdate, workload, ...retained]), 8);
 });
 
 /** @param slot the replica, for a workload that runs only one */
-export function podTemplateOf(subject: Subject, slot?: string): PodTemplateSpec {
+export function buildPodTemplate(subject: Subject, slot?: string): PodTemplateSpec {
   const task = { ...subject.spec.task, mounts: replicaMounts(subject, slot) };
   const { metadata, spec } = unlabeledTemplate({ ...subject, spec: { ...subject.spec, task } });
   const labels = {
     ...metadata?.labels,
-    [revisionLabel]: revisionOf(subject),
+    [revisionLabel]: hashReplicaRevision(subject),
     ...(slot !== undefined && { [slotLabel]: slot }),
   };
   return {
@@ -49,8 +49,8 @@ export function podTemplateOf(subject: Subject, slot?: string): PodTemplateSpec 
 
 function unlabeledTemplate(subject: Subject): PodTemplateSpec {
   const { task, ports = [] } = subject.spec;
-  const selector = selectorOf(subject);
-  const networks = networksOf(task).map(({ name }) => [networkLabel(name), ''] as const);
+  const selector = serviceSelector(subject);
+  const networks = networkAttachmentsOf(task).map(({ name }) => [networkLabel(name), ''] as const);
   const volumes = volumesOf(task);
   const drains = task.drains === true || ports.some((port) => !isOnHost(port));
   const container: Container = {
@@ -99,7 +99,7 @@ function containerOf(subject: Subject): Container {
     workingDir: task.workingDir,
     tty: task.tty,
     stdin: task.stdin,
-    ports: hostPortsOf(subject).map(({ target, published, protocol, hostIP }) => ({
+    ports: findHostPorts(subject).map(({ target, published, protocol, hostIP }) => ({
       containerPort: target,
       hostPort: published,
       protocol,

@@ -1,7 +1,7 @@
 /** The rules of a spec that its schema can't state. */
 import { isIP } from 'node:net';
 import type { StackServiceSpec } from '../stack-service/stack-service.ts';
-import { networksOf } from './network.ts';
+import { networkAttachmentsOf } from './network.ts';
 import { placementProblems } from './placement.ts';
 import { anonymousVolumesMax, countAnonymousVolumes, countedTargetLength } from './retention.ts';
 import { ends, isGlobal } from './subject.ts';
@@ -13,14 +13,14 @@ const claimNameMaxLength = 253;
 const networkNamesMaxLength = 108;
 
 /** Why the controller would not run this spec. A writer asks before it writes. */
-export function problemsOf(spec: StackServiceSpec): readonly string[] {
+export function findSpecProblems(spec: StackServiceSpec): readonly string[] {
   const { task, ports = [], replicas = 1 } = spec;
   const { mounts = [], files = [], healthcheck: { test: [type, ...words] = ['NONE'] } = {} } = task;
   const targets = [...mounts, ...files].map(({ target }) => target);
   const published = ports.flatMap(({ published: port, protocol = 'TCP', hostIP = '' }) =>
     port ? `${hostIP}:${port}/${protocol}` : [],
   );
-  const networkNames = networksOf(task).map(({ name }) => name);
+  const networkNames = networkAttachmentsOf(task).map(({ name }) => name);
   const problems = [
     ...placementProblems(task.placement ?? {}),
     (task.placement?.maxReplicasPerNode ?? 0) > 1 && 'the only supported limit of replicas per node is 1',

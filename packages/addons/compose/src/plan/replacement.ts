@@ -7,7 +7,7 @@ import type { KubeObject } from '@flotilla/api';
 import { slotLabel } from '../stack-service/names.ts';
 import type { Census, Sightings } from './replicas.ts';
 import type { Subject } from './subject.ts';
-import { type Pace, type Workload, batchesOf, hasWorkloadPerReplica, workloadsOf } from './workloads.ts';
+import { type Pace, type Workload, planUpdateBatches, hasWorkloadPerReplica, buildWorkloads } from './workloads.ts';
 
 export interface Replacement {
   /** To be created or updated now. */
@@ -20,19 +20,19 @@ function slotOf({ metadata }: KubeObject): string | undefined {
   return metadata.labels?.[slotLabel];
 }
 
-export function replacementOf(
+export function planReplacement(
   subject: Subject,
   { census, pace }: { readonly census: Census; readonly pace: Pace },
   { workloads, nowMs }: Sightings,
 ): Replacement {
-  const all = workloadsOf(subject, pace);
+  const all = buildWorkloads(subject, pace);
   const byName = new Map(workloads.map((one) => [`${one.kind} ${one.metadata.name}`, one]));
   const presentOf = ({ kind, metadata }: Workload) => byName.get(`${kind} ${metadata.name}`);
   // A new workload knows nothing of the pods of its predecessor, which may still use the volumes and ports.
   if (!hasWorkloadPerReplica(subject)) {
     return { wanted: all.filter((one) => census.leaving.length === 0 || presentOf(one)), kept: [] };
   }
-  const { batch, startsFirst } = batchesOf(subject, pace, all.length);
+  const { batch, startsFirst } = planUpdateBatches(subject, pace, all.length);
   const slots = all.map((workload) => {
     const [slot, present] = [slotOf(workload), presentOf(workload)];
     const replica = census.replicas.findLast(({ pod }) => slotOf(pod) === slot);

@@ -12,9 +12,9 @@ import {
 } from '@flotilla/api';
 import { revisionLabel } from '../stack-service/names.ts';
 import type { Task } from '../stack-service/stack-service.ts';
-import { revisionOf, usesImageHealthcheck } from './pod-template.ts';
+import { hashReplicaRevision, usesImageHealthcheck } from './pod-template.ts';
 import { type Subject, ends, isGlobal } from './subject.ts';
-import { type Workload, workloadsOf } from './workloads.ts';
+import { type Workload, buildWorkloads } from './workloads.ts';
 
 export interface Replica {
   readonly pod: Pod;
@@ -56,14 +56,14 @@ const imageHealthcheckSeconds = 300;
 /** A pod that is still there this long after its grace period is on a node that does not answer. */
 const overdueMs = 30_000;
 
-export function censusOf(subject: Subject, { pods, workloads, events, nowMs }: Sightings): Census {
+export function countReplicas(subject: Subject, { pods, workloads, events, nowMs }: Sightings): Census {
   const { spec } = subject;
-  const revision = revisionOf(subject);
+  const revision = hashReplicaRevision(subject);
   const isCurrent = ({ metadata }: Pod | Workload): boolean => metadata.labels?.[revisionLabel] === revision;
   const stays = (pod: Pod): boolean => isCurrent(pod) && !isTerminating(pod);
   const isOverdue = ({ metadata }: Pod): boolean => Date.parse(metadata.deletionTimestamp ?? '') + overdueMs < nowMs;
   const wanted = new Set(
-    workloadsOf(subject, { policy: {}, isPaused: false, tolerated: 0 }).map(({ metadata }) => metadata.name),
+    buildWorkloads(subject, { policy: {}, isPaused: false, tolerated: 0 }).map(({ metadata }) => metadata.name),
   );
   const current = workloads.filter((workload) => isCurrent(workload) && wanted.has(workload.metadata.name));
   const jobs = current.filter((workload): workload is Job => workload.kind === 'Job');
@@ -71,7 +71,7 @@ export function censusOf(subject: Subject, { pods, workloads, events, nowMs }: S
   const replicas = pods.filter((pod) => stays(pod) && (ends(spec) || !isFinished(pod)));
   return {
     desired: isGlobal(spec) ? (ends(spec) ? wanted.size : scheduledOf(current[0])) : (spec.replicas ?? 1),
-    replicas: replicas.map((pod) => replicaOf(pod, spec.task, nowMs)),
+    replicas: replicas.map((pod) => describeReplica(pod, spec.task, nowMs)),
     leaving: pods.filter((pod) => !stays(pod) && !isFinished(pod) && !isOverdue(pod)),
     completed: jobs.reduce((sum, { status }) => sum + (status?.succeeded ?? 0), 0),
     hasGivenUp: jobs.some(({ status }) =>
@@ -104,7 +104,7 @@ function rejectionOf(workload: Workload, events: readonly Event[], pods: readonl
     : events.findLast(({ involvedObject }) => involvedObject.uid === workload.metadata.uid)?.message;
 }
 
-export function replicaOf(pod: Pod, task: Task, nowMs: number): Replica {
+export function describeReplica(pod: Pod, task: Task, nowMs: number): Replica {
   const { phase, conditions = [], containerStatuses: [container] = [], message } = pod.status ?? {};
   const { running, waiting, terminated } = container?.state ?? {};
   const exit = terminated ?? container?.lastState?.terminated;

@@ -31,7 +31,7 @@ import { type Subject, type VolumeRecord, isGlobal, isJob } from './subject.ts';
 const everyNodeSlot = 'node';
 
 /** Jobs are Swarm's, where each task starts afresh. */
-export function retentionOf(spec: StackServiceSpec): Retention | undefined {
+export function decideRetention(spec: StackServiceSpec): Retention | undefined {
   return isJob(spec) ? undefined : spec.task.retention;
 }
 
@@ -48,7 +48,7 @@ const isAnonymous = ({ type, source }: Mount): boolean => type === 'volume' && !
 
 /** Returns the targets at which each replica has an anonymous volume that is kept. */
 export function anonymousTargets(subject: VolumeSubject): readonly string[] {
-  if (!retentionOf(subject.spec)) return [];
+  if (!decideRetention(subject.spec)) return [];
   const declared = (subject.spec.task.mounts ?? []).filter(isAnonymous).map(({ target }) => target);
   return [...declared, ...imageOnlyTargets(subject)];
 }
@@ -80,7 +80,7 @@ interface RecordInput {
 /** Returns the record of the volumes that the current spec needs. It keeps the claims that the replicas already have. */
 export function nextVolumeRecord({ service, pods }: RecordInput, status: StackServiceStatus): VolumeRecord {
   const { currentSpec: spec, previousSpec, update, anonymousVolumes: recorded = [] } = status;
-  const retention = spec && retentionOf(spec);
+  const retention = spec && decideRetention(spec);
   if (!retention) return { imageVolumes: status.imageVolumes, anonymousVolumes: status.anonymousVolumes };
   const { volumesId } = retention;
   const { name, uid, generation } = service.metadata;
@@ -136,7 +136,7 @@ function namedVolumeAt({ volumesId, slot, target }: Place, previous: StackServic
 export function replicaMounts(subject: Subject, slot: string | undefined): readonly Mount[] {
   const { spec, volumes } = subject;
   const { mounts = [] } = spec.task;
-  const retention = retentionOf(spec);
+  const retention = decideRetention(spec);
   if (!retention) return mounts;
   const replica = { volumesId: retention.volumesId, slot: isGlobal(spec) ? everyNodeSlot : (slot ?? '') };
   const fromImage = imageOnlyTargets(subject).map((target): Mount => ({ type: 'volume', target }));
@@ -173,7 +173,7 @@ function layerKey({ containerId }: Retention, slot: string | undefined): string 
 
 /** Returns the annotations by which a replica's pod asks the kubelet to check the image's volumes and to keep the writable layer. */
 export function retentionAnnotations(subject: Subject, slot: string | undefined): StringMap {
-  const retention = retentionOf(subject.spec);
+  const retention = decideRetention(subject.spec);
   if (!retention) return {};
   return {
     [dockerAnnotations.imageVolumes]: JSON.stringify(imageOnlyTargets(subject)),
@@ -186,7 +186,7 @@ export function retentionAnnotations(subject: Subject, slot: string | undefined)
  * @param slots undefined if the replicas have no slots; any of them then takes any free layer on its node
  */
 export function keptLayersAnnotation({ spec }: Subject, slots: readonly string[] | undefined): StringMap {
-  const retention = retentionOf(spec);
+  const retention = decideRetention(spec);
   if (!retention) return {};
   const entries = slots?.map((slot) => `${layerKey(retention, slot)}=1`) ?? [
     `${retention.containerId}=${isGlobal(spec) ? 1 : (spec.replicas ?? 1)}`,

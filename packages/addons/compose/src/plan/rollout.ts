@@ -18,9 +18,9 @@ import type {
   UpdatePolicy,
   UpdateStatus,
 } from '../stack-service/stack-service.ts';
-import { revisionOf } from './pod-template.ts';
-import { problemsOf } from './problems.ts';
-import { type Census, type Sightings, censusOf } from './replicas.ts';
+import { hashReplicaRevision } from './pod-template.ts';
+import { findSpecProblems } from './problems.ts';
+import { type Census, type Sightings, countReplicas } from './replicas.ts';
 import { nextVolumeRecord } from './retention.ts';
 import { type ClusterFacts, type Subject, type VolumeRecord, ends, isJob } from './subject.ts';
 import type { Pace } from './workloads.ts';
@@ -43,11 +43,14 @@ export interface Obstacle {
   readonly message: string;
 }
 
-export function subjectOf({ service: { metadata, status = {} }, cluster }: Observed, spec: StackServiceSpec): Subject {
+export function buildSubject(
+  { service: { metadata, status = {} }, cluster }: Observed,
+  spec: StackServiceSpec,
+): Subject {
   return { namespace: metadata.namespace, name: metadata.name, spec, cluster, volumes: status };
 }
 
-export function rolloutOf({ status = {} }: StackService): Rollout {
+export function readRolloutState({ status = {} }: StackService): Rollout {
   const { acceptedGeneration, currentSpec, previousSpec, update, imageVolumes, anonymousVolumes } = status;
   return { acceptedGeneration, currentSpec, previousSpec, update, imageVolumes, anonymousVolumes };
 }
@@ -55,16 +58,16 @@ export function rolloutOf({ status = {} }: StackService): Rollout {
 /** The next state; at most one step. */
 export function advance(observed: Observed): Rollout {
   const { service } = observed;
-  const rollout = rolloutOf(service);
+  const rollout = readRolloutState(service);
   const isNew = rollout.acceptedGeneration !== service.metadata.generation;
-  const step = isNew && !obstacleOf(observed) ? accept(observed, rollout) : monitor(observed, rollout);
+  const step = isNew && !findRolloutObstacle(observed) ? accept(observed, rollout) : monitor(observed, rollout);
   return { ...step, ...nextVolumeRecord(observed, { ...rollout, ...step }) };
 }
 
-export function obstacleOf(observed: Observed): Obstacle | undefined {
+export function findRolloutObstacle(observed: Observed): Obstacle | undefined {
   const { metadata, spec, status: { acceptedGeneration, currentSpec } = {} } = observed.service;
   if (acceptedGeneration === metadata.generation) return undefined;
-  const problems = problemsOf(spec);
+  const problems = findSpecProblems(spec);
   if (problems.length > 0) return { phase: 'Failed', message: problems.join('; ') };
   const starts =
     !currentSpec ||
@@ -105,7 +108,10 @@ function dependencyObstacle(
 }
 
 function replacesReplicas(observed: Observed, current: StackServiceSpec): boolean {
-  return revisionOf(subjectOf(observed, current)) !== revisionOf(subjectOf(observed, observed.service.spec));
+  return (
+    hashReplicaRevision(buildSubject(observed, current)) !==
+    hashReplicaRevision(buildSubject(observed, observed.service.spec))
+  );
 }
 
 function accept(observed: Observed, { currentSpec, previousSpec, update }: Rollout): Rollout {
@@ -126,7 +132,7 @@ function accept(observed: Observed, { currentSpec, previousSpec, update }: Rollo
 }
 
 function hasConverged(observed: Observed, spec: StackServiceSpec): boolean {
-  const { desired = Infinity, replicas } = censusOf(subjectOf(observed, spec), observed);
+  const { desired = Infinity, replicas } = countReplicas(buildSubject(observed, spec), observed);
   return replicas.filter(({ state, failure }) => state === 'ready' && failure === undefined).length >= desired;
 }
 
@@ -136,7 +142,7 @@ function monitor(observed: Observed, rollout: Rollout): Rollout {
   const isRollback = update.state === 'rollback_started';
   const what = isRollback ? 'rollback' : 'update';
   const { failureAction = 'pause', maxFailureRatio = 0 } = policyOf(rollout);
-  const census = censusOf(subjectOf(observed, currentSpec), observed);
+  const census = countReplicas(buildSubject(observed, currentSpec), observed);
   const failures = failuresOf(census, update);
   const tooMany = failures.length > maxFailureRatio * (census.desired ?? Infinity) ? failures[0] : undefined;
   const failure = observed.writeFailure ?? census.rejection ?? tooMany;
@@ -193,7 +199,7 @@ function isRestart({ currentSpec, previousSpec }: Rollout): boolean {
   return now.retention.containerId === before.retention.containerId && now.forceUpdate !== before.forceUpdate;
 }
 
-export function paceOf(census: Census, rollout: Rollout): Pace {
+export function decideRolloutPace(census: Census, rollout: Rollout): Pace {
   const { update } = rollout;
   const broken = { ...census, replicas: census.replicas.filter(({ state }) => state !== 'ready') };
   return {

@@ -33,13 +33,13 @@ export interface LocalHost {
   readonly hasNftables: boolean;
 }
 
-export function selectorOf({ name }: Pick<Subject, 'name'>): StringMap {
+export function serviceSelector({ name }: Pick<Subject, 'name'>): StringMap {
   return { [serviceLabel]: name };
 }
 
 /** The metadata of one of the service's objects. */
-export function metadataOf(subject: Subject, suffix = ''): KubeObject['metadata'] {
-  return { namespace: subject.namespace, name: `${subject.name}${suffix}`, labels: selectorOf(subject) };
+export function serviceObjectMetadata(subject: Subject, suffix = ''): KubeObject['metadata'] {
+  return { namespace: subject.namespace, name: `${subject.name}${suffix}`, labels: serviceSelector(subject) };
 }
 
 export function isJob({ mode }: StackServiceSpec): boolean {

@@ -6,11 +6,11 @@
 import { type DaemonSet, type Deployment, type Job, type Node, isTerminating, termMatcher } from '@flotilla/api';
 import { revisionLabel, shortHash, slotLabel } from '../stack-service/names.ts';
 import type { UpdatePolicy } from '../stack-service/stack-service.ts';
-import { hostPortsOf } from './network.ts';
+import { findHostPorts } from './network.ts';
 import { nodeTerm } from './placement.ts';
-import { podTemplateOf, revisionOf } from './pod-template.ts';
+import { buildPodTemplate, hashReplicaRevision } from './pod-template.ts';
 import { anonymousTargets, numberedSlots } from './retention.ts';
-import { type Subject, ends, isGlobal, isJob, metadataOf, selectorOf } from './subject.ts';
+import { type Subject, ends, isGlobal, isJob, serviceObjectMetadata, serviceSelector } from './subject.ts';
 
 export type Workload = Deployment | DaemonSet | Job;
 
@@ -24,7 +24,7 @@ export interface Pace {
 
 const unlimited = 2 ** 31 - 1;
 
-/** Whether each replica has a workload of its own. `replacementOf` then rolls them. */
+/** Whether each replica has a workload of its own. `planReplacement` then rolls them. */
 export function hasWorkloadPerReplica(subject: Subject): boolean {
   const { spec } = subject;
   return ends(spec) ? !isJob(spec) : !isGlobal(spec) && anonymousTargets(subject).length > 0;
@@ -38,7 +38,7 @@ export function replicaSlots(subject: Subject): readonly string[] | undefined {
 
 const nodeSlot = ({ metadata }: Node): string => shortHash(metadata.name, 6);
 
-export function workloadsOf(subject: Subject, pace: Pace): readonly Workload[] {
+export function buildWorkloads(subject: Subject, pace: Pace): readonly Workload[] {
   const { spec } = subject;
   if (!ends(spec)) {
     if (isGlobal(spec)) return [daemonSetOf(subject, pace)];
@@ -47,7 +47,7 @@ export function workloadsOf(subject: Subject, pace: Pace): readonly Workload[] {
   const { replicas = 1, maxConcurrent = replicas } = spec;
   const job = (slot: string, counts: Partial<Job['spec']>, nodeSelector?: Record<string, string>): Job =>
     withLazySpec({ apiVersion: 'batch/v1', kind: 'Job', metadata: slotMetadata(subject, slot) }, () => {
-      const template = podTemplateOf(subject, slot);
+      const template = buildPodTemplate(subject, slot);
       const pod = { metadata: template.metadata, spec: template.spec && { ...template.spec, nodeSelector } };
       return { ...counts, ...retriesOf(subject, pod) };
     });
@@ -65,7 +65,7 @@ function replicaDeployment(subject: Subject, slot: string): Deployment {
   const metadata = slotMetadata(subject, slot);
   return withLazySpec({ apiVersion: 'apps/v1', kind: 'Deployment', metadata }, () => ({
     selector: { matchLabels: metadata.labels },
-    template: podTemplateOf(subject, slot),
+    template: buildPodTemplate(subject, slot),
     replicas: 1,
     strategy: { type: 'Recreate' },
     progressDeadlineSeconds: unlimited,
@@ -87,7 +87,7 @@ function withLazySpec<const Head extends object, Spec>(head: Head, build: () => 
 }
 
 function slotMetadata(subject: Subject, slot: string): Workload['metadata'] {
-  const revision = revisionOf(subject);
+  const revision = hashReplicaRevision(subject);
   const metadata = workloadMetadata(subject, revision, `-${slot}-${revision}`);
   return { ...metadata, labels: { ...metadata.labels, [slotLabel]: slot } };
 }
@@ -121,7 +121,7 @@ function retriesOf({ spec }: Subject, template: Job['spec']['template']): Job['s
 
 function deploymentOf(subject: Subject, pace: Pace): Deployment {
   const { replicas = 1 } = subject.spec;
-  const { batch, startsFirst } = batchesOf(subject, pace, replicas);
+  const { batch, startsFirst } = planUpdateBatches(subject, pace, replicas);
   // Only Recreate waits until the old pods have ended, which a database on a volume needs.
   const strategy =
     !startsFirst && batch >= replicas
@@ -137,19 +137,19 @@ function deploymentOf(subject: Subject, pace: Pace): Deployment {
   return {
     apiVersion: 'apps/v1',
     kind: 'Deployment',
-    metadata: workloadMetadata(subject, revisionOf(subject)),
+    metadata: workloadMetadata(subject, hashReplicaRevision(subject)),
     spec: { ...common, replicas, strategy, paused: pace.isPaused || undefined, progressDeadlineSeconds: unlimited },
   };
 }
 
 function daemonSetOf(subject: Subject, pace: Pace): DaemonSet {
-  const { batch, startsFirst } = batchesOf(subject, pace, unlimited);
+  const { batch, startsFirst } = planUpdateBatches(subject, pace, unlimited);
   const amount = batch === unlimited ? '100%' : batch + pace.tolerated;
   const rollingUpdate = startsFirst ? { maxSurge: amount, maxUnavailable: 0 } : { maxUnavailable: amount };
   return {
     apiVersion: 'apps/v1',
     kind: 'DaemonSet',
-    metadata: workloadMetadata(subject, revisionOf(subject)),
+    metadata: workloadMetadata(subject, hashReplicaRevision(subject)),
     spec: {
       ...commonSpec(subject, pace),
       updateStrategy: pace.isPaused ? { type: 'OnDelete' } : { type: 'RollingUpdate', rollingUpdate },
@@ -159,21 +159,21 @@ function daemonSetOf(subject: Subject, pace: Pace): DaemonSet {
 
 function commonSpec(subject: Subject, { policy }: Pace) {
   return {
-    selector: { matchLabels: selectorOf(subject) },
-    template: podTemplateOf(subject),
+    selector: { matchLabels: serviceSelector(subject) },
+    template: buildPodTemplate(subject),
     minReadySeconds: policy.delaySeconds,
     revisionHistoryLimit: 2,
   };
 }
 
-export function batchesOf(subject: Subject, { policy: { parallelism = 1, order } }: Pace, replicas: number) {
+export function planUpdateBatches(subject: Subject, { policy: { parallelism = 1, order } }: Pace, replicas: number) {
   // A new replica can't get a host port that the old one holds, and must not write to its anonymous volumes at the same time.
   const startsFirst =
-    order === 'start-first' && hostPortsOf(subject).length === 0 && anonymousTargets(subject).length === 0;
+    order === 'start-first' && findHostPorts(subject).length === 0 && anonymousTargets(subject).length === 0;
   return { batch: parallelism === 0 ? Math.max(1, replicas) : parallelism, startsFirst };
 }
 
 function workloadMetadata(subject: Subject, revision: string, suffix = ''): Workload['metadata'] {
-  const metadata = metadataOf(subject, suffix);
+  const metadata = serviceObjectMetadata(subject, suffix);
   return { ...metadata, labels: { ...metadata.labels, [revisionLabel]: revision } };
 }

@@ -1,7 +1,7 @@
 /** The client's side of the add-on: it loads compose files, translates them to objects, and writes those to a cluster. */
 export { applyProject, pruneFiles } from './cluster/apply.ts';
 export { hasExited, removeServices, restartServices, stopServices } from './cluster/lifecycle.ts';
-export { type Goal, exitCodeOf, progressOf } from './cluster/progress.ts';
+export { type Goal, findFinalExitCode, assessServiceProgress } from './cluster/progress.ts';
 export {
   type FollowedState,
   type ProjectState,
@@ -21,14 +21,14 @@ export { loadProject } from './loader/load.ts';
 export {
   type Project,
   canonicalForm,
-  contentOf,
-  imageOf,
+  readSecretOrConfig,
+  resolveServiceImage,
   inDependencyOrder,
   selectServices,
-  serviceOf,
+  requireService,
   withServices,
   withoutUnusedResources,
 } from './loader/project.ts';
 export type { WatchRule } from './loader/schema.ts';
-export { namespaceOf } from './translation/context.ts';
+export { projectNamespace } from './translation/context.ts';
 export { buildWarnings, translate } from './translation/translate.ts';

@@ -28,7 +28,7 @@ export const nameMaxLength = 40;
  * Maps one of Docker's names to a name that every kind of object may have. A name that has to change gets a hash, so that `a_b` and
  * `a.b` stay apart.
  */
-export function objectNameOf(name: string): string {
+export function toObjectName(name: string): string {
   if (name.length <= nameMaxLength && /^[a-z]([-a-z0-9]*[a-z0-9])?$/.test(name)) return name;
   const plain = name.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-');
   const stem = (/^[a-z]/.test(plain) ? plain : `x${plain}`).slice(0, nameMaxLength - 6).replace(/-$/, '');

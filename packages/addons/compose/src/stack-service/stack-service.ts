@@ -16,7 +16,7 @@ export const stackServices: ResourceType<StackService> & { readonly apiVersion: 
   namespaced: true,
 };
 
-/** Its name is one that `objectNameOf` returns. Its headless Service and its pods' only container have the same name. */
+/** Its name is one that `toObjectName` returns. Its headless Service and its pods' only container have the same name. */
 export interface StackService extends KubeObject {
   readonly spec: StackServiceSpec;
   readonly status?: StackServiceStatus | undefined;
@@ -148,7 +148,7 @@ export interface RestartPolicy {
 }
 
 export interface NetworkAttachment {
-  /** As `objectNameOf` returns it. A network is no object: it consists of the services that name it. */
+  /** As `toObjectName` returns it. A network is no object: it consists of the services that name it. */
   readonly name: string;
   /** Further names of the service on this network: any host names, also with `_` or `.`. List the original name if it was changed. */
   readonly aliases?: readonly string[] | undefined;

@@ -144,7 +144,7 @@ export function namedBody({ body }: Call): Named {
 }
 
 /** Swarm's IDs have 25 characters. */
-export function idOf({ metadata }: KubeObject): string {
+export function toSwarmId({ metadata }: KubeObject): string {
   return (metadata.uid ?? '').replaceAll('-', '').slice(0, 25);
 }
 
@@ -196,6 +196,6 @@ export function namedFilters<T>(describe: (one: T) => Named & { readonly id: str
 }
 
 /** A version for an object that has no generation: it changes with the spec, and with nothing else. */
-export function versionOf(spec: unknown): number {
+export function hashSpecVersion(spec: unknown): number {
   return Number.parseInt(shortHash(JSON.stringify(spec), 8), 16);
 }

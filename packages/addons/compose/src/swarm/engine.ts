@@ -6,7 +6,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import { hostname } from 'node:os';
 import { ApiError, type ApiClient } from '@flotilla/api-client';
 import type { RestConnection } from '@flotilla/api-client/rest';
-import { type Clock, messageOf, systemClock } from '@flotilla/base';
+import { type Clock, errorMessageOf, systemClock } from '@flotilla/base';
 import { type Call, type Collection, EngineError } from './engine-api.ts';
 import { streamLogs } from './logs.ts';
 import { listNodes, nodes } from './nodes.ts';
@@ -43,7 +43,7 @@ export function engineListener(options: EngineOptions): RequestListener {
     );
     serve(request, response, options).catch((error: unknown) => {
       if (response.headersSent) response.destroy();
-      else send(response, httpStatusOf(error), { message: messageOf(error) });
+      else send(response, httpStatusOf(error), { message: errorMessageOf(error) });
     });
   };
 }

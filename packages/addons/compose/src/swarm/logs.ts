@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { isFinished } from '@flotilla/api';
 import { type RestConnection, readText } from '@flotilla/api-client/rest';
-import { allEnded, markHandled, messageOf, readLogLines, sleep } from '@flotilla/base';
+import { allEnded, markHandled, errorMessageOf, readLogLines, sleep } from '@flotilla/base';
 import { type Call, namespace } from './engine-api.ts';
 import { findService, listServices } from './services.ts';
-import { type SwarmTask, findTask, listTasks, serviceIdOf } from './tasks.ts';
+import { type SwarmTask, findTask, listTasks, swarmServiceIdOf } from './tasks.ts';
 
 export interface LogRequest {
   readonly of: 'services' | 'tasks';
@@ -64,7 +64,7 @@ async function copyLog(
     ...(tail !== null && /^\d+$/.test(tail) && { tailLines: tail }),
     ...(since > 0 && { sinceTime: new Date(since * 1000).toISOString() }),
   });
-  const details = `com.docker.swarm.node.id=${pod.spec.nodeName},com.docker.swarm.service.id=${serviceIdOf(task)},com.docker.swarm.task.id=${id} `;
+  const details = `com.docker.swarm.node.id=${pod.spec.nodeName},com.docker.swarm.service.id=${swarmServiceIdOf(task)},com.docker.swarm.task.id=${id} `;
   const write = async (time: string, text: string, stream: 1 | 2): Promise<void> => {
     const bytes = Buffer.from(
       `${isSet(call, 'timestamps') ? `${time} ` : ''}${isSet(call, 'details') ? details : ''}${text}\n`,
@@ -87,6 +87,6 @@ async function copyLog(
     }
   } catch (error) {
     // The node of one task may be down, and the logs of the others are still wanted.
-    if (!signal.aborted) await write(new Date().toISOString(), `this log is incomplete: ${messageOf(error)}`, 2);
+    if (!signal.aborted) await write(new Date().toISOString(), `this log is incomplete: ${errorMessageOf(error)}`, 2);
   }
 }

@@ -19,7 +19,7 @@ import {
   filtered,
   hasLabel,
   lookUp,
-  versionOf,
+  hashSpecVersion,
 } from './engine-api.ts';
 
 interface NodeSpec {
@@ -68,7 +68,7 @@ function describe({ node, spec }: SwarmNode): object {
   const { metadata, status: { nodeInfo, capacity = {} } = {} } = node;
   return {
     ID: metadata.name,
-    Version: { Index: versionOf(spec) },
+    Version: { Index: hashSpecVersion(spec) },
     CreatedAt: metadata.creationTimestamp,
     UpdatedAt: metadata.creationTimestamp,
     Spec: spec,
@@ -101,7 +101,7 @@ export const nodes: Collection = {
   inspect: async (call, ref) => describe(await findNode(call, ref)),
   async update(call, ref) {
     const { node, spec } = await findNode(call, ref);
-    checkVersion(call, versionOf(spec));
+    checkVersion(call, hashSpecVersion(spec));
     const { Labels, Role, Availability } = (isRecord(call.body) ? call.body : {}) as Partial<NodeSpec>;
     if (Role !== spec.Role)
       throw new EngineError(400, "a node's role is that of the token with which it ran `flotilla join`");

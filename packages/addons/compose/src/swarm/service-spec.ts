@@ -1,7 +1,7 @@
 /** Translates a Swarm service's spec into a StackService's. The original is kept in `source`, because it must come back as it was sent. */
 import { posix } from 'node:path';
 import { isRecord } from '@flotilla/base';
-import { objectNameOf } from '../stack-service/names.ts';
+import { toObjectName } from '../stack-service/names.ts';
 import type {
   FileMount,
   Mount,
@@ -26,7 +26,7 @@ export const dataKey = 'data';
 
 /** The name of the object that holds one of Swarm's. */
 export function storedName(kind: 'secret' | 'config' | 'network' | 'volume' | 'registry', name: string): string {
-  return `${kind}.${objectNameOf(name)}`;
+  return `${kind}.${toObjectName(name)}`;
 }
 
 /** Fills in the defaults that the `docker` command relies on. */
@@ -38,7 +38,7 @@ export function withDefaults(spec: ServiceSpec): ServiceSpec {
   return { ...spec, Mode: { ReplicatedJob: { MaxConcurrent, TotalCompletions } } };
 }
 
-export function stackSpecOf(spec: ServiceSpec, context: SpecContext): StackServiceSpec {
+export function toStackServiceSpec(spec: ServiceSpec, context: SpecContext): StackServiceSpec {
   const { Replicated, Global, ReplicatedJob, GlobalJob } = spec.Mode ?? {};
   return {
     task: taskOf(spec, context),
@@ -68,7 +68,7 @@ function taskOf(spec: ServiceSpec, context: SpecContext): Task {
   } = spec.TaskTemplate;
   const networks = attached.map(({ Target, Aliases = [] }): NetworkAttachment => {
     const { Name, Internal } = context.network(Target);
-    return { name: objectNameOf(Name), aliases: [spec.Name, ...Aliases], internal: Internal };
+    return { name: toObjectName(Name), aliases: [spec.Name, ...Aliases], internal: Internal };
   });
   const isOnHost = networks.some(({ name }) => name === hostNetwork);
   return {

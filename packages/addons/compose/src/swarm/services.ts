@@ -3,9 +3,9 @@ import { randomBytes } from 'node:crypto';
 import { persistentVolumeClaims, secrets, volumePerNodeAnnotation } from '@flotilla/api';
 import { isAlreadyExists, isConflict, unlessNotFound } from '@flotilla/api-client';
 import { isRecord, sleep } from '@flotilla/base';
-import { problemsOf } from '../plan/problems.ts';
+import { findSpecProblems } from '../plan/problems.ts';
 import { isGlobal, isJob } from '../plan/subject.ts';
-import { objectNameOf } from '../stack-service/names.ts';
+import { toObjectName } from '../stack-service/names.ts';
 import { type StackService, type StackServiceSpec, stackServices } from '../stack-service/stack-service.ts';
 import {
   type Call,
@@ -14,13 +14,13 @@ import {
   type ServiceSpec,
   checkVersion,
   filtered,
-  idOf,
+  toSwarmId,
   lookUp,
   namedBody,
   namedFilters,
   namespace,
 } from './engine-api.ts';
-import { stackSpecOf, storedName, unsupportedIn, withDefaults } from './service-spec.ts';
+import { toStackServiceSpec, storedName, unsupportedIn, withDefaults } from './service-spec.ts';
 import { findStored, listStored } from './stored.ts';
 
 export interface SwarmService extends ServiceSpec {
@@ -42,7 +42,7 @@ export async function listServices({ client, signal }: Call): Promise<readonly S
   const { items } = await client.resource(stackServices).list({ namespace, labelSelector, signal });
   return items.map((object) => {
     const running = (isAccepted(object) ? object.status?.currentSpec : undefined) ?? object.spec;
-    return { ...sourceOf(running), id: idOf(object), object, running };
+    return { ...sourceOf(running), id: toSwarmId(object), object, running };
   });
 }
 
@@ -115,7 +115,7 @@ export const services: Collection = {
     });
     const { spec, Warnings } = await prepare(call, source);
     const { apiVersion, kind } = stackServices;
-    const metadata = { namespace, name: objectNameOf(source.Name), labels: swarmLabels };
+    const metadata = { namespace, name: toObjectName(source.Name), labels: swarmLabels };
     const created = await call.client
       .resource(stackServices)
       .create({ apiVersion, kind, metadata, spec }, { signal: call.signal })
@@ -125,8 +125,8 @@ export const services: Collection = {
           : error;
       });
     const failure = await verdictOn(call, created);
-    if (failure === undefined) return { ID: idOf(created), Warnings };
-    if (failure === noVerdict) return { ID: idOf(created), Warnings: [...Warnings, failure] };
+    if (failure === undefined) return { ID: toSwarmId(created), Warnings };
+    if (failure === noVerdict) return { ID: toSwarmId(created), Warnings: [...Warnings, failure] };
     await remove(call, created, source.Name);
     throw new EngineError(400, failure);
   },
@@ -170,9 +170,9 @@ async function prepare(call: Call, source: ServiceSpec, running?: StackServiceSp
   const credentials = credentialsOf(call);
   const secret = { namespace, name: storedName('registry', source.Name) };
   const pullSecrets = credentials ? [secret.name] : running?.task.pullSecrets;
-  const spec = stackSpecOf(source, { network: (ref) => findStored(networks, 'network', ref), pullSecrets });
+  const spec = toStackServiceSpec(source, { network: (ref) => findStored(networks, 'network', ref), pullSecrets });
   const { warnings, errors } = unsupportedIn(source);
-  const problems = [...errors, ...problemsOf(spec)];
+  const problems = [...errors, ...findSpecProblems(spec)];
   if (problems.length > 0) throw new EngineError(400, problems.join('; '));
   if (credentials) {
     const body = {

@@ -4,7 +4,7 @@
  */
 import { type ConfigMap, type Secret, configMaps, deepEqual, secrets } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists } from '@flotilla/api-client';
-import { objectNameOf } from '../stack-service/names.ts';
+import { toObjectName } from '../stack-service/names.ts';
 import { type StackServiceSpec, stackServices } from '../stack-service/stack-service.ts';
 import {
   type Call,
@@ -13,12 +13,12 @@ import {
   type Named,
   checkVersion,
   filtered,
-  idOf,
+  toSwarmId,
   lookUp,
   namedBody,
   namedFilters,
   namespace,
-  versionOf,
+  hashSpecVersion,
 } from './engine-api.ts';
 import { dataKey, hostNetwork, storedName } from './service-spec.ts';
 
@@ -52,7 +52,7 @@ export async function listStored({ client, signal }: Call, kind: Kind): Promise<
   const { items } = await client
     .resource(typeOf(kind))
     .list({ namespace, labelSelector: `${kindLabel}=${kind}`, signal });
-  const all = items.map((holder) => ({ ...specOf(holder), id: idOf(holder), holder }));
+  const all = items.map((holder) => ({ ...specOf(holder), id: toSwarmId(holder), holder }));
   return kind === 'network' ? [{ Name: hostNetwork, Driver: hostNetwork, id: hostNetwork }, ...all] : all;
 }
 
@@ -73,7 +73,7 @@ function describe(kind: Kind, { id, holder, ...spec }: Stored): object {
   if (kind === 'network')
     return { ...spec, Id: id, Created: created, Scope: 'swarm', Driver: spec.Driver || 'overlay' };
   const Spec = { ...spec, ...(kind === 'config' && { Data: dataOf(holder) }) };
-  return { ID: id, Version: { Index: versionOf(spec) }, CreatedAt: created, UpdatedAt: created, Spec };
+  return { ID: id, Version: { Index: hashSpecVersion(spec) }, CreatedAt: created, UpdatedAt: created, Spec };
 }
 
 function checkSupported(kind: Kind, { Driver, Templating, IPAM, Options }: StoredSpec): void {
@@ -87,7 +87,7 @@ function checkSupported(kind: Kind, { Driver, Templating, IPAM, Options }: Store
 }
 
 function uses({ task }: StackServiceSpec, kind: Kind, name: string): boolean {
-  if (kind === 'network') return task.networks?.some((one) => one.name === objectNameOf(name)) ?? false;
+  if (kind === 'network') return task.networks?.some((one) => one.name === toObjectName(name)) ?? false;
   return task.files?.some((one) => one.name === storedName(kind, name)) ?? false;
 }
 
@@ -127,13 +127,13 @@ export function storedCollection(kind: Kind): Collection {
         .catch((error: unknown) => {
           throw isAlreadyExists(error) ? taken : error;
         });
-      return { [kind === 'network' ? 'Id' : 'ID']: idOf(created) };
+      return { [kind === 'network' ? 'Id' : 'ID']: toSwarmId(created) };
     },
     async update(call, ref) {
       const holder = holderOf(await find(call, ref));
       const present = specOf(holder);
       const { Data = dataOf(holder), Name, Labels = null }: StoredSpec = namedBody(call);
-      checkVersion(call, versionOf(present));
+      checkVersion(call, hashSpecVersion(present));
       if (Name !== present.Name || Data !== dataOf(holder)) {
         throw new EngineError(400, `only updates to Labels are allowed: give the changed ${kind} a new name`);
       }
@@ -151,7 +151,7 @@ export function storedCollection(kind: Kind): Collection {
       const user = items.find(({ spec, status }) =>
         [spec, status?.currentSpec ?? spec].some((one) => uses(one, kind, stored.Name)),
       );
-      if (user) throw new EngineError(400, `${kind} ${stored.Name} is in use by service ${idOf(user)}`);
+      if (user) throw new EngineError(400, `${kind} ${stored.Name} is in use by service ${toSwarmId(user)}`);
       await client.resource(type).delete(holderOf(stored).metadata, {}, { signal });
     },
   };

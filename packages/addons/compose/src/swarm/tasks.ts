@@ -1,9 +1,18 @@
 /** Swarm's tasks: the pods of its services. */
 import { type Pod, isFinished, isTerminating, pods } from '@flotilla/api';
-import { replicaOf } from '../plan/replicas.ts';
+import { describeReplica } from '../plan/replicas.ts';
 import { isGlobal, isJob } from '../plan/subject.ts';
 import { revisionLabel, serviceLabel } from '../stack-service/names.ts';
-import { type Call, type Collection, type Filters, filtered, hasLabel, idOf, lookUp, namespace } from './engine-api.ts';
+import {
+  type Call,
+  type Collection,
+  type Filters,
+  filtered,
+  hasLabel,
+  toSwarmId,
+  lookUp,
+  namespace,
+} from './engine-api.ts';
 import { type SwarmService, listServices } from './services.ts';
 
 export interface SwarmTask {
@@ -32,7 +41,7 @@ export async function listTasks(call: Call): Promise<readonly SwarmTask[]> {
       const before = counts.get(`${name} ${revision}`) ?? 0;
       counts.set(`${name} ${revision}`, before + 1);
       const slot = service && !isGlobal(service.running) ? before + (isJob(service.running) ? 0 : 1) : undefined;
-      return { id: idOf(pod), pod, service, slot };
+      return { id: toSwarmId(pod), pod, service, slot };
     });
 }
 
@@ -40,7 +49,7 @@ export function findTask(all: readonly SwarmTask[], ref: string): SwarmTask {
   return lookUp(all, { what: 'task', ref }, ({ id, pod }) => ({ id, name: pod.metadata.name }));
 }
 
-export function serviceIdOf({ pod, service }: SwarmTask): string {
+export function swarmServiceIdOf({ pod, service }: SwarmTask): string {
   return service?.id ?? pod.metadata.labels?.[serviceLabel] ?? '';
 }
 
@@ -51,7 +60,7 @@ function desiredStateOf({ pod, service }: SwarmTask): string {
 }
 
 function statusOf({ pod, service }: SwarmTask): object {
-  const { state, problem, failure } = replicaOf(pod, service?.running.task ?? { image: '' }, Date.now());
+  const { state, problem, failure } = describeReplica(pod, service?.running.task ?? { image: '' }, Date.now());
   const waiting = failure === undefined ? (pod.spec.nodeName ? 'preparing' : 'pending') : 'rejected';
   const hasCrashed = pod.status?.containerStatuses?.[0]?.lastState?.terminated !== undefined;
   const states = {
@@ -82,7 +91,7 @@ function describe(task: SwarmTask): object {
     CreatedAt: created,
     UpdatedAt: created,
     Labels: {},
-    ServiceID: serviceIdOf(task),
+    ServiceID: swarmServiceIdOf(task),
     Slot: slot,
     NodeID: pod.spec.nodeName,
     Spec: {

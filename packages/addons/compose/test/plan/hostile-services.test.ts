@@ -1,7 +1,7 @@
 /** A small StackService can't make the controller, which shares a process with the control plane, build a large plan. */
 import t from 'tap';
 import { type Pod, missingImageVolumes } from '@flotilla/api';
-import { type Mount, type StackServiceSpec, type StackServiceStatus, problemsOf } from '@flotilla/compose';
+import { type Mount, type StackServiceSpec, type StackServiceStatus, findSpecProblems } from '@flotilla/compose';
 import type { PlanInput } from '../../dist/plan/plan.js';
 import { advance } from '../../dist/plan/rollout.js';
 
@@ -39,7 +39,7 @@ await t.test('a spec is refused if its replicas multiply its volumes, or their n
     // The next spec could make it the anonymous volume of each replica.
     [replicated(500, { mounts: [{ type: 'volume', target: '/a', source: long }] }), /253 characters/],
   ];
-  for (const [spec, problem] of cases) t.match(problemsOf(spec).join(), problem);
+  for (const [spec, problem] of cases) t.match(findSpecProblems(spec).join(), problem);
 });
 
 await t.test("an image's VOLUME directories count against the limit", async (t) => {

@@ -1,11 +1,11 @@
 /** The Services, NetworkPolicies and workloads of a service, in a cluster and as plain manifests. */
 import t from 'tap';
 import type { Service } from '@flotilla/api';
-import { type StackServiceSpec, type UpdatePolicy, manifestsOf } from '@flotilla/compose';
+import { type StackServiceSpec, type UpdatePolicy, buildManifests } from '@flotilla/compose';
 import { networkObjects, publishedPorts } from '../../dist/plan/network.js';
-import { podTemplateOf, revisionOf } from '../../dist/plan/pod-template.js';
+import { buildPodTemplate, hashReplicaRevision } from '../../dist/plan/pod-template.js';
 import type { ClusterFacts, Subject } from '../../dist/plan/subject.js';
-import { type Pace, replicaSlots, workloadsOf } from '../../dist/plan/workloads.js';
+import { type Pace, replicaSlots, buildWorkloads } from '../../dist/plan/workloads.js';
 import { node, retention, selector, spec, stackService, steadyPace, subject } from '../support/objects.ts';
 import { asJson } from '../support/results.ts';
 
@@ -136,18 +136,18 @@ await t.test('a fixed port is a LoadBalancer, and a free one a NodePort whose nu
   t.equal(publishedPorts(published, [])[1]?.published, undefined);
 });
 
-const workloads = (of: Subject, pace: Partial<Pace> = {}) => workloadsOf(of, { ...steadyPace, ...pace });
+const workloads = (of: Subject, pace: Partial<Pace> = {}) => buildWorkloads(of, { ...steadyPace, ...pace });
 
 function labelsOfWorkload(of: Subject, slot?: string) {
   return {
     ...selector,
-    'compose.flotilla.dev/revision': revisionOf(of),
+    'compose.flotilla.dev/revision': hashReplicaRevision(of),
     ...(slot && { 'compose.flotilla.dev/slot': slot }),
   };
 }
 
 function expectedWorkload(of: Subject, kind: string, fields: object, slot?: string): unknown {
-  const name = slot ? `web-${slot}-${revisionOf(of)}` : 'web';
+  const name = slot ? `web-${slot}-${hashReplicaRevision(of)}` : 'web';
   const apiVersion = kind === 'Job' ? 'batch/v1' : 'apps/v1';
   return asJson({ apiVersion, kind, metadata: metadata(name, { labels: labelsOfWorkload(of, slot) }), spec: fields });
 }
@@ -189,7 +189,7 @@ await t.test("a service that restarts is a Deployment, whose strategy follows Sw
     const of = subject(one);
     const common = {
       selector: { matchLabels: selector },
-      template: podTemplateOf(of),
+      template: buildPodTemplate(of),
       revisionHistoryLimit: 2,
       progressDeadlineSeconds: unlimited,
     };
@@ -222,7 +222,7 @@ await t.test('a global service is a DaemonSet', async (t) => {
     const of = subject(one);
     const fields = {
       selector: { matchLabels: selector },
-      template: podTemplateOf(of),
+      template: buildPodTemplate(of),
       revisionHistoryLimit: 2,
       updateStrategy,
     };
@@ -241,16 +241,16 @@ await t.test('each replica with anonymous volumes is a Deployment of its own', a
     return expectedWorkload(
       of,
       'Deployment',
-      { ...fields, selector: { matchLabels: labelsOfWorkload(of, slot) }, template: podTemplateOf(of, slot) },
+      { ...fields, selector: { matchLabels: labelsOfWorkload(of, slot) }, template: buildPodTemplate(of, slot) },
       slot,
     );
   };
   t.strictSame(asJson(workloads(of)), [replica('1'), replica('2')]);
-  t.strictSame(podTemplateOf(of, '2').metadata?.labels, labelsOfWorkload(of, '2'));
+  t.strictSame(buildPodTemplate(of, '2').metadata?.labels, labelsOfWorkload(of, '2'));
 });
 
 function expectedJob(of: Subject, slot: string, fields: object, podFields: object): unknown {
-  const template = podTemplateOf(of, slot);
+  const template = buildPodTemplate(of, slot);
   return expectedWorkload(
     of,
     'Job',
@@ -339,7 +339,7 @@ await t.test(
   'plain manifests give each alias that Kubernetes allows a Service, which goes to the first who asks',
   async (t) => {
     const task = (...names: readonly string[]) => ({ networks: [{ name: 'a', aliases: names }, { name: 'b' }] });
-    const { objects, warnings } = manifestsOf([
+    const { objects, warnings } = buildManifests([
       stackService(spec(task('Site', 'web', 'db', 'my_site'), { replicas: 3, update: { parallelism: 2 } })),
       stackService(spec(task('site')), undefined, 'db'),
     ]);
@@ -358,7 +358,7 @@ await t.test(
     t.strictSame(objects[2], service('site', headless));
     t.match(objects[3], { spec: { paused: undefined, strategy: { rollingUpdate: { maxUnavailable: 2 } } } });
     t.strictSame(warnings, ['web: only Flotilla resolves db, my_site', 'db: only Flotilla resolves site']);
-    const constrained = manifestsOf([stackService(spec({ placement: { constraints: ['node.role==manager'] } }))]);
+    const constrained = buildManifests([stackService(spec({ placement: { constraints: ['node.role==manager'] } }))]);
     t.match(JSON.stringify(constrained.objects), 'node-role.kubernetes.io/control-plane');
   },
 );
@@ -377,7 +377,7 @@ await t.test('plain manifests come with a warning for each thing that needs the 
   ];
   for (const [one, ...losses] of cases)
     t.strictSame(
-      manifestsOf([stackService(one)]).warnings,
+      buildManifests([stackService(one)]).warnings,
       losses.map((loss) => `web: ${loss}`),
       losses[0] ?? 'nothing is lost',
     );

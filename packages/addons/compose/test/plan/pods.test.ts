@@ -1,7 +1,7 @@
 /** What each field of a task becomes in the pods, and which changes replace them. */
 import t from 'tap';
 import type { StackServiceSpec, Task } from '@flotilla/compose';
-import { podTemplateOf, revisionOf } from '../../dist/plan/pod-template.js';
+import { buildPodTemplate, hashReplicaRevision } from '../../dist/plan/pod-template.js';
 import { retention, selector, spec, subject } from '../support/objects.ts';
 import { asJson } from '../support/results.ts';
 
@@ -295,12 +295,16 @@ const cases: readonly (readonly [string, StackServiceSpec, Differences])[] = [
 
 await t.test("a task becomes a pod that behaves as Docker's container would", async (t) => {
   for (const [title, one, differences] of cases)
-    t.strictSame(asJson(podTemplateOf(subject(one))), expectedTemplate(revisionOf(subject(one)), differences), title);
+    t.strictSame(
+      asJson(buildPodTemplate(subject(one))),
+      expectedTemplate(hashReplicaRevision(subject(one)), differences),
+      title,
+    );
 });
 
 await t.test("Swarm's constraints become a required node affinity", async (t) => {
   const affinity = (constraints: readonly string[], hasManagers = true) =>
-    asJson(podTemplateOf(subject(spec({ placement: { constraints } }), { hasManagers })).spec?.affinity);
+    asJson(buildPodTemplate(subject(spec({ placement: { constraints } }), { hasManagers })).spec?.affinity);
   const required = (matchExpressions: readonly object[], matchFields: readonly object[] = []) => ({
     nodeAffinity: {
       requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions, matchFields }] },
@@ -338,7 +342,7 @@ await t.test('the revision changes with what a replica runs, and with nothing el
     task: Partial<Task>,
     fields: Omit<StackServiceSpec, 'task'> = {},
     imageVolumes: readonly string[] = [],
-  ) => revisionOf({ ...subject(spec({ ...base, ...task }, fields)), volumes: { imageVolumes } });
+  ) => hashReplicaRevision({ ...subject(spec({ ...base, ...task }, fields)), volumes: { imageVolumes } });
   const different = [
     revision({}),
     revision({ image: 'j' }),

@@ -1,6 +1,6 @@
 /** The specs that the controller refuses to run. */
 import t from 'tap';
-import { type StackServiceSpec, problemsOf } from '@flotilla/compose';
+import { type StackServiceSpec, findSpecProblems } from '@flotilla/compose';
 import { retention, spec } from '../support/objects.ts';
 
 const known = 'node.id, node.hostname, node.role, node.platform.os, node.platform.arch or node.labels.KEY';
@@ -56,7 +56,7 @@ await t.test('a spec within all limits has no problem', async (t) => {
       spec({ retention, mounts: paths(11, 5) }, { mode: 'global', replicas: 501 }),
     ],
   ];
-  for (const [title, one] of cases) t.strictSame(problemsOf(one), [], title);
+  for (const [title, one] of cases) t.strictSame(findSpecProblems(one), [], title);
 });
 
 await t.test('each problem is named', async (t) => {
@@ -105,5 +105,5 @@ await t.test('each problem is named', async (t) => {
     ],
     [mounted('volume', 'a'.repeat(254)), 'the name of a volume may have 253 characters at most'],
   ];
-  for (const [one, problem] of cases) t.strictSame(problemsOf(one), [problem], problem);
+  for (const [one, problem] of cases) t.strictSame(findSpecProblems(one), [problem], problem);
 });

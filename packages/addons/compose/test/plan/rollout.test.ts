@@ -10,10 +10,10 @@ import type {
   UpdatePolicy,
   UpdateStatus,
 } from '@flotilla/compose';
-import { type PlanInput, planOf } from '../../dist/plan/plan.js';
-import { podTemplateOf } from '../../dist/plan/pod-template.js';
-import { censusOf } from '../../dist/plan/replicas.js';
-import { advance, obstacleOf, paceOf } from '../../dist/plan/rollout.js';
+import { type PlanInput, planStackService } from '../../dist/plan/plan.js';
+import { buildPodTemplate } from '../../dist/plan/pod-template.js';
+import { countReplicas } from '../../dist/plan/replicas.js';
+import { advance, findRolloutObstacle, decideRolloutPace } from '../../dist/plan/rollout.js';
 import {
   container,
   observed,
@@ -47,7 +47,7 @@ await t.test('a service waits for the condition of each dependency, and fails wi
     const service = stackService(spec({}, { dependsOn: [{ service: 'db', ...dependency }] }));
     const sibling = (name: string) =>
       name === 'db' && status !== 'absent' ? stackService(other, status, 'db') : undefined;
-    const obstacle = obstacleOf(observed(service, { sibling }));
+    const obstacle = findRolloutObstacle(observed(service, { sibling }));
     return obstacle ? `${obstacle.phase}: ${obstacle.message}` : 'starts';
   };
   const verdicts = (status: StackServiceStatus | 'absent' | undefined, optional = false) =>
@@ -93,19 +93,19 @@ await t.test('only a change that starts replicas waits for dependencies', async 
   ];
   for (const [title, currentSpec, next, phase] of cases) {
     const input = observed(stackService({ ...next, dependsOn }, { acceptedGeneration: 1, currentSpec }));
-    t.strictSame([obstacleOf(input)?.phase, advance(input).acceptedGeneration], [phase, phase ? 1 : 2], title);
+    t.strictSame([findRolloutObstacle(input)?.phase, advance(input).acceptedGeneration], [phase, phase ? 1 : 2], title);
   }
   t.equal(
-    obstacleOf(observed(stackService({ ...v2, dependsOn }, { acceptedGeneration: 2, currentSpec: v1 }))),
+    findRolloutObstacle(observed(stackService({ ...v2, dependsOn }, { acceptedGeneration: 2, currentSpec: v1 }))),
     undefined,
     'a rolled-back spec',
   );
   const both = stackService({ ...v1, dependsOn: [...dependsOn, { service: 'cache', condition: 'started' }] });
   const sibling = (name: string) =>
     name === 'cache' ? stackService(v1, { phase: 'Failed', observedGeneration: 2 }) : undefined;
-  t.equal(obstacleOf(observed(both, { sibling }))?.phase, 'Failed', 'a failure is told before a wait');
+  t.equal(findRolloutObstacle(observed(both, { sibling }))?.phase, 'Failed', 'a failure is told before a wait');
   t.equal(
-    obstacleOf(observed(stackService(spec({ entrypoint: [], hostname: '-' }))))?.message,
+    findRolloutObstacle(observed(stackService(spec({ entrypoint: [], hostname: '-' }))))?.message,
     'the hostname "-" is not a DNS label; an empty entrypoint needs a command',
   );
 });
@@ -292,7 +292,7 @@ await t.test('the pace follows the state of the update, and a restart stops all 
   const update = { parallelism: 2, order: 'start-first', delaySeconds: 1 } as const;
   const version = (forceUpdate: number, containerId = 'c') =>
     spec({ forceUpdate, retention: { ...retention, containerId } }, { update });
-  const census = censusOf(subject(v2), underWay([crashing(), readyAfterCrash()]));
+  const census = countReplicas(subject(v2), underWay([crashing(), readyAfterCrash()]));
   const steady = { policy: update, isPaused: false, tolerated: 0 };
   const cases: readonly (readonly [string, StackServiceStatus, object])[] = [
     ['a restart', { previousSpec: version(0) }, { policy: { parallelism: 0, order: 'stop-first', delaySeconds: 1 } }],
@@ -304,7 +304,7 @@ await t.test('the pace follows the state of the update, and a restart stops all 
     ['a paused rollback', { update: since('rollback_paused') }, { isPaused: true, policy: {} }],
   ];
   for (const [title, status, pace] of cases)
-    t.strictSame(paceOf(census, { currentSpec: version(1), ...status }), { ...steady, ...pace }, title);
+    t.strictSame(decideRolloutPace(census, { currentSpec: version(1), ...status }), { ...steady, ...pace }, title);
 });
 
 const kept = (fields: Omit<StackServiceSpec, 'task'> = {}, volumesId = 'v') =>
@@ -422,7 +422,7 @@ await t.test('each replica mounts its recorded claims, which are created without
     const {
       metadata,
       spec: { volumes: all = [] },
-    } = podTemplateOf({ ...subject(of), volumes }, slot);
+    } = buildPodTemplate({ ...subject(of), volumes }, slot);
     const { 'flotilla.dev/image-volumes': fromImage, 'flotilla.dev/kept-layer': layer } = metadata?.annotations ?? {};
     return [
       all.map(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName ?? '-').join(' '),
@@ -447,11 +447,11 @@ await t.test('each replica mounts its recorded claims, which are created without
     },
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
   });
-  t.strictSame(planOf(withSpec(kept(), volumes)).claims, [
+  t.strictSame(planStackService(withSpec(kept(), volumes)).claims, [
     claim('a2', '2'),
     claim('everywhere', 'node', { 'flotilla.dev/volume-per-node': 'true' }),
   ]);
-  t.strictSame(planOf(withSpec(v1)).claims, []);
+  t.strictSame(planStackService(withSpec(v1)).claims, []);
 });
 
 await t.test('the headless Service tells the nodes how many writable layers to keep', async (t) => {
@@ -462,5 +462,5 @@ await t.test('the headless Service tells the nodes how many writable layers to k
     [v1, undefined],
   ] as const;
   for (const [one, layers] of cases)
-    t.equal(planOf(withSpec(one)).objects[1]?.metadata.annotations?.['flotilla.dev/kept-layers'], layers);
+    t.equal(planStackService(withSpec(one)).objects[1]?.metadata.annotations?.['flotilla.dev/kept-layers'], layers);
 });

@@ -2,9 +2,9 @@
 import t from 'tap';
 import { type Event, type Pod, type PodStatus, type Service, missingImageVolumes } from '@flotilla/api';
 import type { StackServiceSpec, StackServiceStatus, Task, UpdatePolicy } from '@flotilla/compose';
-import { type PlanInput, planOf } from '../../dist/plan/plan.js';
-import { revisionOf } from '../../dist/plan/pod-template.js';
-import { replicaOf } from '../../dist/plan/replicas.js';
+import { type PlanInput, planStackService } from '../../dist/plan/plan.js';
+import { hashReplicaRevision } from '../../dist/plan/pod-template.js';
+import { describeReplica } from '../../dist/plan/replicas.js';
 import type { Workload } from '../../dist/plan/workloads.js';
 import {
   container,
@@ -78,7 +78,7 @@ await t.test("a pod's status says what state its replica is in, and whether it h
   ];
   for (const [title, status, expected, task] of cases)
     t.strictSame(
-      asJson({ ...replicaOf(pod(status), spec(task).task, nowMs), pod: undefined }),
+      asJson({ ...describeReplica(pod(status), spec(task).task, nowMs), pod: undefined }),
       { atMs: 0, ...expected },
       title,
     );
@@ -86,7 +86,9 @@ await t.test("a pod's status says what state its replica is in, and whether it h
 
 /** Plans a service whose spec has been accepted. */
 function plan(currentSpec: StackServiceSpec, input: Partial<PlanInput> = {}, status: StackServiceStatus = {}) {
-  return planOf(observed(stackService(currentSpec, { acceptedGeneration: 2, currentSpec, ...status }), input));
+  return planStackService(
+    observed(stackService(currentSpec, { acceptedGeneration: 2, currentSpec, ...status }), input),
+  );
 }
 
 const running = (of: StackServiceSpec, ...statuses: readonly (PodStatus | undefined)[]) => ({
@@ -247,7 +249,7 @@ await t.test('the status counts old replicas as running, and only current ones a
     currentSpec: current,
     phase: 'Starting',
     message: 'waiting for the old replicas to stop',
-    revision: revisionOf(subject(current)),
+    revision: hashReplicaRevision(subject(current)),
     replicas: { desired: 4, running: 3, ready: 1, completed: 1 },
     ports: [],
   });
@@ -265,8 +267,11 @@ await t.test('a service has no objects until a spec has been accepted', async (t
     observedGeneration: 2,
     replicas: { desired, running: 0, ready: 0, completed: 0 },
   });
-  t.strictSame(asJson(planOf(observed(stackService(two)))), { ...nothing, status: { ...counts(2), phase: 'Waiting' } });
-  t.strictSame(asJson(planOf(observed(stackService(spec({ entrypoint: [] }))))), {
+  t.strictSame(asJson(planStackService(observed(stackService(two)))), {
+    ...nothing,
+    status: { ...counts(2), phase: 'Waiting' },
+  });
+  t.strictSame(asJson(planStackService(observed(stackService(spec({ entrypoint: [] }))))), {
     ...nothing,
     status: { ...counts(1), phase: 'Failed', message: 'an empty entrypoint needs a command' },
   });
@@ -274,7 +279,7 @@ await t.test('a service has no objects until a spec has been accepted', async (t
     acceptedGeneration: 1,
     currentSpec: one,
   });
-  const { objects, status } = planOf(observed(waiting, running(one, ready())));
+  const { objects, status } = planStackService(observed(waiting, running(one, ready())));
   t.strictSame(
     [status.phase, kinds(objects).at(-1)],
     ['Waiting', 'Deployment web'],

@@ -1,6 +1,6 @@
 /** Which StackServices the API server stores, and which it refuses. */
 import t from 'tap';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type StackServiceSpec, type StackServiceStatus, type Task, stackServices } from '@flotilla/compose';
 import { createServer } from '../support/memory-cluster.ts';
 import { asJson } from '../support/results.ts';
@@ -168,7 +168,7 @@ await t.test('a field that is missing or out of range is named', async (t) => {
   const refusedFields = (name: string, spec: unknown) =>
     create(name, spec).then(
       () => [],
-      (error: unknown) => [...new Set(messageOf(error).match(/\b(spec|metadata)[\w.[\]]*(?=: )/g))].sort(),
+      (error: unknown) => [...new Set(errorMessageOf(error).match(/\b(spec|metadata)[\w.[\]]*(?=: )/g))].sort(),
     );
   for (const [spec, fields] of cases) t.strictSame(await refusedFields('web', spec), fields, fields.join(', '));
   for (const name of ['a.b', 'x'.repeat(41)]) t.strictSame(await refusedFields(name, inTask({})), ['metadata.name']);

@@ -1,9 +1,9 @@
 import t from 'tap';
-import { objectNameOf } from '@flotilla/compose';
+import { toObjectName } from '@flotilla/compose';
 
 await t.test("Docker's names become distinct DNS labels, and valid ones stay", async (t) => {
-  t.equal(objectNameOf('web-1'), 'web-1');
-  const names = ['a-b', 'a_b', 'a.b', 'A_b', '1st', '_', 'x'.repeat(80), 'x'.repeat(81)].map(objectNameOf);
+  t.equal(toObjectName('web-1'), 'web-1');
+  const names = ['a-b', 'a_b', 'a.b', 'A_b', '1st', '_', 'x'.repeat(80), 'x'.repeat(81)].map(toObjectName);
   t.equal(new Set(names).size, names.length);
   for (const name of names) t.match(name, /^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$/);
 });
@@ -20,7 +20,7 @@ await t.test(
       ['1st', 'x1st-e01dd'],
       ['db_', 'db-a5176'],
     ] as const;
-    for (const [name, objectName] of cases) t.equal(objectNameOf(name), objectName);
-    t.match(objectNameOf('a._b'), /^a-b-\w{5}$/);
+    for (const [name, objectName] of cases) t.equal(toObjectName(name), objectName);
+    t.match(toObjectName('a._b'), /^a-b-\w{5}$/);
   },
 );

@@ -2,9 +2,9 @@
 import { type ContainerStatus, type Node, type Pod, type PodStatus, timestamp } from '@flotilla/api';
 import type { StackService, StackServiceSpec, StackServiceStatus, Task } from '@flotilla/compose';
 import type { PlanInput } from '../../dist/plan/plan.js';
-import { revisionOf } from '../../dist/plan/pod-template.js';
+import { hashReplicaRevision } from '../../dist/plan/pod-template.js';
 import type { ClusterFacts, Subject } from '../../dist/plan/subject.js';
-import { type Pace, type Workload, workloadsOf } from '../../dist/plan/workloads.js';
+import { type Pace, type Workload, buildWorkloads } from '../../dist/plan/workloads.js';
 
 export const nowMs = Date.parse('2026-01-01T12:00:00Z');
 export const secondsAgo = (seconds: number): string => timestamp(nowMs - seconds * 1000);
@@ -86,7 +86,7 @@ export function pod(status: PodStatus | undefined, options: PodOptions = {}): Po
   const { name = 'web-a', of, slot, ageSeconds = 100, overdueSeconds } = options;
   const labels = {
     ...selector,
-    'compose.flotilla.dev/revision': of ? revisionOf(subject(of)) : 'earlier',
+    'compose.flotilla.dev/revision': of ? hashReplicaRevision(subject(of)) : 'earlier',
     ...(slot !== undefined && { 'compose.flotilla.dev/slot': slot }),
   };
   const deletion = overdueSeconds === undefined ? {} : { deletionTimestamp: secondsAgo(overdueSeconds) };
@@ -101,7 +101,7 @@ export function pod(status: PodStatus | undefined, options: PodOptions = {}): Po
 
 /** Returns the workloads of a spec as they are stored: at generation 1, with their name as UID, and each with the status of its index. */
 export function storedWorkloads(of: Subject, ...statuses: readonly (object | undefined)[]): readonly Workload[] {
-  return workloadsOf(of, steadyPace).map((workload, index) => {
+  return buildWorkloads(of, steadyPace).map((workload, index) => {
     const metadata = { ...workload.metadata, uid: workload.metadata.name, generation: 1 };
     return { ...workload, metadata, status: statuses[index] } as Workload;
   });

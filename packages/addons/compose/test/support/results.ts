@@ -1,5 +1,5 @@
 /** Brings results into a form that can be compared whole. */
-import { codeOf, messageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 
 /** Returns the value as it is stored or sent: without prototypes, and without keys whose value is undefined. */
 export function asJson(value: unknown): unknown {
@@ -12,6 +12,6 @@ export function describeFailure(action: () => unknown): string {
     action();
     return 'accepted';
   } catch (error) {
-    return `${codeOf(error)} ${messageOf(error)}`;
+    return `${errorCodeOf(error)} ${errorMessageOf(error)}`;
   }
 }

@@ -1,7 +1,7 @@
 /** What the spec of a Swarm service becomes, and which of its fields are refused or ignored. */
 import t from 'tap';
 import type { ServiceSpec } from '../../dist/swarm/engine-api.js';
-import { stackSpecOf, unsupportedIn, withDefaults } from '../../dist/swarm/service-spec.js';
+import { toStackServiceSpec, unsupportedIn, withDefaults } from '../../dist/swarm/service-spec.js';
 import { asJson } from '../support/results.ts';
 
 const second = 1e9;
@@ -214,7 +214,7 @@ await t.test('each field that is honored reaches the StackService, without a war
   for (const [title, spec, task, fields] of cases) {
     const expected = { task: { ...plainTask, ...task }, mode: 'replicated', source: JSON.stringify(spec), ...fields };
     t.strictSame(
-      asJson([stackSpecOf(spec, { network, pullSecrets: undefined }), unsupportedIn(spec)]),
+      asJson([toStackServiceSpec(spec, { network, pullSecrets: undefined }), unsupportedIn(spec)]),
       asJson([expected, { warnings: [], errors: [] }]),
       title,
     );
@@ -232,7 +232,7 @@ await t.test("a mode gets Swarm's defaults", async (t) => {
     [{ ReplicatedJob: { TotalCompletions: 5 } }, { mode: 'replicated-job', replicas: 5, maxConcurrent: 1 }],
   ] as const;
   for (const [Mode, expected] of modes) {
-    const { mode, replicas, maxConcurrent } = stackSpecOf(withDefaults(service({}, {}, { Mode })), {
+    const { mode, replicas, maxConcurrent } = toStackServiceSpec(withDefaults(service({}, {}, { Mode })), {
       network,
       pullSecrets: undefined,
     });
@@ -259,7 +259,9 @@ await t.test('a field without effect is named once', async (t) => {
     warnings: ignored.map((path) => `${path} is not supported, and is ignored`),
     errors: [],
   });
-  t.strictSame(asJson(stackSpecOf(spec, { network, pullSecrets: undefined }).task.restart), { condition: 'any' });
+  t.strictSame(asJson(toStackServiceSpec(spec, { network, pullSecrets: undefined }).task.restart), {
+    condition: 'any',
+  });
 });
 
 await t.test('a field without which the service would do something else is refused', async (t) => {

@@ -11,20 +11,26 @@ import {
   type Replication,
   createInformer,
   createLeaderElector,
-  kubeconfigOf,
+  buildKubeconfig,
 } from '@flotilla/api-client';
 import {
   OperatingError,
   type Running,
   createTaskGroup,
-  messageOf,
+  errorMessageOf,
   silentLogger,
   sleep,
   systemClock,
 } from '@flotilla/base';
 import { removeDeployedWork, runDeployer } from '../apps/index.ts';
 import { visitorPrefix } from '../clusters/names.ts';
-import { type Membership, fieldsOf, membershipOf, membershipSecret, writeFields } from '../membership/membership.ts';
+import {
+  type Membership,
+  decodeMembershipFields,
+  toMembership,
+  membershipSecret,
+  writeFields,
+} from '../membership/membership.ts';
 import { type Send, apiSender, forward, serve, visitorIn } from '../tunnel/http.ts';
 import { type LinkOptions, createLink } from './link.ts';
 import { runReporter } from './report.ts';
@@ -52,7 +58,7 @@ export function startAgent(options: AgentOptions): Running {
   const group = createTaskGroup();
   const { namespace, name } = membershipSecret;
   const stored = createInformer(client, secrets, { namespace, fieldSelector: `metadata.name=${name}`, clock, logger });
-  const current = () => membershipOf(fieldsOf(stored.list()[0]));
+  const current = () => toMembership(decodeMembershipFields(stored.list()[0]));
 
   const work = async (membership: Membership, term: AbortSignal): Promise<void> => {
     const parts = createTaskGroup();
@@ -84,7 +90,7 @@ export function startAgent(options: AgentOptions): Running {
       );
     } catch (error) {
       // The agent shares a process with the child's control plane, which nothing that a parent sends may stop.
-      logger.error('the agent failed; restarting it', { reason: messageOf(error) });
+      logger.error('the agent failed; restarting it', { reason: errorMessageOf(error) });
       await sleep(clock, restartMs, signal);
     } finally {
       unsubscribe();
@@ -145,7 +151,7 @@ export function kubeconfigFor(access: KubeconfigOptions | undefined, name = 'chi
     ...(token && { token }),
     ...(tls.cert && tls.key && { 'client-certificate-data': btoa(tls.cert), 'client-key-data': btoa(tls.key) }),
   };
-  return kubeconfigOf({
+  return buildKubeconfig({
     clusterName: name,
     user: name,
     server,

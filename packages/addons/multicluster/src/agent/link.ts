@@ -9,10 +9,10 @@ import {
   type Clock,
   type Logger,
   OperatingError,
-  codeOf,
+  errorCodeOf,
   createBackoff,
   isRecord,
-  messageOf,
+  errorMessageOf,
   sleep,
   systemRandomness,
   unlessAborted,
@@ -21,7 +21,7 @@ import { readJson } from '../clusters/json-http.ts';
 import { socketPath } from '../clusters/names.ts';
 import { accessAt } from '../membership/invitation.ts';
 import type { Membership } from '../membership/membership.ts';
-import { answerOf, apiSender } from '../tunnel/http.ts';
+import { awaitAnswer, apiSender } from '../tunnel/http.ts';
 import { runAgentEnd, tunnelProtocol } from '../tunnel/tunnel.ts';
 
 export interface LinkOptions {
@@ -84,13 +84,13 @@ export function createLink({ membership, onVisit, onServers, onProblem, clock, l
         throw new Error('the tunnel has closed');
       } catch (error) {
         if (signal.aborted) break;
-        const reason = messageOf(error);
+        const reason = errorMessageOf(error);
         if (reported.get(server) !== reason) {
           reported.set(server, reason);
           logger.warn('no link to the parent', { server, reason });
           onProblem?.(`no link to the parent at ${server}: ${reason}`);
         }
-        await sleep(clock, codeOf(error) === 'TOKEN_REJECTED' ? revokedRetryMs : backoff.nextMs(), signal);
+        await sleep(clock, errorCodeOf(error) === 'TOKEN_REJECTED' ? revokedRetryMs : backoff.nextMs(), signal);
       }
     }
     onProblem?.(undefined);
@@ -126,7 +126,7 @@ export async function openTunnel(server: string, membership: Membership, signal:
   });
   const timer = setTimeout(() => call.destroy(new Error('the server does not answer')), upgradeTimeoutMs);
   try {
-    const { response, connection } = await unlessAborted(answerOf(call.end()), signal);
+    const { response, connection } = await unlessAborted(awaitAnswer(call.end()), signal);
     if (connection) return connection;
     if (response.statusCode === 401)
       throw new OperatingError('TOKEN_REJECTED', 'the parent has removed this cluster; run `flotilla clusters leave`');

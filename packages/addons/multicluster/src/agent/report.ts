@@ -2,17 +2,17 @@
 import {
   type Amounts,
   type Node,
-  amountsOf,
+  parseAmounts,
   deepEqual,
   findCondition,
   nodes,
-  resourceListOf,
-  sumOf,
+  toResourceList,
+  addAmounts,
   timestamp,
 } from '@flotilla/api';
 import { type ApiClient, type KubeconfigOptions, type ObjectName, isConflict } from '@flotilla/api-client';
 import { openRestConnection } from '@flotilla/api-client/rest';
-import { type Clock, type Logger, OperatingError, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
 import { readJson } from '../clusters/json-http.ts';
 import { type ClusterReport, managedClusters } from '../clusters/kinds.ts';
 
@@ -52,7 +52,7 @@ export async function runReporter({
   for (; !signal.aborted; await sleep(clock, collectMs, signal)) {
     try {
       const { items } = await child.resource(nodes).list({ resourceVersion: '0', signal });
-      const report = { ...capacityOf(items), ...(access && (await versionOf(access, signal))) };
+      const report = { ...capacityOf(items), ...(access && (await readClusterVersion(access, signal))) };
       const atMs = clock.monotonicMs();
       if (last && deepEqual(report, last.report) && atMs - last.atMs < reportMs) continue;
       const status = {
@@ -63,15 +63,18 @@ export async function runReporter({
       await send(status);
       last = { report, atMs };
     } catch (error) {
-      if (!signal.aborted) logger.warn('failed to report the status to the parent', { reason: messageOf(error) });
+      if (!signal.aborted) logger.warn('failed to report the status to the parent', { reason: errorMessageOf(error) });
     }
   }
 }
 
 function capacityOf(all: readonly Node[]): ClusterReport {
   const total = (field: 'capacity' | 'allocatable') => {
-    const sum = all.reduce<Amounts>((before, { status }) => sumOf(before, amountsOf(status?.[field])), new Map());
-    const { cpu = '0', memory = '0', pods = '0' } = resourceListOf(sum);
+    const sum = all.reduce<Amounts>(
+      (before, { status }) => addAmounts(before, parseAmounts(status?.[field])),
+      new Map(),
+    );
+    const { cpu = '0', memory = '0', pods = '0' } = toResourceList(sum);
     return { cpu, memory, pods };
   };
   const readiness = all.map((node) => findCondition(node, 'Ready')?.status ?? 'Unknown');
@@ -83,7 +86,7 @@ function capacityOf(all: readonly Node[]): ClusterReport {
   };
 }
 
-export async function versionOf(
+export async function readClusterVersion(
   access: KubeconfigOptions,
   signal: AbortSignal,
 ): Promise<Pick<ClusterReport, 'k8sVersion' | 'platform'>> {

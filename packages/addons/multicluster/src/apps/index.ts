@@ -2,7 +2,7 @@
 export { removeDeployedWork, runDeployer } from './deployer/deployer.ts';
 export { setUpAppsHub } from './hub/controller.ts';
 export { appsDefinitions } from './kinds/definitions.ts';
-export { feedOf } from './kinds/feed.ts';
+export { toFeed } from './kinds/feed.ts';
 export {
   type Subscription,
   type SubscriptionSpec,
@@ -18,5 +18,5 @@ export {
 } from './kinds/objects.ts';
 export { appsChildRules, appsHubRules, appsPolicies, shadowRules } from './kinds/rights.ts';
 export { applyToClusters, deleteFromClusters } from './templates/apply.ts';
-export { manifestOf } from './templates/manifest.ts';
+export { buildManifest } from './templates/manifest.ts';
 export { createShadowApi } from './templates/shadow-api.ts';

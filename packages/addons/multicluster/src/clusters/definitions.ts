@@ -1,6 +1,15 @@
 /** The CustomResourceDefinitions of `kinds.ts`. All that a child can write is bounded. */
 import { managedClusters, registrationRequests } from './kinds.ts';
-import { column, count, definitionOf, listOf, objectOf, oneOf, rules, text } from './schema.ts';
+import {
+  column,
+  count,
+  buildResourceDefinition,
+  arraySchema,
+  objectSchema,
+  enumSchema,
+  rules,
+  text,
+} from './schema.ts';
 
 const immutable = rules({ rule: 'self == oldSelf', message: 'field is immutable' });
 const short = { type: 'string', maxLength: 256 };
@@ -9,7 +18,7 @@ const shortMap = { type: 'object', additionalProperties: short, maxProperties: 6
 
 const identity = {
   clusterId: { type: 'string', pattern: '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$', maxLength: 36, ...immutable },
-  clusterType: oneOf('EdgeCluster', 'StandardCluster'),
+  clusterType: enumSchema('EdgeCluster', 'StandardCluster'),
   syncMode: {
     ...short,
     default: 'Pull',
@@ -17,7 +26,7 @@ const identity = {
   },
 };
 
-const requestSpec = objectOf(
+const requestSpec = objectSchema(
   {
     ...identity,
     // Shorter than an ID, so that a path may have either.
@@ -28,46 +37,46 @@ const requestSpec = objectOf(
   'clusterId',
   'clusterName',
 );
-const requestStatus = objectOf({
-  result: oneOf('Approved', 'Denied'),
+const requestStatus = objectSchema({
+  result: enumSchema('Approved', 'Denied'),
   errorMessage: text,
   dedicatedNamespace: text,
   managedClusterName: text,
 });
 
-const taint = objectOf(
-  { key: text, value: text, effect: oneOf('NoSchedule', 'NoExecute'), timeAdded: time },
+const taint = objectSchema(
+  { key: text, value: text, effect: enumSchema('NoSchedule', 'NoExecute'), timeAdded: time },
   'key',
   'effect',
 );
-const condition = objectOf({
-  type: oneOf('Ready'),
+const condition = objectSchema({
+  type: enumSchema('Ready'),
   status: short,
   reason: short,
   message: short,
   lastTransitionTime: time,
 });
-const amounts = objectOf({ cpu: short, memory: short, pods: short });
-const clusterStatus = objectOf({
+const amounts = objectSchema({ cpu: short, memory: short, pods: short });
+const clusterStatus = objectSchema({
   lastObservedTime: time,
   heartbeatFrequencySeconds: count,
   k8sVersion: short,
   platform: short,
   capacity: amounts,
   allocatable: amounts,
-  nodeStatistics: objectOf({ readyNodes: count, notReadyNodes: count, unknownNodes: count }),
-  conditions: listOf(condition, 1),
+  nodeStatistics: objectSchema({ readyNodes: count, notReadyNodes: count, unknownNodes: count }),
+  conditions: arraySchema(condition, 1),
 });
 
 export const clusterDefinitions = [
-  definitionOf(registrationRequests, {
-    schema: objectOf({ spec: { ...requestSpec, ...immutable }, status: requestStatus }, 'spec'),
+  buildResourceDefinition(registrationRequests, {
+    schema: objectSchema({ spec: { ...requestSpec, ...immutable }, status: requestStatus }, 'spec'),
     shortNames: ['clsrr'],
     columns: [column('Cluster', '.spec.clusterName'), column('Status', '.status.result')],
   }),
-  definitionOf(managedClusters, {
-    schema: objectOf(
-      { spec: objectOf({ ...identity, taints: listOf(taint) }, 'clusterId'), status: clusterStatus },
+  buildResourceDefinition(managedClusters, {
+    schema: objectSchema(
+      { spec: objectSchema({ ...identity, taints: arraySchema(taint) }, 'clusterId'), status: clusterStatus },
       'spec',
     ),
     shortNames: ['mcls'],

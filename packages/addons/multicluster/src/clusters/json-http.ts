@@ -1,7 +1,7 @@
 /** JSON over Node's HTTP, for the hub and the agent. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { badRequest } from '@flotilla/api';
-import { messageOf, readBytes } from '@flotilla/base';
+import { errorMessageOf, readBytes } from '@flotilla/base';
 
 export function sendJson(response: ServerResponse, code: number, body: unknown): void {
   const text = JSON.stringify(body);
@@ -20,6 +20,6 @@ export async function readJson(message: IncomingMessage): Promise<unknown> {
   try {
     return JSON.parse(text);
   } catch (error) {
-    throw badRequest(`the body is not JSON: ${messageOf(error)}`);
+    throw badRequest(`the body is not JSON: ${errorMessageOf(error)}`);
   }
 }

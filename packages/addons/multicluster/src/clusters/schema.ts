@@ -15,9 +15,13 @@ export function customType<T extends KubeObject>(
 export const text = { type: 'string' };
 export const flag = { type: 'boolean' };
 export const count = { type: 'integer', minimum: 0, maximum: 2 ** 31 - 1 };
-export const oneOf = (...values: readonly string[]) => ({ type: 'string', enum: values });
-export const listOf = (items: object, maxItems?: number) => ({ type: 'array', items, ...(maxItems && { maxItems }) });
-export const objectOf = (properties: object, ...required: readonly string[]) => ({
+export const enumSchema = (...values: readonly string[]) => ({ type: 'string', enum: values });
+export const arraySchema = (items: object, maxItems?: number) => ({
+  type: 'array',
+  items,
+  ...(maxItems && { maxItems }),
+});
+export const objectSchema = (properties: object, ...required: readonly string[]) => ({
   type: 'object',
   properties,
   ...(required.length > 0 && { required }),
@@ -33,7 +37,7 @@ export interface DefinitionParts {
   readonly columns?: readonly object[];
 }
 
-export function definitionOf(
+export function buildResourceDefinition(
   { group, version, kind, plural, namespaced }: Omit<ResourceType, 'model'>,
   { schema, shortNames, columns = [] }: DefinitionParts,
 ) {

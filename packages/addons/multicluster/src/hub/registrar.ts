@@ -12,7 +12,13 @@ import {
   secrets,
   serviceAccounts,
 } from '@flotilla/api';
-import { type ApiClient, type Informer, isAlreadyExists, revisionOf, unlessNotFound } from '@flotilla/api-client';
+import {
+  type ApiClient,
+  type Informer,
+  isAlreadyExists,
+  parseResourceVersion,
+  unlessNotFound,
+} from '@flotilla/api-client';
 import type { ControllerTerm } from '@flotilla/api-client/controller';
 import {
   type ClusterRegistrationRequest as Request,
@@ -46,7 +52,7 @@ export function setUpRegistrar(term: ControllerTerm, clusters: Informer<ManagedC
         : ({ result: 'Denied', errorMessage } as const);
     const written = await client.resource(registrationRequests).updateStatus({ ...request, status });
     logger.info('a cluster asked to join', { cluster: request.spec.clusterName, ...status });
-    await requests.waitForRevision(revisionOf(written.metadata.resourceVersion), signal);
+    await requests.waitForRevision(parseResourceVersion(written.metadata.resourceVersion), signal);
   };
 
   const queue = term.queue({ name: 'registrations', workers: 1, reconcile });

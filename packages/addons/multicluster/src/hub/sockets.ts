@@ -18,7 +18,7 @@ import {
   type Visitor,
   apiSender,
   forward,
-  headersOf,
+  impersonationHeaders,
   switchProtocols,
 } from '../tunnel/http.ts';
 import { type HubEnd, heartbeatMs, hubEnd, tunnelProtocol } from '../tunnel/tunnel.ts';
@@ -117,7 +117,7 @@ export function startSockets({ client, access, identity, clock, logger }: Socket
       const namespace = namespaceOf(cluster);
       if (namespace === undefined)
         throw notFound({ group: managedClusters.group, resource: managedClusters.plural }, cluster);
-      const [tunnel, name, headers] = [tunnels.get(namespace), `cluster ${cluster}`, headersOf(visitor)];
+      const [tunnel, name, headers] = [tunnels.get(namespace), `cluster ${cluster}`, impersonationHeaders(visitor)];
       const peer = hubs.alive().find((hub) => hub.server !== server && hub.children.has(namespace));
       if (peer && !isRelayed && !tunnel?.isResponsive) {
         const relayed = `${socketPath(cluster)}/proxy/relayed${path}`;

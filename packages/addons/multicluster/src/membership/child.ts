@@ -2,12 +2,12 @@
 import { createHmac, randomBytes, randomUUID } from 'node:crypto';
 import { clusterRoleBindings, clusterRoles, isReason, namespaces, secrets } from '@flotilla/api';
 import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, isRecord, messageOf } from '@flotilla/base';
+import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { managedClusters, readyConditionOf } from '../clusters/kinds.ts';
 import { proxiesApi, systemNamespace, visitorPrefix } from '../clusters/names.ts';
 import { poll } from '../clusters/poll.ts';
 import { type ParentAccess, accessAt, parseInvitation } from './invitation.ts';
-import { type Membership, membershipOf, membershipSecret, readFields, writeFields } from './membership.ts';
+import { type Membership, toMembership, membershipSecret, readFields, writeFields } from './membership.ts';
 
 export interface JoinOptions {
   readonly invitation: string;
@@ -29,7 +29,7 @@ export async function joinParent(child: ApiClient, options: JoinOptions): Promis
   const invitation = parseInvitation(options.invitation);
   const { servers, authority } = invitation;
   const stored = await readFields(child);
-  if (membershipOf(stored)) {
+  if (toMembership(stored)) {
     const message = `this cluster has already joined ${stored.servers} as ${stored.name}: run \`flotilla clusters leave\` first`;
     throw new OperatingError('ALREADY_JOINED', message);
   }
@@ -116,7 +116,7 @@ async function askParent<T>(access: ParentAccess, ask: (parent: ApiClient) => Pr
       return await ask(parent);
     } catch (error) {
       if (!isUnreachable(error) && !isReason(error, 'ServiceUnavailable')) throw error;
-      reasons.push(`\n  ${messageOf(error)}`);
+      reasons.push(`\n  ${errorMessageOf(error)}`);
     } finally {
       parent.close();
     }

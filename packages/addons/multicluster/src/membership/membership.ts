@@ -15,19 +15,19 @@ export interface Membership extends ParentAccess {
 /** `id` and `secret` are written before the parent is asked, so that an interrupted join can be repeated. */
 type Fields = Partial<Record<keyof Membership | 'id' | 'secret', string>>;
 
-export function fieldsOf(secret: Secret | undefined): Fields {
+export function decodeMembershipFields(secret: Secret | undefined): Fields {
   const entries = Object.entries(secret?.data ?? {});
   return Object.fromEntries(entries.map(([key, value]) => [key, Buffer.from(value, 'base64').toString()]));
 }
 
 /** Undefined unless the cluster has joined. */
-export function membershipOf({ name, namespace, servers, authority, token }: Fields): Membership | undefined {
+export function toMembership({ name, namespace, servers, authority, token }: Fields): Membership | undefined {
   if (!name || !namespace || !servers || !authority || !token) return undefined;
   return { name, namespace, authority, token, servers: servers.split(',') };
 }
 
 export async function readFields(child: ApiClient): Promise<Fields> {
-  return fieldsOf(await unlessNotFound(child.resource(secrets).get(membershipSecret)));
+  return decodeMembershipFields(await unlessNotFound(child.resource(secrets).get(membershipSecret)));
 }
 
 export async function writeFields(child: ApiClient, stringData: Fields): Promise<void> {
@@ -35,5 +35,5 @@ export async function writeFields(child: ApiClient, stringData: Fields): Promise
 }
 
 export async function readMembership(child: ApiClient): Promise<Membership | undefined> {
-  return membershipOf(await readFields(child));
+  return toMembership(await readFields(child));
 }

@@ -1,5 +1,5 @@
 /** Enabling the add-on and removing a child, as the parent's administrator does them. */
-import { apiServiceName, apiServices, availabilityOf } from '@flotilla/api';
+import { apiServiceName, apiServices, findAvailableCondition } from '@flotilla/api';
 import { type ApiClient, setAddons, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { type ManagedCluster, managedClusters, registrationRequests } from '../clusters/kinds.ts';
@@ -12,7 +12,7 @@ export async function enableParent(admin: ApiClient, signal?: AbortSignal): Prom
   for (const name of hubApis.map(apiServiceName)) {
     const isAvailable = async () => {
       const api = await unlessNotFound(admin.resource(apiServices).get({ name }));
-      return api && availabilityOf(api)?.status === 'True';
+      return api && findAvailableCondition(api)?.status === 'True';
     };
     await poll(`the ${parentAddon} add-on to start: see \`flotilla status\``, isAvailable, { signal });
   }

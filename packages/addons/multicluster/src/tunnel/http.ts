@@ -12,8 +12,8 @@ import { Agent, request as httpsRequest } from 'node:https';
 import type { Socket } from 'node:net';
 import { type Duplex, finished, pipeline } from 'node:stream';
 import { ApiError, internalError, serviceUnavailable } from '@flotilla/api';
-import { type KubeconfigOptions, authorizationOf } from '@flotilla/api-client';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { type KubeconfigOptions, authorizationHeader } from '@flotilla/api-client';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { sendJson } from '../clusters/json-http.ts';
 
 export interface Exchange {
@@ -87,7 +87,7 @@ export function apiSender({ server, tls, token }: KubeconfigOptions): ApiSender 
   });
   return {
     send(options) {
-      const headers = { ...options.headers, ...(token !== undefined && authorizationOf(token)) };
+      const headers = { ...options.headers, ...(token !== undefined && authorizationHeader(token)) };
       return httpsRequest(server, { ...options, headers, agent }).once('socket', (socket) => {
         if (!socket.connecting) return;
         // Otherwise a watch would wait for ever on a server that has lost power.
@@ -106,7 +106,7 @@ export interface Answer {
   readonly connection?: Duplex;
 }
 
-export function answerOf(call: ClientRequest): Promise<Answer> {
+export function awaitAnswer(call: ClientRequest): Promise<Answer> {
   return new Promise((resolve, reject) => {
     call.on('error', reject);
     call.once('response', (response) => resolve({ response }));
@@ -153,8 +153,8 @@ export async function forward(exchange: Exchange, { name, send, path, headers }:
   response.once('close', () => response.writableFinished || call.destroy());
   if (upgrade === undefined) request.pipe(call);
   else call.end();
-  const { response: answer, connection } = await answerOf(call).catch((error: unknown) => {
-    throw serviceUnavailable(`error trying to reach ${name}: ${messageOf(error)}`);
+  const { response: answer, connection } = await awaitAnswer(call).catch((error: unknown) => {
+    throw serviceUnavailable(`error trying to reach ${name}: ${errorMessageOf(error)}`);
   });
   if (connection && upgrade !== undefined) {
     const client = switchProtocols(exchange, { ...crossingHeaders(answer), upgrade });
@@ -194,6 +194,6 @@ export function visitorIn({ headersDistinct }: IncomingMessage): Visitor {
   return { user, groups };
 }
 
-export function headersOf({ user, groups }: Visitor): OutgoingHttpHeaders {
+export function impersonationHeaders({ user, groups }: Visitor): OutgoingHttpHeaders {
   return { [visitorHeader]: [user, ...groups].map(encodeURIComponent).join() };
 }

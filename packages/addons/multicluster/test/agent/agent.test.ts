@@ -19,7 +19,7 @@ import t, { type Test } from 'tap';
 import { createLink } from '../../dist/agent/link.js';
 import { runReporter } from '../../dist/agent/report.js';
 import { sendJson } from '../../dist/clusters/json-http.js';
-import { headersOf, switchProtocols } from '../../dist/tunnel/http.js';
+import { impersonationHeaders, switchProtocols } from '../../dist/tunnel/http.js';
 import { type HubEnd, hubEnd } from '../../dist/tunnel/tunnel.js';
 import { configMap, merge, web } from '../support/fleet.ts';
 import { asJson, createRecordingLogger, until } from '../support/observe.ts';
@@ -265,7 +265,7 @@ t.test('the status is reported within 20 s of a change, and otherwise every thre
 
 t.test('a child whose API server refuses to tell its version is unreachable', async (t) => {
   const access = await startChildServer(t, 500);
-  await t.rejects(addon.versionOf(access, never), {
+  await t.rejects(addon.readClusterVersion(access, never), {
     code: 'API_UNREACHABLE',
     message: `${access.server}/version answers 500`,
   });
@@ -347,7 +347,7 @@ t.test("a visit impersonates its visitor with a prefix, and never has the agent'
   const { end } = await (await startIdleAgent(t, { access: await startChildServer(t) })).join();
   const send = sendOver(() => end.open());
   const headers = {
-    ...headersOf({ user: 'alice', groups: ['dev', 'system:masters'] }),
+    ...impersonationHeaders({ user: 'alice', groups: ['dev', 'system:masters'] }),
     authorization: 'Bearer stolen',
   };
   t.strictSame(JSON.parse((await ask(send, '/api/v1/pods?watch=1', { headers })).body), {
@@ -367,7 +367,7 @@ t.test('a visit says when the agent has no API server to pass it to', async (t) 
       await ask(
         sendOver(() => end.open()),
         '/',
-        { headers: headersOf({ user: 'alice', groups: [] }) },
+        { headers: impersonationHeaders({ user: 'alice', groups: [] }) },
       ),
     );
   };

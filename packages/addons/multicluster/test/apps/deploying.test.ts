@@ -15,7 +15,7 @@ import { managedClusters } from '@flotilla/multicluster';
 import {
   bases,
   descriptions,
-  feedOf,
+  toFeed,
   globalizations,
   helmCharts,
   localizations,
@@ -28,7 +28,7 @@ import t from 'tap';
 import { configMap, merge, startFleet, web, workload } from '../support/fleet.ts';
 
 const overriding = (overrides: readonly object[], more = {}) => ({
-  spec: { feed: feedOf(configMap({})), overridePolicy: 'ApplyNow', overrides, ...more },
+  spec: { feed: toFeed(configMap({})), overridePolicy: 'ApplyNow', overrides, ...more },
 });
 
 t.test('Globalizations come before Localizations, each by priority and then by age', async (t) => {
@@ -246,7 +246,7 @@ t.test('what a child cannot deploy is told in the Subscription', async (t) => {
   );
   t.match(await condition('other'), { reason: 'Failed', message: 'with other content' });
 
-  const feed = feedOf(
+  const feed = toFeed(
     await apply(helmCharts, web, {
       spec: { repo: 'https://charts.example', chart: 'web', targetNamespace: 'shop', chartPullSecret: web },
     }),

@@ -8,7 +8,7 @@ import { createManualClock, createTaskGroup, silentLogger as logger } from '@flo
 import { registrationRequests, startHub } from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
 import { followHubs, publishPresence } from '../../dist/hub/presence.js';
-import { answerOf, apiSender, forward, headersOf, serve, visitorIn } from '../../dist/tunnel/http.js';
+import { awaitAnswer, apiSender, forward, impersonationHeaders, serve, visitorIn } from '../../dist/tunnel/http.js';
 import { multiplex } from '../../dist/tunnel/multiplexer.js';
 import { until } from '../support/observe.ts';
 import { parentKinds } from '../support/parent-kinds.ts';
@@ -67,7 +67,7 @@ async function startParent(t: Test) {
         name: 'the hub',
         send,
         path,
-        headers: { 'x-remote-user': 'hub', ...headersOf(visitorIn(exchange.request)) },
+        headers: { 'x-remote-user': 'hub', ...impersonationHeaders(visitorIn(exchange.request)) },
       });
     });
     const access = { server: `https://${apiServer}`, tls, token: 'hub-token' };
@@ -76,7 +76,7 @@ async function startParent(t: Test) {
 
     /** Connects an agent that answers each visit with what it has received. */
     async function connectAgent(cluster = 'shop') {
-      const { connection, response } = await answerOf(
+      const { connection, response } = await awaitAnswer(
         send({ path: `${root}/sockets/${cluster}`, headers: { ...tunnelUpgrade, 'x-remote-user': agentUser } }).end(),
       );
       const visits = createHttpServer();
@@ -225,7 +225,7 @@ t.test('a visit reaches the agent with its path, and with the user that the API 
   t.equal((await hub.visit('/', clusterId)).code, 200, "a child's ID names it too");
   const forged = await hub.ask(
     `${root}/sockets/shop/proxy/direct`,
-    as('bob', headersOf({ user: 'admin', groups: ['system:masters'] })),
+    as('bob', impersonationHeaders({ user: 'admin', groups: ['system:masters'] })),
   );
   t.strictSame(JSON.parse(forged.body), { path: '/', user: 'bob', groups: [] });
   await until(() => agent.openVisits() === 0);

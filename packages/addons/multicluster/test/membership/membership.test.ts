@@ -18,7 +18,7 @@ import * as addon from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
 import { readJson, sendJson } from '../../dist/clusters/json-http.js';
 import { poll } from '../../dist/clusters/poll.js';
-import { fieldsOf, membershipOf } from '../../dist/membership/membership.js';
+import { decodeMembershipFields, toMembership } from '../../dist/membership/membership.js';
 import { merge } from '../support/fleet.ts';
 import { until } from '../support/observe.ts';
 import { parentKinds } from '../support/parent-kinds.ts';
@@ -90,7 +90,7 @@ t.test('an invitation is a bootstrap token that expires, with the addresses and 
     authority: identity.ca,
   });
   const stored = await admin.resource(secrets).get({ namespace: 'kube-system', name: `bootstrap-token-${id}` });
-  const { expiration = '', ...fields } = fieldsOf(stored) as Record<string, string>;
+  const { expiration = '', ...fields } = decodeMembershipFields(stored) as Record<string, string>;
   t.strictSame(
     [stored.type, fields],
     [
@@ -127,8 +127,8 @@ t.test('a damaged invitation is rejected without being quoted', async (t) => {
 
 t.test('a Secret that lacks any field is no membership', async (t) => {
   const fields = { ...shop, servers: 'a:1,b:2', authority: 'PEM', token: 'secret' };
-  t.strictSame(membershipOf({ ...fields, id: clusterId }), { ...fields, servers: ['a:1', 'b:2'] });
-  for (const name of Object.keys(fields)) t.equal(membershipOf({ ...fields, [name]: '' }), undefined, name);
+  t.strictSame(toMembership({ ...fields, id: clusterId }), { ...fields, servers: ['a:1', 'b:2'] });
+  for (const name of Object.keys(fields)) t.equal(toMembership({ ...fields, [name]: '' }), undefined, name);
 });
 
 t.test(

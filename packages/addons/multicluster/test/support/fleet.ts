@@ -13,8 +13,8 @@ import { type TaskGroup, createManualClock, createTaskGroup, silentLogger as log
 import { managedClusters } from '@flotilla/multicluster';
 import {
   type SubscriptionSpec,
-  feedOf,
-  manifestOf,
+  toFeed,
+  buildManifest,
   manifests,
   runDeployer,
   setUpAppsHub,
@@ -133,7 +133,7 @@ export async function startFleet(t: Test) {
 
   const children = [await addChild('a'), await addChild('b'), await addChild('c')] as const;
   const store = async (...templates: readonly KubeObject[]): Promise<void> => {
-    for (const manifest of templates.map((one) => manifestOf(`${one.kind.toLowerCase()}s`, one)))
+    for (const manifest of templates.map((one) => buildManifest(`${one.kind.toLowerCase()}s`, one)))
       await apply(manifests, manifest.metadata, manifest);
     await settle();
   };
@@ -158,7 +158,7 @@ export async function startFleet(t: Test) {
       await apply(
         subscriptions,
         { ...web, name },
-        { spec: { feeds: templates.map(feedOf), subscribers: [{ clusterAffinity: {} }], ...spec } },
+        { spec: { feeds: templates.map(toFeed), subscribers: [{ clusterAffinity: {} }], ...spec } },
       );
       await store(...templates);
     },

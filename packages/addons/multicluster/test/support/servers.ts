@@ -16,7 +16,7 @@ import type { PatchType, Transport } from '@flotilla/api-client';
 import { makeCertificate } from '@flotilla/base/certificate';
 import type { Test } from 'tap';
 import { sendJson } from '../../dist/clusters/json-http.js';
-import { type Exchange, type Send, answerOf, serve } from '../../dist/tunnel/http.js';
+import { type Exchange, type Send, awaitAnswer, serve } from '../../dist/tunnel/http.js';
 
 /** Listens on a free port until the test ends, and returns `host:port`. */
 export async function listen(t: Test, server: Server): Promise<string> {
@@ -101,7 +101,7 @@ export async function ask(
   { method = 'GET', headers = {}, body }: Question = {},
 ): Promise<Reply> {
   const length = body && !headers['transfer-encoding'] ? { 'content-length': Buffer.byteLength(body) } : {};
-  const { response } = await answerOf(send({ method, path, headers: { ...length, ...headers } }).end(body));
+  const { response } = await awaitAnswer(send({ method, path, headers: { ...length, ...headers } }).end(body));
   return { code: response.statusCode ?? 0, headers: response.headers, body: await text(response) };
 }
 

@@ -9,10 +9,10 @@ import t, { type Test } from 'tap';
 import { readJson, sendJson } from '../../dist/clusters/json-http.js';
 import {
   type Exchange,
-  answerOf,
+  awaitAnswer,
   apiSender,
   forward,
-  headersOf,
+  impersonationHeaders,
   serve,
   switchProtocols,
   visitorIn,
@@ -106,7 +106,7 @@ t.test('when a visitor drops an upgraded connection, the other side is ended', a
     t,
     (exchange) => void (inner = switchProtocols(exchange, { upgrade: exchange.upgrade })),
   );
-  const { connection } = await answerOf(send({ path: '/', headers: upgrade }).end());
+  const { connection } = await awaitAnswer(send({ path: '/', headers: upgrade }).end());
   (connection as ReturnType<typeof dial>).resetAndDestroy();
   t.equal(await text(inner as Duplex), '');
 });
@@ -156,7 +156,7 @@ t.test("a visitor's departure ends its request in the child, also before the ans
       if (hasBegun) exchange.response.flushHeaders();
     });
     const call = send({ path: '/', headers: {} }).end();
-    const answer = answerOf(call);
+    const answer = awaitAnswer(call);
     const { response } = await until(() => inner);
     if (hasBegun) t.equal((await answer).response.statusCode, 200, 'the headers of a quiet watch arrive at once');
     const closed = once(response, 'close');
@@ -190,7 +190,7 @@ t.test('a JSON body may have 256 KiB', async (t) => {
 t.test("a visitor's name and groups arrive unchanged, whatever characters they have", async (t) => {
   const { send } = await startServer(t, ({ request, response }) => sendJson(response, 200, visitorIn(request)));
   const visitor = { user: 'Zoë,system:masters', groups: ['a,b', '100%'] };
-  t.strictSame(JSON.parse((await ask(send, '/', { headers: headersOf(visitor) })).body), visitor);
+  t.strictSame(JSON.parse((await ask(send, '/', { headers: impersonationHeaders(visitor) })).body), visitor);
   t.strictSame(JSON.parse((await ask(send, '/')).body), { user: '', groups: [] });
 });
 

@@ -2,7 +2,15 @@
  * Runs a daemon as this process: starts it, tells the supervisor (if there is one) that it is ready, and closes it on
  * SIGTERM, on SIGINT, or when the supervisor is gone.
  */
-import { OperatingError, type Running, createLogger, isRecord, messageOf, sleep, systemClock } from '@flotilla/base';
+import {
+  OperatingError,
+  type Running,
+  createLogger,
+  isRecord,
+  errorMessageOf,
+  sleep,
+  systemClock,
+} from '@flotilla/base';
 import { saveCodeCache } from '../code-cache.ts';
 import { type ComponentInput, type Daemon, type Started, startDaemon } from '../manager/component.ts';
 import { acceptFromSupervisor } from '../manager/hand-over.ts';
@@ -51,7 +59,7 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
     await tellSupervisor({ type: 'failed', message: error.message });
     return 1;
   }
-  const stopped = Promise.race([stopRequested, running.stopped.then(() => undefined, messageOf)]);
+  const stopped = Promise.race([stopRequested, running.stopped.then(() => undefined, errorMessageOf)]);
   const failure = await serve(daemon, running, stopped);
   if (failure !== undefined) {
     process.stderr.write(`flotilla ${name}: stopped by a failure: ${failure}\n`);
@@ -76,7 +84,7 @@ function inputOf(argv: readonly string[]): ComponentInput {
     if (!isRecord(options)) throw new Error('not an object');
     return { options, argv: flags };
   } catch (cause) {
-    throw new OperatingError('INVALID_OPTIONS', `${optionsFlag}: ${messageOf(cause)}`, { cause });
+    throw new OperatingError('INVALID_OPTIONS', `${optionsFlag}: ${errorMessageOf(cause)}`, { cause });
   }
 }
 
@@ -86,7 +94,7 @@ async function serve(
   { ready, accept }: Started,
   stopped: Promise<string | undefined>,
 ): Promise<string | undefined> {
-  const failedEarly = Promise.resolve(ready).then(() => undefined, messageOf);
+  const failedEarly = Promise.resolve(ready).then(() => undefined, errorMessageOf);
   const isReady = failedEarly.then((failure) => failure === undefined);
   if (await Promise.race([isReady, stopped.then(() => false)])) {
     if (accept) acceptFromSupervisor(accept);

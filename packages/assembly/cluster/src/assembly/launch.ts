@@ -9,7 +9,7 @@ import {
   type Randomness,
   createBackoff,
   createLogger,
-  messageOf,
+  errorMessageOf,
   sleep,
 } from '@flotilla/base';
 import type { Acceptor } from '@flotilla/network';
@@ -70,7 +70,7 @@ function launchProcess(plan: ComponentPlan, context: LaunchContext): Instance {
   const { name, kind, options, argv, enter, logFile = devNull } = plan;
   const daemon = [process.execPath, packageFiles.command, kind, optionsFlag + JSON.stringify(options), ...argv];
   const [command = '', ...args] = enter ? ['nsenter', ...enter, ...daemon] : daemon;
-  const spec = { name, command, args, env: sizedEnvironment(kind, environmentOf(kind, context.env)), logFile };
+  const spec = { name, command, args, env: sizedEnvironment(kind, daemonEnvironment(kind, context.env)), logFile };
   return startSupervisedProcess({ ...context, spec });
 }
 
@@ -82,7 +82,7 @@ const needsRootCertificates: ReadonlySet<string> = new Set(['apiserver', 'kubele
  * at the first use of TLS. Both take longer than the rest of its startup. A daemon that needs none is configured to use
  * OpenSSL's root certificates instead, from an empty file.
  */
-export function environmentOf(kind: string, env: LaunchContext['env']): LaunchContext['env'] {
+export function daemonEnvironment(kind: string, env: LaunchContext['env']): LaunchContext['env'] {
   if (needsRootCertificates.has(kind)) return env;
   const given = env['NODE_OPTIONS'] ?? '';
   // Node rejects two choices of root certificates.
@@ -114,8 +114,8 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
         return running;
       } catch (error) {
         if (!context.retriesStart) throw error;
-        onProblem?.(`${name} can't start: ${messageOf(error)}`);
-        logger().warn('a component failed to start; retrying', { name, reason: messageOf(error) });
+        onProblem?.(`${name} can't start: ${errorMessageOf(error)}`);
+        logger().warn('a component failed to start; retrying', { name, reason: errorMessageOf(error) });
         await sleep(clock, backoff.nextMs(), closing.signal);
         if (closing.signal.aborted) throw error;
       }
@@ -126,7 +126,9 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
     try {
       started = await starting;
       started.stopped?.catch((cause: unknown) => {
-        context.onFailure(new OperatingError('COMPONENT_FAILED', `${name} stopped: ${messageOf(cause)}`, { cause }));
+        context.onFailure(
+          new OperatingError('COMPONENT_FAILED', `${name} stopped: ${errorMessageOf(cause)}`, { cause }),
+        );
       });
       await started.ready;
     } catch (cause) {

@@ -1,5 +1,5 @@
 /** The initial content of `running.json`. */
-import { type ClusterInput, apiServersOf, apiUrl, clientEndpoints, storeTls } from '../plan/planning.ts';
+import { type ClusterInput, listApiServers, apiUrl, clientEndpoints, storeTls } from '../plan/planning.ts';
 import { processIdentity } from '../state/process-identity.ts';
 import type { RunningCluster } from '../state/running-file.ts';
 
@@ -16,7 +16,7 @@ export function runningRecord(input: ClusterInput, configFile: string): RunningC
     registries: spec.images?.registries,
     brainEndpoints: clientEndpoints(input),
     storeCredential: storeTls(input, 'admin'),
-    apiServers: apiServersOf(spec).map(({ name, host, port }) => ({ name, endpoint: `${host}:${port}` })),
+    apiServers: listApiServers(spec).map(({ name, host, port }) => ({ name, endpoint: `${host}:${port}` })),
     ready: false,
     pods: '',
     processes: [],

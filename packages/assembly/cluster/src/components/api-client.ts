@@ -48,7 +48,7 @@ export const leaseDurationFlag = {
   },
 } as const satisfies OptionTable;
 
-export function leaseSecondsOf(flags: OptionValues<typeof leaseDurationFlag>): number | undefined {
+export function parseLeaseSeconds(flags: OptionValues<typeof leaseDurationFlag>): number | undefined {
   const ms = durationMs(flags['leader-elect-lease-duration'] ?? '');
   return ms === undefined ? undefined : Math.ceil(ms / 1_000);
 }

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { copyFile, readdir, rename, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import { createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import type { Component } from '../manager/component.ts';
 
 export interface LogRotationOptions {
@@ -22,7 +22,7 @@ export const logRotation: Component<LogRotationOptions> = {
     group.run('log rotation', async (signal) => {
       while (!signal.aborted) {
         await rotateLogs(options).catch((error: unknown) =>
-          logger().warn('failed to rotate a log', { reason: messageOf(error) }),
+          logger().warn('failed to rotate a log', { reason: errorMessageOf(error) }),
         );
         await sleep(clock, periodMs, signal);
       }

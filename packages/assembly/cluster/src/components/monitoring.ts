@@ -13,7 +13,7 @@ import {
   endAfter,
   endAll,
   markHandled,
-  messageOf,
+  errorMessageOf,
   systemClock,
 } from '@flotilla/base';
 import { loadKubeconfig } from '@flotilla/base/kubeconfig';
@@ -23,7 +23,7 @@ import {
   Metrics,
   buildInfo,
   createEndpoints,
-  gaugeOf,
+  buildGauge,
   processMetrics,
 } from '@flotilla/base/metrics';
 import { type FrontProxySettings, frontProxies, frontProxyNames, frontProxyOptionTable } from '@flotilla/wire';
@@ -81,7 +81,7 @@ export interface Monitoring {
 }
 
 /** @param usualPort the port of the same component in Kubernetes */
-export function monitoringOf(flags: Flags, usualPort: number): Monitoring {
+export function parseMonitoringFlags(flags: Flags, usualPort: number): Monitoring {
   const { 'bind-address': bindAddress, 'health-address': plainAddress } = flags;
   const securePort = flags['secure-port'] ?? (bindAddress === undefined ? 0 : usualPort);
   if (securePort === 0 && plainAddress === undefined)
@@ -121,7 +121,7 @@ export function syncedCheck(synced: Promise<void>): () => readonly CheckResult[]
 
 function leaderStatus(election: NonNullable<Monitored['election']>) {
   const sample = { labels: { name: election.name }, value: election.isLeader() ? 1 : 0 };
-  return gaugeOf('leader_election_master_status', '1 if this process leads the election.', [sample]);
+  return buildGauge('leader_election_master_status', '1 if this process leads the election.', [sample]);
 }
 
 /** @param ends gets the clients to close. @throws OperatingError `INVALID_OPTIONS` */
@@ -203,6 +203,6 @@ export async function readFlag<T extends string>(
   try {
     return await readFile(path, 'utf8');
   } catch (error) {
-    throw new OperatingError('INVALID_OPTIONS', `--${name}: ${messageOf(error)}`, { cause: error });
+    throw new OperatingError('INVALID_OPTIONS', `--${name}: ${errorMessageOf(error)}`, { cause: error });
   }
 }

@@ -211,7 +211,7 @@ function isLogLevel(value: string): value is LogLevel {
 }
 
 /** @throws OperatingError `INVALID_OPTIONS` */
-export function logLevelOf(value: string): LogLevel {
+export function parseLogLevel(value: string): LogLevel {
   if (!isLogLevel(value)) throw new OperatingError('INVALID_OPTIONS', `--log-level: "${value}" is not a log level`);
   return value;
 }

@@ -11,7 +11,7 @@ export type Accept = (...args: Parameters<Acceptor['accept']>) => boolean;
 const lossCheckMs = 1000;
 
 /** The supervisor's side. */
-export function acceptorOf(child: ChildProcess, clock: Clock): Acceptor {
+export function createChildAcceptor(child: ChildProcess, clock: Clock): Acceptor {
   const unanswered = new Map<number, (isAccepted: boolean) => void>();
   let nextId = 0;
   const settleUpTo = (lastId: number, isAccepted: boolean): void => {

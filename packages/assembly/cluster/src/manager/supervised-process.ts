@@ -22,7 +22,7 @@ import {
 } from '@flotilla/base';
 import { type ChildProcess, spawn } from '@flotilla/base/child-process';
 import type { Acceptor } from '@flotilla/network';
-import { acceptorOf } from './hand-over.ts';
+import { createChildAcceptor } from './hand-over.ts';
 
 export interface ProcessSpec {
   readonly name: string;
@@ -104,7 +104,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     const startedMs = clock.monotonicMs();
     const running = spawnLogged(spec);
     child = running;
-    acceptor = acceptorOf(running, clock);
+    acceptor = createChildAcceptor(running, clock);
     running.on('message', (value) => {
       const { type, message } = isRecord(value) ? value : {};
       if (type === 'failed') reason = String(message);

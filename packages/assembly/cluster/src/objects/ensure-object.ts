@@ -1,6 +1,6 @@
 /** Keeps the objects that a cluster writes for itself. */
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { type Running, allEnded, createTaskGroup, isRecord, messageOf, sleep } from '@flotilla/base';
+import { type Running, allEnded, createTaskGroup, isRecord, errorMessageOf, sleep } from '@flotilla/base';
 import { type ComponentContext, adminApi } from '../manager/component.ts';
 import type { WantedObject } from './wanted-objects.ts';
 
@@ -19,7 +19,7 @@ export function keepObjects(objects: readonly WantedObject[], context: Component
   const keep = (wanted: WantedObject, signal: AbortSignal): Promise<void> =>
     ensure(api, wanted, signal).catch((cause: unknown) => {
       const name = `${wanted.type.kind} ${wanted.object.metadata.name}`;
-      throw new Error(`the ${name} can't be written: ${messageOf(cause)}`, { cause });
+      throw new Error(`the ${name} can't be written: ${errorMessageOf(cause)}`, { cause });
     });
   return keepReconciled((signal) => allEnded(objects.map((one) => keep(one, signal))), context);
 }
@@ -33,7 +33,7 @@ export async function keepReconciled(
   const attempted = new AbortController();
   group.run('own objects', async (signal) => {
     for (let retryMs = firstRetryMs; !signal.aborted;) {
-      const problem = await reconcile(signal).then(() => undefined, messageOf);
+      const problem = await reconcile(signal).then(() => undefined, errorMessageOf);
       if (!signal.aborted) onProblem?.(problem);
       attempted.abort();
       await sleep(clock, problem === undefined ? resyncMs : retryMs, signal);

@@ -4,7 +4,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { createTaskGroup, messageOf, sleep, systemRandomness } from '@flotilla/base';
+import { createTaskGroup, errorMessageOf, sleep, systemRandomness } from '@flotilla/base';
 import { ensureCertificatesOnThread } from './certificate-maker.ts';
 import { certificateFiles, renewBeforeMs } from './cluster-certificates.ts';
 import { writeKubeconfig } from './credentials.ts';
@@ -43,7 +43,7 @@ export const certificateRenewal: Component<CertificateRenewalOptions> = {
           try {
             if (await renewIfDue()) return resolve();
           } catch (error) {
-            logger.warn('failed to renew the certificates; retrying', { reason: messageOf(error) });
+            logger.warn('failed to renew the certificates; retrying', { reason: errorMessageOf(error) });
           }
         }
       });

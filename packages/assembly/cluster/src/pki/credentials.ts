@@ -1,7 +1,7 @@
 /** Credentials other than certificates: kubeconfigs, static tokens, and the keys of ServiceAccount tokens. Only their owner may read the files. */
 import { createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { type KubeconfigContent, kubeconfigOf } from '@flotilla/base/kubeconfig';
+import { type KubeconfigContent, buildKubeconfig } from '@flotilla/base/kubeconfig';
 import { type KeyPairFiles, replaceFile } from '../state/state-directory.ts';
 import type { CertificateFiles } from './cluster-certificates.ts';
 
@@ -16,7 +16,7 @@ export interface KubeconfigOptions extends Omit<KubeconfigContent, 'credential'>
 /** Writes a self-contained kubeconfig with one cluster and one user. */
 export function writeKubeconfig({ file, authority, credential, ...content }: KubeconfigOptions): void {
   const base64 = (path: string): string => readFileSync(path).toString('base64');
-  const kubeconfig = kubeconfigOf({
+  const kubeconfig = buildKubeconfig({
     ...content,
     authority: readFileSync(authority, 'utf8'),
     credential:

@@ -5,7 +5,7 @@
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type KeyPair, type Purpose, makeCertificate } from '@flotilla/base/certificate';
 import { ownerProblem } from '../state/ownership.ts';
 import { replaceFile } from '../state/state-directory.ts';
@@ -138,7 +138,7 @@ function readAuthority(files: CertificateFiles, untilMs: number): KeyPair | unde
     certificate = new X509Certificate(pair.certificate);
     if (!certificate.checkPrivateKey(createPrivateKey(pair.key))) throw new Error(`is not for the key in ${files.key}`);
   } catch (error) {
-    throw unusable(`can't be used (${messageOf(error)})`);
+    throw unusable(`can't be used (${errorMessageOf(error)})`);
   }
   if (Date.parse(certificate.validTo) < untilMs)
     throw unusable(`expires on ${certificate.validTo}, before the certificates that it would sign`);

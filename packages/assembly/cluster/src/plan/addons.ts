@@ -16,7 +16,7 @@ import {
   admin,
   adminClient,
   certificate,
-  kubeconfigOf,
+  componentKubeconfigPath,
 } from './planning.ts';
 
 export interface Addon extends AddonSwitch {
@@ -126,7 +126,7 @@ function planController(input: PlanInput, identity: Identity): readonly Planned<
   const { spec, machine } = input;
   if (!machine.isAdmin) return [];
   const options = {
-    kubeconfig: kubeconfigOf(input, identity),
+    kubeconfig: componentKubeconfigPath(input, identity),
     userName: identity.user,
     identity: machine.name,
     leaseTtlSeconds: spec.timings.electionTtlSeconds,
@@ -137,7 +137,7 @@ function planController(input: PlanInput, identity: Identity): readonly Planned<
 
 function planMulticluster(input: PlanInput): readonly Planned<MulticlusterOptions>[] {
   const hub = {
-    kubeconfig: kubeconfigOf(input, hubIdentity),
+    kubeconfig: componentKubeconfigPath(input, hubIdentity),
     userName: hubIdentity.user,
     port: 0,
     serving: certificate(input, hubCertificate.id),

@@ -17,7 +17,7 @@ import {
   clusterIdOf,
   componentPorts,
   dualStack,
-  kubeconfigOf,
+  componentKubeconfigPath,
   memberUrl,
   monitoringOptions,
   prefersFirstEndpoint,
@@ -201,7 +201,7 @@ export function planScheduler(input: PlanInput): readonly Planned<OptionsOf<type
   if (!machine.server?.scheduler) return [];
   const { name } = machine.server.scheduler;
   const options: OptionsOf<typeof scheduler> = {
-    kubeconfig: kubeconfigOf(input, schedulerIdentity),
+    kubeconfig: componentKubeconfigPath(input, schedulerIdentity),
     ...(spec.schedulerConfig !== undefined && { config: spec.schedulerConfig }),
     identity: name,
     ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
@@ -220,7 +220,7 @@ export function planControllers(input: PlanInput): readonly Planned<PlannedContr
   const { name } = machine.server.controllers;
   const authority = certificate(input, 'ca');
   const options: PlannedControllersOptions = {
-    kubeconfig: kubeconfigOf(input, controllersIdentity),
+    kubeconfig: componentKubeconfigPath(input, controllersIdentity),
     identity: name,
     ...(spec.grpcEngine && { 'grpc-engine': spec.grpcEngine }),
     ...monitoringOptions(input, { name, address: machine.address, serving: 'apiserver' }),

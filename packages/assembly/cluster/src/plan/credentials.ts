@@ -15,7 +15,7 @@ import {
   apiUrl,
   certificate,
   finishesItsStart,
-  kubeconfigOf,
+  componentKubeconfigPath,
   sharedCertificate,
   tokenFile,
 } from './planning.ts';
@@ -105,7 +105,7 @@ export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsO
   if (!input.machine.isAdmin) return [];
   const hasCertificates = spec.authentication === 'certificates';
   const kubeconfigs = identities.map((identity) => ({
-    file: kubeconfigOf(input, identity),
+    file: componentKubeconfigPath(input, identity),
     clusterName: spec.name,
     server: apiUrl(input, identity),
     authority: certificate(input, 'ca').certificate,

@@ -14,7 +14,7 @@ import {
   certificate,
   clusterIdOf,
   dualStack,
-  kubeconfigOf,
+  componentKubeconfigPath,
   monitoringOptions,
 } from './planning.ts';
 
@@ -82,5 +82,10 @@ export function simulatedNodesIdentities({ machines }: ClusterSpec): readonly Id
 export function planSimulatedNodes(input: PlanInput): readonly Planned<OptionsOf<typeof simulatedNodes>>[] {
   const { simulatedNodes: simulate = 0 } = input.machine;
   if (simulate === 0) return [];
-  return [{ ...apiClient, options: { kubeconfig: kubeconfigOf(input, simulator), simulate, 'name-prefix': 'node-' } }];
+  return [
+    {
+      ...apiClient,
+      options: { kubeconfig: componentKubeconfigPath(input, simulator), simulate, 'name-prefix': 'node-' },
+    },
+  ];
 }

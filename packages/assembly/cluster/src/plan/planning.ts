@@ -82,7 +82,7 @@ export const finishesItsStart = { stopGraceMs: 10_000 };
 
 export const admin: Identity = { id: 'admin', user: 'flotilla-admin', group: 'system:masters' };
 
-export function kubeconfigOf({ state }: ClusterInput, { id }: Identity): string {
+export function componentKubeconfigPath({ state }: ClusterInput, { id }: Identity): string {
   return id === admin.id ? state.kubeconfig : state.kubeconfigOf(id);
 }
 
@@ -126,11 +126,11 @@ export function apiUrl({ spec, outputs }: ClusterInput, { onNode = false }: Pick
   const balancer = spec.apiLoadBalancer;
   if (onNode && balancer?.nodeAddress !== undefined) return `https://${balancer.nodeAddress}`;
   if (balancer) return `https://${loopback}:${balancer.port}`;
-  const [first] = apiServersOf(spec);
+  const [first] = listApiServers(spec);
   return `https://${first?.port === 0 ? outputs.apiServerAddress : `${first?.host}:${first?.port}`}`;
 }
 
-export function apiServersOf({ machines }: ClusterSpec): readonly { name: string; host: string; port: number }[] {
+export function listApiServers({ machines }: ClusterSpec): readonly { name: string; host: string; port: number }[] {
   return machines.flatMap(({ address, server }) => (server?.apiServer ? { ...server.apiServer, host: address } : []));
 }
 

@@ -1,6 +1,6 @@
 /** `machine.json`: what `init` or `join` decided for a machine. Its format version covers the whole state directory. */
 import { existsSync, readFileSync } from 'node:fs';
-import { OperatingError, isRecord, messageOf } from '@flotilla/base';
+import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { type StateDirectory, replaceFile } from './state-directory.ts';
 
 /** Raise it when an older Flotilla would misread the state directory. */
@@ -42,7 +42,7 @@ export function readMachineRecord({ machine: file, root }: StateDirectory): Mach
   try {
     content = JSON.parse(text);
   } catch (error) {
-    throw broken(messageOf(error));
+    throw broken(errorMessageOf(error));
   }
   if (!isRecord(content) || typeof content['format'] !== 'number') throw broken('it has no format version');
   const { format: found, ...record } = content;

@@ -4,7 +4,7 @@
  * both too, so a second line has the file's path at the last start, where a snapshot finds its original.
  */
 import { existsSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { directoryIdOf } from './running-file.ts';
+import { readDirectoryId } from './running-file.ts';
 import type { StateDirectory } from './state-directory.ts';
 
 const readTrimmedIfExists = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8').trim() : '');
@@ -19,7 +19,9 @@ export function isCopy({ origin }: StateDirectory): boolean {
   if (identity === '') return false;
   if (identity !== identityOf(origin)) return true;
   const original = lines.join('\n');
-  return existsSync(original) && identityOf(original) === identity && directoryIdOf(original) !== directoryIdOf(origin);
+  return (
+    existsSync(original) && identityOf(original) === identity && readDirectoryId(original) !== readDirectoryId(origin)
+  );
 }
 
 /** Writes nothing if it is marked already, so a restart needs no free disk space. */

@@ -3,7 +3,7 @@
  * the owner, the parent and the state of a process.
  */
 import { readFileSync, statSync } from 'node:fs';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { runProgramSync } from '@flotilla/base/child-process';
 
 /** A string that identifies a process uniquely, even across reboots; undefined if there is no such process. */
@@ -55,7 +55,7 @@ export function signalProcess({ pid, identity }: KnownProcess, signal: NodeJS.Si
   try {
     return processIdentity(pid) === identity && process.kill(pid, signal);
   } catch (error) {
-    if (codeOf(error) === 'ESRCH') return false;
+    if (errorCodeOf(error) === 'ESRCH') return false;
     throw error;
   }
 }

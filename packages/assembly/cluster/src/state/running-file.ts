@@ -48,13 +48,13 @@ export interface RunningCluster {
 }
 
 /** Device and inode of a file's directory. */
-export function directoryIdOf(file: string): string {
+export function readDirectoryId(file: string): string {
   const { dev, ino } = statSync(dirname(file), { bigint: true });
   return `${dev}:${ino}`;
 }
 
 export function writeRunning(file: string, running: RunningCluster): void {
-  replaceFile(file, `${JSON.stringify({ ...running, directoryId: directoryIdOf(file) }, undefined, 2)}\n`);
+  replaceFile(file, `${JSON.stringify({ ...running, directoryId: readDirectoryId(file) }, undefined, 2)}\n`);
 }
 
 /**
@@ -80,10 +80,10 @@ export function readRunning(file: string): RunningCluster | undefined {
 
 /** Whether the file came along with a copy of a running cluster's directory. `down` in the copy must not stop the original. */
 function isCopy(file: string, { kubeconfig, directoryId }: RunningCluster): boolean {
-  const own = directoryIdOf(file);
+  const own = readDirectoryId(file);
   try {
     // After a rename, a kubelet may have made the old path anew.
-    return own !== directoryId && own !== directoryIdOf(kubeconfig);
+    return own !== directoryId && own !== readDirectoryId(kubeconfig);
   } catch {
     // The directory was moved while its cluster runs.
     return false;

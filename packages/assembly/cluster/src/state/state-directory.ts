@@ -36,7 +36,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { OperatingError, codeOf, messageOf, writeFileAtomically } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, writeFileAtomically } from '@flotilla/base';
 import { checkOwnDirectory } from './ownership.ts';
 
 export interface StateDirectory {
@@ -159,7 +159,7 @@ export function prepareStateDirectory(state: StateDirectory): void {
     const ignored = join(root, '.gitignore');
     if (!existsSync(ignored)) writeFileSync(ignored, '*\n', { flag: 'wx' });
   } catch (error) {
-    const text = `the state can't be kept in ${root} (${messageOf(error)}): choose another --state-dir`;
+    const text = `the state can't be kept in ${root} (${errorMessageOf(error)}): choose another --state-dir`;
     throw new OperatingError('STATE_UNUSABLE', text, { cause: error });
   }
   checkOwnDirectory(root, credentialDirectories(state));
@@ -175,7 +175,7 @@ export function makeDirectory(path: string): void {
   try {
     mkdirSync(path, { mode: 0o700 });
   } catch (error) {
-    if (codeOf(error) !== 'EEXIST') throw error;
+    if (errorCodeOf(error) !== 'EEXIST') throw error;
   }
 }
 

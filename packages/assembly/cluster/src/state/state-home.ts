@@ -1,7 +1,7 @@
 /** Finds the user's state directory, `$XDG_STATE_HOME/flotilla`. It holds the local clusters, and kubelets hide it from pods. */
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 
 export function stateHome(): string {
   const given = process.env['XDG_STATE_HOME'] ?? '';
@@ -14,7 +14,7 @@ function homeDirectory(): string {
     return homedir() || '/';
   } catch (error) {
     // There is neither $HOME nor an account, as under `docker run --user 1234`.
-    if (codeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
+    if (errorCodeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
     return '/';
   }
 }

@@ -5,7 +5,7 @@ import { createReadStream, createWriteStream, existsSync, lstatSync } from 'node
 import { dirname, join, resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { OperatingError, codeOf, readTail, writeFileDurably } from '@flotilla/base';
+import { OperatingError, errorCodeOf, readTail, writeFileDurably } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { listClaimPods } from './claim-pods.ts';
 import type { ClaimName, VolumeContext } from './context.ts';
@@ -92,7 +92,7 @@ async function* filter(
     yield* child.stdout as AsyncIterable<Buffer>;
     const [fed, messages] = await outcome;
     const isInputAtFault =
-      fed.status === 'rejected' && !['EPIPE', 'ERR_STREAM_PREMATURE_CLOSE'].includes(codeOf(fed.reason) ?? '');
+      fed.status === 'rejected' && !['EPIPE', 'ERR_STREAM_PREMATURE_CLOSE'].includes(errorCodeOf(fed.reason) ?? '');
     if (isInputAtFault) throw fed.reason;
     if (child.exitCode !== 0 || fed.status === 'rejected')
       throw new OperatingError(

@@ -12,7 +12,7 @@ import {
   volumeDirectoryName,
 } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type ClaimState, type Survey, findVolume, keepsVolumes, nodesWithData, surveyNodes } from './claim-state.ts';
 import type { ClaimName, QuietContext } from './context.ts';
 import { askKubelet } from './kubelet-calls.ts';
@@ -122,7 +122,7 @@ async function describeClaim(
       return {
         ...found,
         state: 'unreachable',
-        problem: `claim ${nameKey(row)} can't be measured: ${messageOf(error)}`,
+        problem: `claim ${nameKey(row)} can't be measured: ${errorMessageOf(error)}`,
       };
     }
   };

@@ -16,7 +16,7 @@ import {
   volumeDirectoryName,
 } from '@flotilla/api';
 import { type VolumeAnswers, unlessNotFound } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type ClaimName, type QuietContext, unusable } from './context.ts';
 import { type Copy, askKubelet } from './kubelet-calls.ts';
 
@@ -64,7 +64,7 @@ export async function surveyNodes(context: QuietContext): Promise<Survey> {
     if (!isReady(byName.get(node))) return node === '' ? 'no node is Ready' : `node ${node} is not Ready`;
     return askKubelet(context, { node, operation: 'list', silenceMs: listingSilenceMs }).catch((error: unknown) => {
       context.signal.throwIfAborted();
-      return messageOf(error);
+      return errorMessageOf(error);
     });
   };
   return {

@@ -20,7 +20,7 @@ import {
   withAnnotations,
 } from '@flotilla/api';
 import { nameKey, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, messageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { listClaimPods, whyNotReplaceable } from './claim-pods.ts';
 import { getVolume, isDeclaredOff, nodesWithData, surveyNodes } from './claim-state.ts';
@@ -139,7 +139,7 @@ export async function acquireHold(context: VolumeContext, claim: ClaimName, purp
         return await changeVolume(releasing, name, (current) => (isOurs(current) ? withoutHold(current) : undefined));
       } catch (error) {
         const when = `the cluster releases it after ${holdTimeoutMs / 1000} s`;
-        report(`Warning: claim ${nameKey(claim)} could not be released (${messageOf(error)}); ${when}`);
+        report(`Warning: claim ${nameKey(claim)} could not be released (${errorMessageOf(error)}); ${when}`);
         return undefined;
       }
     },

@@ -1,7 +1,7 @@
 /** Calls a kubelet's volume operations through the API server. A call succeeds only if the kubelet has sent its result. */
 import { createHash } from 'node:crypto';
 import { type VolumeAnswers, decodeVolumeFrames, isForbidden, maxPieceBytes, postOver } from '@flotilla/api-client';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import type { QuietContext } from './context.ts';
 
 /** A directory among the volumes of a node. */
@@ -45,7 +45,7 @@ async function* stream<Operation extends keyof VolumeAnswers>(
     return result;
   } catch (error) {
     signal.throwIfAborted();
-    const why = call.signal.aborted ? `no answer for ${silenceMs / 1000} s` : messageOf(error);
+    const why = call.signal.aborted ? `no answer for ${silenceMs / 1000} s` : errorMessageOf(error);
     const hint = isForbidden(error) ? "; use an administrator's kubeconfig" : '';
     throw new OperatingError('VOLUME_TRANSFER_FAILED', `node ${node}: ${why}${hint}`, { cause: error });
   } finally {

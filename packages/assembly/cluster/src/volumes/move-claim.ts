@@ -1,7 +1,7 @@
 /** `flotilla volume move`: copies a claim's data to another node while its pods are stopped. It can be repeated after any interruption. */
 import { type PersistentVolume, claimNamesOf, everyNode, nodeOfVolume } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { listClaims } from './claim-list.ts';
 import { listClaimPods, whyNotReplaceable, whyNotSchedulable } from './claim-pods.ts';
 import { type Finding, findVolume, getVolume, isDeclaredOff, surveyNodes } from './claim-state.ts';
@@ -100,7 +100,7 @@ async function deleteSource(context: VolumeContext, { claim, to }: Move): Promis
     await deleteReplacedCopy(context, volume.metadata.name, old);
     context.report(`deleted the old copy on node ${old.node}`);
   } catch (error) {
-    const text = `claim ${nameKey(claim)} has moved to node ${to}, but its old copy was not deleted (${messageOf(error)})`;
+    const text = `claim ${nameKey(claim)} has moved to node ${to}, but its old copy was not deleted (${errorMessageOf(error)})`;
     throw new OperatingError('VOLUME_COPY_LEFT', `${text}: repeat this command to delete it`, { cause: error });
   }
 }

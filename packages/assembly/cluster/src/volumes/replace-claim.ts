@@ -11,12 +11,12 @@ import {
   persistentVolumeClaims,
   recordedDirectories,
   selectedNodeAnnotation,
-  storageClassOf,
+  storageClassNameOf,
   storageClasses,
   withAnnotations,
 } from '@flotilla/api';
 import { nameKey, unlessNotFound } from '@flotilla/api-client';
-import { messageOf, sleep } from '@flotilla/base';
+import { errorMessageOf, sleep } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { listClaims } from './claim-list.ts';
 import { listClaimPods, whyNotSchedulable } from './claim-pods.ts';
@@ -86,7 +86,7 @@ export async function replaceClaim(
   if (plan.replaced) {
     await deleteReplacedCopy(context, volume.metadata.name, plan.replaced).catch((error: unknown) =>
       context.report(
-        `Warning: the previous files were not deleted (${messageOf(error)}); \`flotilla volume list\` shows where they are`,
+        `Warning: the previous files were not deleted (${errorMessageOf(error)}); \`flotilla volume list\` shows where they are`,
       ),
     );
   }
@@ -195,7 +195,7 @@ async function provision(context: VolumeContext, claim: ClaimName, asked: string
   const { api, clock, signal, report } = context;
   const found = await getClaim(context, claim);
   if (found.spec.volumeName) return;
-  const name = storageClassOf(found);
+  const name = storageClassNameOf(found);
   const storageClass =
     name === '' ? undefined : await unlessNotFound(api.resource(storageClasses).get({ name }, { signal }));
   if (storageClass?.provisioner !== localProvisioner)

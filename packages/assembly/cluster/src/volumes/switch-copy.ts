@@ -20,7 +20,7 @@ import {
   withAnnotations,
 } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import { OperatingError, messageOf, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { type ClaimName, type VolumeContext, unusable } from './context.ts';
 import type { Hold } from './hold-claim.ts';
@@ -97,11 +97,11 @@ export async function switchCopy(
     if (after && isApplied(after)) return;
     if (!after && mayBeApplied) {
       const text = `it is not known whether claim ${nameKey(claim)} has switched to its new copy, so both are kept: see \`flotilla volume list\``;
-      throw new OperatingError('VOLUME_UNCERTAIN', `${text} (${messageOf(error)})`, { cause: error });
+      throw new OperatingError('VOLUME_UNCERTAIN', `${text} (${errorMessageOf(error)})`, { cause: error });
     }
     const cleanup = { ...context, signal: timeoutSignal(cleanupTimeoutMs) };
     await askKubelet(cleanup, { node, operation: 'remove', query: { directory } }).catch((failure: unknown) =>
-      context.report(`Warning: the new copy, which is not in use, could not be deleted (${messageOf(failure)})`),
+      context.report(`Warning: the new copy, which is not in use, could not be deleted (${errorMessageOf(failure)})`),
     );
     throw error;
   }

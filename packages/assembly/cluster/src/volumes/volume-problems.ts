@@ -10,7 +10,7 @@ import {
   readHold,
 } from '@flotilla/api';
 import { isForbidden, nameKey } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type ClaimInfo, listClaims } from './claim-list.ts';
 import { judgeVolume, nodesWithData } from './claim-state.ts';
 import type { QuietContext } from './context.ts';
@@ -27,7 +27,7 @@ export async function volumeProblems(context: QuietContext): Promise<readonly st
     return [...new Set(claims.flatMap(sentences))];
   } catch (error) {
     context.signal.throwIfAborted();
-    return [`the volumes can't be checked: ${messageOf(error)}`];
+    return [`the volumes can't be checked: ${errorMessageOf(error)}`];
   }
 }
 

@@ -5,7 +5,7 @@ import { silentLogger } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import { createDirectory, describeFailure, onLinux, override } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
-import { leaseSecondsOf, transportNamed } from '../../dist/components/api-client.js';
+import { parseLeaseSeconds, transportNamed } from '../../dist/components/api-client.js';
 import { flagsOfConfigFile } from '../../dist/components/control-plane/brain-config-file.js';
 import { brain } from '../../dist/components/control-plane/brain.js';
 import { readKubeletConfig } from '../../dist/components/node/kubelet-config-file.js';
@@ -50,7 +50,7 @@ void t.test('each flag of each daemon has a help text, and a placeholder if it t
   });
   t.strictSame(['grpc', 'rest', 'auto'].map(transportNamed), ['grpc', 'rest', 'auto']);
   t.strictSame(
-    ['2500ms', undefined].map((value) => leaseSecondsOf({ 'leader-elect-lease-duration': value })),
+    ['2500ms', undefined].map((value) => parseLeaseSeconds({ 'leader-elect-lease-duration': value })),
     [3, undefined],
   );
 });

@@ -284,14 +284,14 @@ void t.test('a plain word names a shipped config, unless there is such a file', 
   const [directory, before] = [createDirectory(t, { cell: '', 'single/': '' }), process.cwd()];
   process.chdir(directory);
   t.teardown(() => process.chdir(before));
-  t.strictSame(['cell', 'nothing', './single', 'schedulers/packing'].map(cluster.configFileOf), [
+  t.strictSame(['cell', 'nothing', './single', 'schedulers/packing'].map(cluster.resolveConfigFile), [
     'cell',
     'nothing',
     './single',
     'schedulers/packing',
   ]);
-  t.match(cluster.configFileOf(cluster.defaultConfigName), /\/cluster-configs\/single\.yaml$/);
-  t.match(cluster.schedulerConfigFileOf('packing'), /\/cluster-configs\/schedulers\/packing\.yaml$/);
+  t.match(cluster.resolveConfigFile(cluster.defaultConfigName), /\/cluster-configs\/single\.yaml$/);
+  t.match(cluster.resolveSchedulerConfigFile('packing'), /\/cluster-configs\/schedulers\/packing\.yaml$/);
   rmSync('cell');
-  t.ok(existsSync(cluster.configFileOf('cell')));
+  t.ok(existsSync(cluster.resolveConfigFile('cell')));
 });

@@ -11,7 +11,7 @@ import {
   pods,
 } from '@flotilla/api';
 import { type ApiClient, type VolumeFrame, createMemoryServer, encodeVolumeFrame } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { VolumeContext } from '../../dist/volumes/context.js';
 import { createHurriedClock, createPod, createReadyNode, mergePatch, patchStatus, ownedBy } from './bench.ts';
 
@@ -71,7 +71,7 @@ function createKubelets(users: (node: string, query: URLSearchParams) => Promise
           operation === 'users' ? { podUids: await users(node, query) } : perform(operation, key, query, body);
         yield frame('result', JSON.stringify({ ...answer, ...replaced }));
       } catch (error) {
-        yield frame('error', messageOf(error));
+        yield frame('error', errorMessageOf(error));
       }
     },
   };

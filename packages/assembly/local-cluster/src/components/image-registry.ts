@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { configMaps, registryHosting, registryHostingData } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { type Clock, OperatingError, codeOf, messageOf, timeoutSignal } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { type Component, type ComponentContext, adminApi, isAddonOff, replaceFile } from '@flotilla/cluster';
 import { keepObjects } from '@flotilla/cluster/objects';
 import { defaultImageDirectory } from '@flotilla/oci';
@@ -41,7 +41,7 @@ export const imageRegistry: Component<ImageRegistryOptions> = {
       async close() {
         await Promise.all([hosting.close(), server.close()]);
         await withdrawIfDisabled(context).catch((error: unknown) =>
-          context.logger().warn('failed to delete the ConfigMap of the registry', { reason: messageOf(error) }),
+          context.logger().warn('failed to delete the ConfigMap of the registry', { reason: errorMessageOf(error) }),
         );
       },
     };
@@ -61,7 +61,7 @@ async function serveFrom(firstPort: number, clock: Clock): Promise<RegistryServe
     try {
       return await startRegistryServer({ directory: defaultImageDirectory(), port, clock });
     } catch (error) {
-      if (codeOf(error) !== 'EADDRINUSE') throw error;
+      if (errorCodeOf(error) !== 'EADDRINUSE') throw error;
     }
   }
 }

@@ -3,7 +3,15 @@
  * component connects the two: a listener inside for the API, a proxy through which API servers reach kubelets, one
  * through which kubelets reach image registries, and the pods' egress.
  */
-import { type Clock, type EndStep, type Logger, OperatingError, endAfter, endAll, messageOf } from '@flotilla/base';
+import {
+  type Clock,
+  type EndStep,
+  type Logger,
+  OperatingError,
+  endAfter,
+  endAll,
+  errorMessageOf,
+} from '@flotilla/base';
 import { type Component, type StateDirectory, provided, replaceFile, stateDirectoryAt } from '@flotilla/cluster';
 import { startConnectProxy, startEgress } from '@flotilla/network';
 import { dialForPull } from '@flotilla/oci';
@@ -15,7 +23,7 @@ import {
   endKeptNamespaces,
   enterNetwork,
   findKeptNamespaces,
-  gatewayOf,
+  toEgressGateway,
   keepNamespaces,
   nodeNetwork,
   routeLoadBalancers,
@@ -183,12 +191,12 @@ async function connectPods(
   const { network, loadBalancerCidr } = options;
   const clusterRanges = rangesOf(options);
   const [egress, isRouted] = await Promise.all([
-    startEgress({ gateway: gatewayOf(namespaces), clusterRanges, clock, logger }).catch(messageOf),
+    startEgress({ gateway: toEgressGateway(namespaces), clusterRanges, clock, logger }).catch(errorMessageOf),
     loadBalancerCidr &&
       routeLoadBalancers(namespaces, network.nodes, loadBalancerCidr).then(
         () => true,
         (error: unknown) =>
-          logger.warn("pods can't reach load balancers at their external IPs", { reason: messageOf(error) }),
+          logger.warn("pods can't reach load balancers at their external IPs", { reason: errorMessageOf(error) }),
       ),
   ]);
   const hasNftables = isRouted === true;

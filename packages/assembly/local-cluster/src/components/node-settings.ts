@@ -5,7 +5,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { type Node, type Taint, deepEqual, nodes } from '@flotilla/api';
 import { type ApiClient, isConflict, unlessNotFound } from '@flotilla/api-client';
-import { allEnded, messageOf } from '@flotilla/base';
+import { allEnded, errorMessageOf } from '@flotilla/base';
 import { type Component, type NodeSettings, adminApi } from '@flotilla/cluster';
 import { deletePodsOn } from '@flotilla/cluster/node-lifecycle';
 import { type WantedObject, ensure, keepReconciled } from '@flotilla/cluster/objects';
@@ -48,7 +48,7 @@ export const nodeSettings: Component<NodeSettingsOptions> = {
         ...configured.map((node) => reconcile(node, signal)),
         ...[...former].map((name) => deleteNode(api, name, signal)),
       ]).catch((cause: unknown) => {
-        throw new Error(`a Node can't be made to match the config: ${messageOf(cause)}`, { cause });
+        throw new Error(`a Node can't be made to match the config: ${errorMessageOf(cause)}`, { cause });
       });
       former.clear();
     }, context);

@@ -1,7 +1,7 @@
 /** Reads a cluster config from YAML, or reports all its problems with file and line. */
 import { readFileSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
-import { OperatingError, isRecord, messageOf } from '@flotilla/base';
+import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { type Path, type Problem, pathText } from '@flotilla/base/schema';
 import { checkDocument } from '@flotilla/base/schema';
 import { type Document, LineCounter, isNode, parseDocument } from 'yaml';
@@ -14,7 +14,7 @@ export function loadClusterConfig(file: string): ClusterConfig {
   try {
     source = readFileSync(file, 'utf8');
   } catch (cause) {
-    const message = `cannot read the cluster config ${file}: ${messageOf(cause)}`;
+    const message = `cannot read the cluster config ${file}: ${errorMessageOf(cause)}`;
     throw new OperatingError('CONFIG_UNREADABLE', message, { cause });
   }
   return parseClusterConfig(source, file);
@@ -59,7 +59,7 @@ function valueOf(document: Document, file: string): unknown {
     return { ...others, apiLoadBalancer };
   } catch (cause) {
     // For example, an alias without an anchor.
-    throw new OperatingError('CONFIG_INVALID', `${file}: ${messageOf(cause)}`, { cause });
+    throw new OperatingError('CONFIG_INVALID', `${file}: ${errorMessageOf(cause)}`, { cause });
   }
 }
 

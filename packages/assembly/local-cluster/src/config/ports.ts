@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { type Server, createServer } from 'node:net';
-import { type Clock, OperatingError, type Randomness, codeOf, isRecord, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, type Randomness, errorCodeOf, isRecord, sleep } from '@flotilla/base';
 import { pathText } from '@flotilla/base/schema';
 import { type StateDirectory, isCopy, loopback, replaceFile } from '@flotilla/cluster';
 import { type ClusterConfig, type PortUse, formerLoadBalancerField, portUses } from './cluster-config.ts';
@@ -137,7 +137,7 @@ function isFree(port: number): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const server: Server = createServer();
     server.once('error', (error) => {
-      const code = codeOf(error);
+      const code = errorCodeOf(error);
       if (code === 'EADDRINUSE' || code === 'EACCES') resolve(false);
       else reject(error);
     });

@@ -8,7 +8,7 @@
 import { type Socket, createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { type Randomness, codeOf, endAfter, isRecord, parseIpv4Range } from '@flotilla/base';
+import { type Randomness, errorCodeOf, endAfter, isRecord, parseIpv4Range } from '@flotilla/base';
 import { type StateDirectory, cidrsOverlap, replaceFile, routedNetworks } from '@flotilla/cluster';
 import { readJson } from '@flotilla/linux';
 import type { ClusterConfig } from './cluster-config.ts';
@@ -174,7 +174,7 @@ function createLocks() {
       } catch (error) {
         socket.close();
         // macOS does not have these addresses, so nobody competes for them.
-        return codeOf(error) !== 'EADDRINUSE';
+        return errorCodeOf(error) !== 'EADDRINUSE';
       }
     },
     release: (): void => held.forEach((socket) => socket.close()),

@@ -9,9 +9,9 @@ import {
   type PlannedDnsOptions,
   adminClient,
   apiClient,
-  apiServersOf,
+  listApiServers,
   finishesItsStart,
-  kubeconfigOf,
+  componentKubeconfigPath,
   loopback,
   monitoringOptions,
 } from '@flotilla/cluster';
@@ -68,7 +68,7 @@ export const planLateNetworks = onLocalhost<LateNetworksOptions>(({ spec }) => {
 
 export const planApiLoadBalancer = onLocalhost<ApiLoadBalancerOptions>(({ spec }) => {
   const listen = { host: loopback, port: spec.apiLoadBalancer.port };
-  return [{ waitsFor: ['namespaces'], options: { listen, apiServers: apiServersOf(spec).map(({ name }) => name) } }];
+  return [{ waitsFor: ['namespaces'], options: { listen, apiServers: listApiServers(spec).map(({ name }) => name) } }];
 });
 
 export const dnsIdentity: Identity = { id: 'dns', user: 'system:kube-dns', onNode: true };
@@ -78,7 +78,7 @@ export const planDns = onLocalhost<PlannedDnsOptions>((input) =>
     ...apiClient,
     name: `dns-${i + 1}`,
     options: {
-      kubeconfig: kubeconfigOf(input, dnsIdentity),
+      kubeconfig: componentKubeconfigPath(input, dnsIdentity),
       address,
       'resolv-conf': input.state.resolver,
       ...monitoringOptions(input, { name: `dns-${i + 1}`, address }),

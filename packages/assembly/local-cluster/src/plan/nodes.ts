@@ -7,7 +7,7 @@ import {
   type PlannedKubeletOptions,
   type PlannedProxyOptions,
   certificate,
-  kubeconfigOf,
+  componentKubeconfigPath,
 } from '@flotilla/cluster';
 import type { LocalInput } from './localhost.ts';
 
@@ -53,7 +53,7 @@ export function extendKubelet(input: LocalInput): Addition<PlannedKubeletOptions
   const serving = certificate(input, servingId(machine.name));
   return {
     options: {
-      kubeconfig: kubeconfigOf(input, nodeIdentity(machine.name)),
+      kubeconfig: componentKubeconfigPath(input, nodeIdentity(machine.name)),
       ...(runtime.type === 'process' ? { 'runtime-advice': runtime.advice } : sandboxOptions(input)),
       'local-volume-directory': state.volumes,
       'tls-cert-file': serving.certificate,
@@ -69,7 +69,7 @@ export function extendKubelet(input: LocalInput): Addition<PlannedKubeletOptions
 
 export function extendProxy(input: LocalInput): Addition<PlannedProxyOptions> {
   return {
-    options: { kubeconfig: kubeconfigOf(input, proxyIdentity) },
+    options: { kubeconfig: componentKubeconfigPath(input, proxyIdentity) },
     enter: input.outputs.namespaces?.enterNode(input.machine.name),
     waitsFor: ['late-networks'],
   };

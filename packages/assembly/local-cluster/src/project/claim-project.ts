@@ -1,6 +1,6 @@
 /** Connects a project to its record, and disconnects it when its last cluster is destroyed. */
 import { join } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { makeDirectory, projectsDirectory } from '@flotilla/cluster';
 import { type Project, forgetEmptyProject, hasState, listProjects, recordProject } from '../state/project-records.ts';
 import { whileLocked } from '../state/records.ts';
@@ -23,7 +23,7 @@ export async function claimProject(path: string, known?: Project): Promise<Proje
     });
   } catch (cause) {
     if (cause instanceof OperatingError) throw cause;
-    const text = `the state can't be kept in ${projectsDirectory()} (${messageOf(cause)}): set XDG_STATE_HOME, or give --state-dir`;
+    const text = `the state can't be kept in ${projectsDirectory()} (${errorMessageOf(cause)}): set XDG_STATE_HOME, or give --state-dir`;
     throw new OperatingError('STATE_UNUSABLE', text, { cause });
   }
 }

@@ -14,7 +14,7 @@
  */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, renameSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { OperatingError, codeOf, messageOf, syncDirectory } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
 import {
   type StateDirectory,
   isCopy,
@@ -79,7 +79,7 @@ export async function migrateClusters(
     return moved;
   } catch (cause) {
     const text =
-      `the state could not be moved from ${join(project.path, projectMarker)} to ${project.base} (${messageOf(cause)}). ` +
+      `the state could not be moved from ${join(project.path, projectMarker)} to ${project.base} (${errorMessageOf(cause)}). ` +
       'Nothing is lost: remove the cause, or set XDG_STATE_HOME to a place on the file system of the project, and try again';
     throw new OperatingError('MIGRATION_FAILED', text, { cause });
   } finally {
@@ -91,7 +91,7 @@ function lockMigration(project: Project) {
   try {
     return lockDirectory(migrationDirectory(project));
   } catch (cause) {
-    if (codeOf(cause) !== 'DATA_DIR_IN_USE') throw cause;
+    if (errorCodeOf(cause) !== 'DATA_DIR_IN_USE') throw cause;
     const text = "another `flotilla up` is moving this project's state: try again when it has finished";
     throw new OperatingError('MIGRATION_FAILED', text, { cause });
   }
@@ -120,7 +120,7 @@ async function migrate(project: Project, name: string, options: MigrationOptions
     await renameDurably(original.root, target.root);
     return target;
   } catch (error) {
-    if (codeOf(error) !== 'EXDEV') throw error;
+    if (errorCodeOf(error) !== 'EXDEV') throw error;
   }
   await makeVerifiedCopy(project, original, options);
   options.onStep(name, 'retire');

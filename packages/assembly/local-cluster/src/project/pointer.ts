@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { OperatingError, codeOf, writeFileAtomically } from '@flotilla/base';
+import { OperatingError, errorCodeOf, writeFileAtomically } from '@flotilla/base';
 import { projectMarker } from '@flotilla/cluster';
 import { projectIdPattern } from '../state/project-records.ts';
 
@@ -32,7 +32,7 @@ export function readPointer(project: string): Pointer {
     if (!lstatSync(dirname(file)).isDirectory()) return { type: 'damaged' };
     descriptor = openSync(file, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   } catch (error) {
-    return { type: codeOf(error) === 'ENOENT' ? 'missing' : 'damaged' };
+    return { type: errorCodeOf(error) === 'ENOENT' ? 'missing' : 'damaged' };
   }
   try {
     if (!fstatSync(descriptor).isFile()) return { type: 'damaged' };

@@ -4,15 +4,15 @@ import {
   type EndStep,
   OperatingError,
   allEnded,
-  codeOf,
+  errorCodeOf,
   endAll,
   ipAddressIn,
-  messageOf,
+  errorMessageOf,
   silentLogger,
 } from '@flotilla/base';
 import { startEgress } from '@flotilla/network';
 import type { StepRunner } from '@flotilla/oci/build';
-import { createStepRunner, gatewayOf, tryClusterNamespaces } from '@flotilla/runtime';
+import { createStepRunner, toEgressGateway, tryClusterNamespaces } from '@flotilla/runtime';
 import { freeNodeRange } from '../config/ranges.ts';
 import { startHostDns } from './host-dns.ts';
 
@@ -30,12 +30,12 @@ export async function openBuildSandbox(options: {
 
   const connectEgress = async (): Promise<void> => {
     try {
-      const egress = await startEgress({ ...context, gateway: gatewayOf(namespaces), clusterRanges: [range] });
+      const egress = await startEgress({ ...context, gateway: toEgressGateway(namespaces), clusterRanges: [range] });
       endings.push(() => egress.close());
     } catch (error) {
-      if (codeOf(error) !== 'EGRESS_FAILED') throw error;
+      if (errorCodeOf(error) !== 'EGRESS_FAILED') throw error;
       options.report(
-        `WARNING: RUN has no network (${messageOf(error)}): install the packages nftables and slirp4netns`,
+        `WARNING: RUN has no network (${errorMessageOf(error)}): install the packages nftables and slirp4netns`,
       );
     }
   };

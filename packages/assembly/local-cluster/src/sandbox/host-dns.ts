@@ -7,7 +7,7 @@ import {
   endAfter,
   followFile,
   formatResolverFile,
-  messageOf,
+  errorMessageOf,
   parseResolverFile,
 } from '@flotilla/base';
 import { replaceFile } from '@flotilla/cluster';
@@ -49,7 +49,7 @@ export async function relayHostDns(namespaces: OwnedNamespaces, options: HostDns
     try {
       write();
     } catch (error) {
-      logger.warn("failed to update the nodes' resolv.conf", { reason: messageOf(error) });
+      logger.warn("failed to update the nodes' resolv.conf", { reason: errorMessageOf(error) });
     }
   };
   try {

@@ -1,6 +1,6 @@
 /** `host.flotilla.internal`: forwards the chosen TCP ports from the cluster namespaces to this machine's localhost. */
 import type { Socket } from 'node:net';
-import { type EndStep, type Logger, dialTcp, joinSockets, limitConnections, messageOf } from '@flotilla/base';
+import { type EndStep, type Logger, dialTcp, joinSockets, limitConnections, errorMessageOf } from '@flotilla/base';
 import { loopback } from '@flotilla/cluster';
 import { type ListenAddress, defaultEgressLimits } from '@flotilla/network';
 import type { OwnedNamespaces } from '@flotilla/runtime';
@@ -15,7 +15,9 @@ export async function forwardHostPort(
   const server = await namespaces.listen(place);
   const maxPerClient = defaultEgressLimits().connections;
   const connections = limitConnections(server, { name: hostName, isProxy: true, maxPerClient, logger });
-  server.on('error', (error) => logger.warn('failed to accept a connection', { ...place, reason: messageOf(error) }));
+  server.on('error', (error) =>
+    logger.warn('failed to accept a connection', { ...place, reason: errorMessageOf(error) }),
+  );
   server.on('connection', (client: Socket) => void forward(client, place.port, logger));
   return () => {
     server.close();
@@ -30,7 +32,11 @@ async function forward(client: Socket, port: number, logger: Logger): Promise<vo
   // A server that listens at `localhost` may have only the IPv6 address.
   const upstream = await dialTcp({ host: loopback, port }).catch((ipv4: unknown) =>
     dialTcp({ host: '::1', port }).catch((ipv6: unknown) => {
-      logger.debug('failed to connect to a host port', { port, ipv4: messageOf(ipv4), ipv6: messageOf(ipv6) });
+      logger.debug('failed to connect to a host port', {
+        port,
+        ipv4: errorMessageOf(ipv4),
+        ipv6: errorMessageOf(ipv6),
+      });
       return undefined;
     }),
   );

@@ -6,7 +6,7 @@ import { type StateDirectory, projectMarker } from '@flotilla/cluster';
 import { pathInProject } from './project-records.ts';
 
 /** `flotilla-shop-single-3fa9c1` for the cluster `single` of the project `~/shop`. Its state must exist. */
-export function contextNameOf(state: Pick<StateDirectory, 'root'>): string {
+export function kubeconfigContextName(state: Pick<StateDirectory, 'root'>): string {
   const root = pathInProject(state) ?? realpathSync(state.root);
   const base = dirname(root);
   const project = basename(base) === projectMarker ? dirname(base) : base;

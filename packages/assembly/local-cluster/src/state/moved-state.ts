@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
-import { type StateDirectory, directoryIdOf } from '@flotilla/cluster';
+import { type StateDirectory, readDirectoryId } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
 
 const moveCheckPeriodMs = 1000;
@@ -12,9 +12,9 @@ const moveCheckPeriodMs = 1000;
  * Resolves when the signal is aborted. @throws OperatingError `STATE_MOVED`
  */
 export async function failWhenMoved(state: StateDirectory, clock: Clock, signal: AbortSignal): Promise<void> {
-  const directoryId = directoryIdOf(state.origin);
+  const directoryId = readDirectoryId(state.origin);
   while (!signal.aborted) {
-    if (!existsSync(state.origin) || directoryIdOf(state.origin) !== directoryId) {
+    if (!existsSync(state.origin) || readDirectoryId(state.origin) !== directoryId) {
       const text = `${state.root} was moved or removed, so its cluster has stopped: \`flotilla up\` starts it in its new place`;
       throw new OperatingError('STATE_MOVED', text);
     }

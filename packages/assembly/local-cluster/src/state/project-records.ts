@@ -12,7 +12,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { anyText, openRecord, optional } from '@flotilla/base/schema';
 import { type StateDirectory, makeDirectory, projectMarker, projectsDirectory } from '@flotilla/cluster';
 import { readRecord, writeRecord } from './records.ts';
@@ -46,7 +46,7 @@ export function entriesIn(directory: string): readonly string[] {
   try {
     return readdirSync(directory);
   } catch (error) {
-    if (['ENOENT', 'ENOTDIR', 'ELOOP', 'EACCES'].includes(codeOf(error) ?? '')) return [];
+    if (['ENOENT', 'ENOTDIR', 'ELOOP', 'EACCES'].includes(errorCodeOf(error) ?? '')) return [];
     throw error;
   }
 }

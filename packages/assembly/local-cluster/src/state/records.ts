@@ -1,6 +1,6 @@
 /** The small JSON files in which a local cluster keeps what its user has asked for. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { OperatingError, codeOf, messageOf, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock } from '@flotilla/base';
 import { type Schema, checkDocument, pathText } from '@flotilla/base/schema';
 import { replaceFile } from '@flotilla/cluster';
 
@@ -15,7 +15,7 @@ export function readRecord<T>(file: string, schema: Schema<T>): T | undefined {
     if (problem) throw new Error(`${pathText(problem.path) || 'its content'} ${problem.message}`);
     return value;
   } catch (cause) {
-    const text = `${file} is damaged (${messageOf(cause)}): repair or remove it`;
+    const text = `${file} is damaged (${errorMessageOf(cause)}): repair or remove it`;
     throw new OperatingError('STATE_BROKEN', text, { cause });
   }
 }
@@ -33,7 +33,7 @@ export async function whileLocked<T>(file: string, change: () => T): Promise<T> 
     try {
       writeFileSync(lock, '', { flag: 'wx' });
     } catch (error) {
-      if (codeOf(error) !== 'EEXIST') throw error;
+      if (errorCodeOf(error) !== 'EEXIST') throw error;
       await sleep(systemClock, lockRetryMs);
       continue;
     }

@@ -4,7 +4,7 @@
  */
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import { type EndStep, createLogger, endAll, messageOf, unlessAborted } from '@flotilla/base';
+import { type EndStep, createLogger, endAll, errorMessageOf, unlessAborted } from '@flotilla/base';
 import {
   type AdminClients,
   type Assembly,
@@ -40,7 +40,7 @@ import { withNodes } from '../config/resize.ts';
 import { localCatalog } from '../plan/catalog.ts';
 import { localSpec } from '../plan/local-spec.ts';
 import type { LocalSpec } from '../spec.ts';
-import { contextNameOf } from '../state/context-name.ts';
+import { kubeconfigContextName } from '../state/context-name.ts';
 import { failWhenMoved } from '../state/moved-state.ts';
 import { settleRuntime } from './choose-runtime.ts';
 import { prepareStart } from './prepare.ts';
@@ -144,7 +144,7 @@ async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): 
     ranges,
     firstPeerPorts: readFirstPeerPorts(state),
     initialNodes: config.kubelets.length,
-    contextName: contextNameOf(state),
+    contextName: kubeconfigContextName(state),
     firstName: existsSync(state.firstName) ? readFileSync(state.firstName, 'utf8') : undefined,
     simulatedNodes,
     grpcEngine,
@@ -266,7 +266,7 @@ function followNodeChanges(cluster: Launched): () => void {
       .then(() => assembly.ready())
       .then(
         () => status.onProblem('nodes', undefined),
-        (error: unknown) => status.onProblem('nodes', messageOf(error)),
+        (error: unknown) => status.onProblem('nodes', errorMessageOf(error)),
       );
   };
   process.on(nodeChangesSignal, onSignal);

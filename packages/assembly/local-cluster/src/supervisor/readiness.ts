@@ -1,7 +1,7 @@
 /** Waits until a local cluster is ready for its users: leaders are elected, nodes are Ready, and a first write has succeeded. */
 import { type ConfigMap, configMaps, leases, nodes } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
-import { type Clock, markHandled, messageOf, sleep } from '@flotilla/base';
+import { type Clock, markHandled, errorMessageOf, sleep } from '@flotilla/base';
 import { type AdminClients, type Assembly, notReady, startTimeoutMs } from '@flotilla/cluster';
 import { type ReadObjects, nodeView, observeCluster } from '@flotilla/cluster/observe';
 import type { ClusterConfig } from '../config/cluster-config.ts';
@@ -84,7 +84,7 @@ async function whyNotLed(options: ReadinessOptions, name: string): Promise<strin
     const held = spec?.holderIdentity !== undefined && spec.holderIdentity !== '';
     return held && Date.parse(spec.renewTime ?? '') >= startedAtMs ? undefined : '';
   } catch (error) {
-    return isNotFound(error) ? '' : ` (${messageOf(error)})`;
+    return isNotFound(error) ? '' : ` (${errorMessageOf(error)})`;
   }
 }
 
@@ -102,11 +102,11 @@ async function firstWrite({ admin, startedAtMs, signal }: ReadinessOptions): Pro
     else await client.create(record, { signal });
     return undefined;
   } catch (error) {
-    return isRefusedByAdmission(error) ? undefined : `the first write failed (${messageOf(error)})`;
+    return isRefusedByAdmission(error) ? undefined : `the first write failed (${errorMessageOf(error)})`;
   }
 }
 
 /** A user's quota, policy or webhook says nothing about the cluster's health. */
 function isRefusedByAdmission(error: unknown): boolean {
-  return /webhook "|AdmissionPolicy|quota: /.test(messageOf(error));
+  return /webhook "|AdmissionPolicy|quota: /.test(errorMessageOf(error));
 }

@@ -1,9 +1,9 @@
 /** Links to the user's clusters that are not in the user's state directory: those of `--state-dir` and of older versions. */
 import { existsSync, mkdirSync, readdirSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { type StateDirectory, stateDirectoryAt, stateHome } from '@flotilla/cluster';
-import { contextNameOf } from '../state/context-name.ts';
+import { kubeconfigContextName } from '../state/context-name.ts';
 import { projectOfCluster } from '../state/project-records.ts';
 
 const directory = (): string => join(stateHome(), 'clusters');
@@ -22,12 +22,12 @@ export function addToList(state: StateDirectory): void {
   for (const link of links()) if (!leadsToCluster(link)) removeLink(link);
   if (projectOfCluster(state)) return;
   mkdirSync(directory(), { recursive: true, mode: 0o700 });
-  const link = join(directory(), contextNameOf(state));
+  const link = join(directory(), kubeconfigContextName(state));
   if (!existsSync(link)) symlinkSync(realpathSync(state.root), link);
 }
 
 export function removeFromList(state: StateDirectory): void {
-  const link = join(directory(), contextNameOf(state));
+  const link = join(directory(), kubeconfigContextName(state));
   if (existsSync(link)) removeLink(link);
 }
 
@@ -36,6 +36,6 @@ function removeLink(link: string): void {
     unlinkSync(link);
   } catch (error) {
     // Another cluster that starts was quicker.
-    if (codeOf(error) !== 'ENOENT') throw error;
+    if (errorCodeOf(error) !== 'ENOENT') throw error;
   }
 }

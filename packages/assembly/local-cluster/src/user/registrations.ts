@@ -10,7 +10,7 @@ import { loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { anyText, dictionary, openRecord, optional } from '@flotilla/base/schema';
 import { type StateDirectory, certificateFiles } from '@flotilla/cluster';
 import type { Document } from 'yaml';
-import { contextNameOf, kubeconfigNames } from '../state/context-name.ts';
+import { kubeconfigContextName, kubeconfigNames } from '../state/context-name.ts';
 import { readRecord, writeRecord } from '../state/records.ts';
 import { addToList, removeFromList } from './cluster-list.ts';
 import { editKubeconfig, findEntry, removeEntries, renameEntries, setEntry } from './kubeconfig-file.ts';
@@ -37,7 +37,7 @@ export async function mergeKubeconfig(
   { file, keepsContext }: { readonly file: string; readonly keepsContext: boolean },
 ): Promise<string | undefined> {
   const { server } = await loadKubeconfig(state.kubeconfig);
-  const { contextName, clusterName, user } = kubeconfigNames(contextNameOf(state));
+  const { contextName, clusterName, user } = kubeconfigNames(kubeconfigContextName(state));
   const previous = await editKubeconfig(file, (document) => {
     adoptEntries(document, state, file);
     const current = document.get('current-context');
@@ -52,7 +52,7 @@ export async function mergeKubeconfig(
 
 /** The entries name the files of certificates and key, so they stay valid when those are renewed. */
 function setCredentials(document: Document, state: StateDirectory, server: string): void {
-  const { clusterName, user } = kubeconfigNames(contextNameOf(state));
+  const { clusterName, user } = kubeconfigNames(kubeconfigContextName(state));
   const [authority, admin] = [certificateFiles(state.pki, 'ca'), certificateFiles(state.pki, 'admin')];
   setEntry(document, 'cluster', clusterName, { server, 'certificate-authority': authority.certificate });
   setEntry(document, 'user', user, { 'client-certificate': admin.certificate, 'client-key': admin.key });
@@ -61,7 +61,7 @@ function setCredentials(document: Document, state: StateDirectory, server: strin
 /** Renames the entries that the cluster had before it or its project was moved. @returns whether the file has entries of the cluster */
 function adoptEntries(document: Document, state: StateDirectory, file: string): boolean {
   const clusterOf = (context: string) => findEntry(document, 'cluster', kubeconfigNames(context).clusterName);
-  const to = contextNameOf(state);
+  const to = kubeconfigContextName(state);
   if (clusterOf(to)) return true;
   const from = read(state).kubeconfigs[file] ?? to;
   const authority = clusterOf(from)?.getIn(['cluster', 'certificate-authority']);
@@ -76,7 +76,7 @@ function adoptEntries(document: Document, state: StateDirectory, file: string): 
 const mergedFiles = (state: StateDirectory): readonly string[] =>
   Object.keys(read(state).kubeconfigs).filter((file) => existsSync(file));
 
-export const serviceOf = (state: StateDirectory): UserService => userService(contextNameOf(state));
+export const clusterUserService = (state: StateDirectory): UserService => userService(kubeconfigContextName(state));
 
 /** The service that the cluster had before it or its project was moved. */
 function formerService(state: StateDirectory): UserService | undefined {
@@ -84,20 +84,20 @@ function formerService(state: StateDirectory): UserService | undefined {
   if (service === undefined) return undefined;
   const root = installedFor(userService(service));
   if (root === undefined) return undefined;
-  const isOutdated = root === state.root ? service !== contextNameOf(state) : !existsSync(root);
+  const isOutdated = root === state.root ? service !== kubeconfigContextName(state) : !existsSync(root);
   return isOutdated ? userService(service) : undefined;
 }
 
 export async function installService(spec: ServiceSpec): Promise<void> {
   const { state } = spec;
-  await serviceOf(state).install(spec);
+  await clusterUserService(state).install(spec);
   await formerService(state)?.uninstall();
-  writeRecord(state.registrations, { ...read(state), service: contextNameOf(state) });
+  writeRecord(state.registrations, { ...read(state), service: kubeconfigContextName(state) });
 }
 
 /** @returns whether the cluster had a service */
 export async function uninstallService(state: StateDirectory): Promise<boolean> {
-  const service = formerService(state) ?? serviceOf(state);
+  const service = formerService(state) ?? clusterUserService(state);
   if (!existsSync(service.file)) return false;
   // One that keeps failing would be restarted. Without a service manager there is nothing to stop.
   await Promise.allSettled([service.stop()]);
@@ -113,7 +113,7 @@ export async function refreshRegistrations(service: ServiceSpec): Promise<void> 
     const context = await editKubeconfig(file, (document) => {
       if (!adoptEntries(document, state, file)) return undefined;
       setCredentials(document, state, server);
-      return contextNameOf(state);
+      return kubeconfigContextName(state);
     });
     recordKubeconfig(state, file, context);
   };
@@ -128,7 +128,7 @@ export async function refreshRegistrations(service: ServiceSpec): Promise<void> 
 export async function removeRegistrations(state: StateDirectory): Promise<void> {
   const remove = (file: string): Promise<void> =>
     editKubeconfig(file, (document) => {
-      if (adoptEntries(document, state, file)) removeEntries(document, contextNameOf(state));
+      if (adoptEntries(document, state, file)) removeEntries(document, kubeconfigContextName(state));
     });
   await endAll([
     async () => void (await uninstallService(state)),

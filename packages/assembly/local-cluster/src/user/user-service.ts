@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { type StateDirectory, replaceFile } from '@flotilla/cluster';
 import { unitArgument, unitString } from '@flotilla/linux';
@@ -45,7 +45,7 @@ async function run(...argv: readonly string[]): Promise<string> {
   const failed = (reason: string): OperatingError =>
     new OperatingError('SERVICE_FAILED', `${argv.join(' ')} failed: ${reason.trim()}`);
   const { code, stdout, stderr } = await runProgram(argv, { env: process.env }).catch((error: unknown) => {
-    throw failed(messageOf(error));
+    throw failed(errorMessageOf(error));
   });
   if (code !== 0) throw failed(stderr);
   return stdout.trim();
@@ -66,7 +66,7 @@ function systemdUnit(name: string): UserService {
     async install(spec) {
       const content = unitText(spec);
       await systemctl('show', '--property=Version').catch((cause: unknown) => {
-        const text = `no systemd runs for this user (${messageOf(cause)}): log in without su or sudo, or have your init system run \`flotilla up\``;
+        const text = `no systemd runs for this user (${errorMessageOf(cause)}): log in without su or sudo, or have your init system run \`flotilla up\``;
         throw new OperatingError('SERVICE_FAILED', text, { cause });
       });
       write(file, content);

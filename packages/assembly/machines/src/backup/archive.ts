@@ -6,7 +6,7 @@ import { createReadStream, createWriteStream, mkdirSync, statSync } from 'node:f
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { OperatingError, codeOf, messageOf, writeFileDurably } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, writeFileDurably } from '@flotilla/base';
 import { Decrypter, Encrypter } from 'age-encryption';
 import { extract, pack } from 'tar-stream';
 
@@ -33,7 +33,7 @@ export function packMembers(members: Members): AsyncIterable<Uint8Array> {
     }
     tar.finalize();
   };
-  fill().catch((error: unknown) => tar.destroy(new Error(messageOf(error), { cause: error })));
+  fill().catch((error: unknown) => tar.destroy(new Error(errorMessageOf(error), { cause: error })));
   return tar as AsyncIterable<Uint8Array>;
 }
 
@@ -75,9 +75,9 @@ function webStream(chunks: AsyncIterable<unknown>): ReadableStream<Uint8Array> {
 }
 
 function explained(file: string, cause: unknown): OperatingError {
-  if (messageOf(cause).includes('no identity matched')) {
+  if (errorMessageOf(cause).includes('no identity matched')) {
     return new OperatingError('WRONG_PASSPHRASE', `the passphrase does not open ${file}`, { cause });
   }
-  const problem = codeOf(cause) === undefined ? 'is damaged, or is not a backup of Flotilla' : "can't be unpacked";
-  return new OperatingError('BACKUP_DAMAGED', `${file} ${problem}: ${messageOf(cause)}`, { cause });
+  const problem = errorCodeOf(cause) === undefined ? 'is damaged, or is not a backup of Flotilla' : "can't be unpacked";
+  return new OperatingError('BACKUP_DAMAGED', `${file} ${problem}: ${errorMessageOf(cause)}`, { cause });
 }

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { OperatingError, isRecord, messageOf } from '@flotilla/base';
+import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { anyList, anyNumber, anyText, checkDocument, openRecord, optional } from '@flotilla/base/schema';
 import { snapshotStatus } from '@flotilla/brain';
 import { type ClusterSettings, type StateDirectory, clusterKeyFiles, writeKeyFile } from '@flotilla/cluster';
@@ -108,7 +108,7 @@ export async function installKeys({ directory }: OpenedBackup, state: StateDirec
 /** Identifies a backup without its passphrase: the first bytes hold a random salt. @throws OperatingError `BACKUP_DAMAGED` */
 export async function backupId(file: string): Promise<string> {
   const start = await buffer(createReadStream(file, { end: 1023 })).catch((cause: unknown) => {
-    throw new OperatingError('BACKUP_DAMAGED', `${file} can't be read: ${messageOf(cause)}`, { cause });
+    throw new OperatingError('BACKUP_DAMAGED', `${file} can't be read: ${errorMessageOf(cause)}`, { cause });
   });
   return createHash('sha256').update(start).digest('hex');
 }

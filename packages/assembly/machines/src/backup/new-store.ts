@@ -1,7 +1,7 @@
 /** Makes the data of a new store's only member, from a snapshot, from what is left of a lost store, or from an etcd. */
 import { randomUUID } from 'node:crypto';
 import { cp } from 'node:fs/promises';
-import { codeOf, silentLogger as logger } from '@flotilla/base';
+import { errorCodeOf, silentLogger as logger } from '@flotilla/base';
 import { brainSettings, restoreMember, saveKeys, saveSurvivor } from '@flotilla/brain';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import { removeTree } from '@flotilla/linux';
@@ -91,7 +91,7 @@ export async function revokeRestoredCandidates(
   for (const { lease } of kvs.filter((kv) => kv.lease !== 0n && kv.createRevision <= snapshotRevision)) {
     await etcd.lease.revoke(lease, { signal }).catch((error: unknown) => {
       // The lease has expired, or a replica with the same name has revoked it.
-      if (codeOf(error) !== 'ETCD_LEASE_NOT_FOUND') throw error;
+      if (errorCodeOf(error) !== 'ETCD_LEASE_NOT_FOUND') throw error;
     });
   }
 }

@@ -2,7 +2,7 @@
  * Starts scheduled backups, and cleans up after one whose server has died. It runs on every server, and the backup lock
  * picks one of them. Without a schedule it only holds one watch on the store, and loads nothing else.
  */
-import { createTaskGroup, messageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { type Component, provided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import { type BackupRecords, allRecords, readRecords } from '../backup/schedule/records.ts';
@@ -65,7 +65,7 @@ export const backupSchedule: Component<BackupScheduleOptions> = {
     group.run('backup schedule', async () => {
       let failure: string | undefined;
       while (!signal.aborted) {
-        const reason = await step().then(() => undefined, messageOf);
+        const reason = await step().then(() => undefined, errorMessageOf);
         if (reason !== undefined && reason !== failure && !signal.aborted)
           logger.warn('failed to follow the backup schedule', { reason });
         failure = reason;

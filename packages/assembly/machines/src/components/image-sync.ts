@@ -6,8 +6,8 @@
  */
 import { existsSync } from 'node:fs';
 import { type ConfigMap, configMaps } from '@flotilla/api';
-import { createInformer, revisionOf } from '@flotilla/api-client';
-import { type Clock, createBackoff, createTaskGroup, messageOf, sleep, systemRandomness } from '@flotilla/base';
+import { createInformer, parseResourceVersion } from '@flotilla/api-client';
+import { type Clock, createBackoff, createTaskGroup, errorMessageOf, sleep, systemRandomness } from '@flotilla/base';
 import { type Component, adminApi } from '@flotilla/cluster';
 import { type ImageServerFiles, readImageServers } from '@flotilla/cluster/image-servers';
 import { type SharedImage, parseSharedImages, sharedImagesMap, storedImageName } from '@flotilla/oci/shared-images';
@@ -44,7 +44,7 @@ export const imageSync: Component<ImageSyncOptions> = {
         changed = new AbortController();
         const listed = parseSharedImages(informer.list()[0]?.data);
         const failures = await syncImages({ listed, withdrawn }, { ...options, clock, signal }).catch(
-          (error: unknown) => [messageOf(error)],
+          (error: unknown) => [errorMessageOf(error)],
         );
         if (signal.aborted) return;
         for (const reason of failures) logger.warn('failed to copy a shared image', { reason });
@@ -62,7 +62,7 @@ export const imageSync: Component<ImageSyncOptions> = {
 
 /** Returns the digests that a change has taken off the list. A list that has gone back in time, or is another object, withdraws none. */
 export function findWithdrawnDigests(old: ConfigMap, current: ConfigMap): readonly string[] {
-  const revision = ({ metadata }: ConfigMap): number => revisionOf(metadata.resourceVersion);
+  const revision = ({ metadata }: ConfigMap): number => parseResourceVersion(metadata.resourceVersion);
   if (current.metadata.uid !== old.metadata.uid || revision(current) < revision(old)) return [];
   const digests = ({ data }: ConfigMap): readonly string[] => parseSharedImages(data).map(({ digest }) => digest);
   const remaining = new Set(digests(current));
@@ -85,7 +85,7 @@ export async function syncImages(
       const shared = { digest, servers: await readImageServers(files) };
       await library
         .pull(stored, { shared, signal })
-        .catch((error: unknown) => failures.push(`${name}: ${messageOf(error)}`));
+        .catch((error: unknown) => failures.push(`${name}: ${errorMessageOf(error)}`));
     }
     const digests = new Set(listed.map(({ digest }) => digest));
     for (const { name, manifest, createdAtMs } of store.list()) {

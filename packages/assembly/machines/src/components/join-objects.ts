@@ -3,7 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { allEnded, createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import { allEnded, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import { type Component, adminApi } from '@flotilla/cluster';
 import { ensure } from '@flotilla/cluster/objects';
 import { clusterInfo, readClusterInfo } from '../trust/cluster-info.ts';
@@ -33,7 +33,8 @@ export const joinObjects: Component<JoinObjectsOptions> = {
           failures = 0;
         } catch (error) {
           failures += 1;
-          if (!signal.aborted) logger.warn('failed to reconcile the objects for joining', { reason: messageOf(error) });
+          if (!signal.aborted)
+            logger.warn('failed to reconcile the objects for joining', { reason: errorMessageOf(error) });
         }
         await sleep(context.clock, failures === 0 ? intervalMs : Math.min(failures * retryMs, intervalMs), signal);
       }

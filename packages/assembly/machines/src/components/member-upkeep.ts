@@ -2,7 +2,7 @@
  * Looks after a machine's own member: tells the store its peer URL when the address has changed, and gets it promoted when
  * there are enough learners. It ends once the member is a voter at the right URL, so it costs a voter nothing.
  */
-import { createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import { createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import { type Component, type StoreTlsFiles, provided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
 import {
   type OwnMember,
@@ -50,7 +50,8 @@ export const memberUpkeep: Component<MemberUpkeepOptions> = {
         try {
           if (await reconcile()) return;
         } catch (error) {
-          if (!signal.aborted) logger.warn("failed to reconcile this server's member", { reason: messageOf(error) });
+          if (!signal.aborted)
+            logger.warn("failed to reconcile this server's member", { reason: errorMessageOf(error) });
         }
         await sleep(clock, periodMs, signal);
       }

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';
 import { sleep } from '@flotilla/base';
-import { kubeconfigOf } from '@flotilla/base/kubeconfig';
+import { buildKubeconfig } from '@flotilla/base/kubeconfig';
 import {
   type Component,
   adminCredential,
@@ -50,7 +50,7 @@ export const nodeCredential: Component<NodeCredentialOptions> = {
     }
     // The kubelet replaces this file when it rotates its certificate.
     const pair = relative(dirname(kubeconfig), file);
-    const content = kubeconfigOf({
+    const content = buildKubeconfig({
       clusterName: 'default',
       server,
       authority,

@@ -1,4 +1,4 @@
-import { type Clock, type Logger, type Running, createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type Running, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 
 interface Period {
   /** Completes "failed to …" in the log. */
@@ -19,7 +19,7 @@ export function periodically(
   group.run(task, async (signal) => {
     let failure: string | undefined;
     for (await sleep(clock, firstMs, signal); !signal.aborted; await sleep(clock, periodMs, signal)) {
-      const reason = await work(signal).then(() => undefined, messageOf);
+      const reason = await work(signal).then(() => undefined, errorMessageOf);
       if (reason !== undefined && reason !== failure && !signal.aborted) logger.warn(`failed to ${task}`, { reason });
       failure = reason;
     }

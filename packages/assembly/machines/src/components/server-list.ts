@@ -1,7 +1,7 @@
 /** Follows the endpoints of the Service `default/kubernetes`, and keeps them on disk for the machine's API load balancer. */
 import { endpointSlices } from '@flotilla/api';
 import { createInformer } from '@flotilla/api-client';
-import { createTaskGroup, messageOf } from '@flotilla/base';
+import { createTaskGroup, errorMessageOf } from '@flotilla/base';
 import { type Component, rememberApiServers } from '@flotilla/cluster';
 import { startWithClient } from '@flotilla/cluster/api-client';
 
@@ -24,7 +24,7 @@ export const serverList: Component<ServerListOptions> = {
         try {
           rememberApiServers(serversFile, servers);
         } catch (error) {
-          logger.warn('failed to save the list of API servers', { reason: messageOf(error) });
+          logger.warn('failed to save the list of API servers', { reason: errorMessageOf(error) });
         }
       };
       informer.onChange({ added: save, updated: save, deleted: save });

@@ -1,7 +1,7 @@
 /** `flotilla backup schedule` and `flotilla backup list`. */
 import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError, codeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
 import { type RepositoryAccess, isDirectory } from '../backup/repository/access.ts';
 import { type Backup, filterByCluster } from '../backup/repository/catalog.ts';
 import { openRepository, readCatalog } from '../backup/repository/repository.ts';
@@ -87,7 +87,7 @@ async function openOrCreate(
   try {
     return await openRepository(restic);
   } catch (error) {
-    if (codeOf(error) !== 'REPOSITORY_MISSING') throw error;
+    if (errorCodeOf(error) !== 'REPOSITORY_MISSING') throw error;
   }
   const refusal = (text: string): OperatingError => new OperatingError('REPOSITORY_MISSING', text);
   if (before?.access.location === location) {

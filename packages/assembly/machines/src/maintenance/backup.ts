@@ -1,7 +1,7 @@
 /** `flotilla backup` and `flotilla snapshot`, on a server. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, assert, messageOf } from '@flotilla/base';
+import { OperatingError, assert, errorMessageOf } from '@flotilla/base';
 import type { MachineRecord, StateDirectory } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import { type Archive, writeArchive } from '../backup/archive.ts';
@@ -91,6 +91,6 @@ export async function takeBackup(
     ),
   );
   await withClients(context, record, ({ api }) => publish(api, 'lastBackup', takenAt, signal)).catch((error: unknown) =>
-    report(`the backup is complete, but \`flotilla status\` will not show it: ${messageOf(error)}`),
+    report(`the backup is complete, but \`flotilla status\` will not show it: ${errorMessageOf(error)}`),
   );
 }

@@ -4,7 +4,7 @@
  */
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError, codeOf, messageOf, syncDirectory } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
 import { snapshotStatus } from '@flotilla/brain';
 import { type MachineRecord, writeMachineRecord } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
@@ -70,7 +70,7 @@ async function servingProblems(record: MachineRecord, context: MachineContext): 
       `the cluster serves at ${server}, so it has a quorum: use \`flotilla node remove\` for a dead server, or give --force`,
     ];
   } catch (error) {
-    if (codeOf(error) !== 'CLUSTER_UNREACHABLE') throw error;
+    if (errorCodeOf(error) !== 'CLUSTER_UNREACHABLE') throw error;
     return [];
   }
 }
@@ -84,6 +84,8 @@ async function saveOwnData(data: string, { state, clock }: MachineContext): Prom
   } catch (cause) {
     const advice =
       'recover on another server, or with --snapshot and a file of `flotilla snapshot list`. Flotilla is stopped here';
-    throw new OperatingError('NO_DATA', `this server's data can't be read (${messageOf(cause)}): ${advice}`, { cause });
+    throw new OperatingError('NO_DATA', `this server's data can't be read (${errorMessageOf(cause)}): ${advice}`, {
+      cause,
+    });
   }
 }

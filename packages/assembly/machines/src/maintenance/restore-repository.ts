@@ -7,7 +7,7 @@
  */
 import { rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { readMachineRecord, waitUntil } from '@flotilla/cluster';
 import { deletePodsOn, revokeNode, whyNotReady } from '@flotilla/cluster/node-lifecycle';
 import { type ClaimInfo, listClaims } from '@flotilla/cluster/volumes';
@@ -121,7 +121,7 @@ function startFromBackup({ restic, chosen, access, flags }: Start, options: SetU
     const restoreSteps = {
       // The images come first, so that no pod backs off for want of one. `finishRestore` tries again after a failure.
       beforeStart: () =>
-        loadImages(restic, chosen, options).catch((error: unknown) => options.report(messageOf(error))),
+        loadImages(restic, chosen, options).catch((error: unknown) => options.report(errorMessageOf(error))),
       afterStart: () =>
         waitUntil(options, () =>
           withSession(options, (session) => takeOverRecords(session, backup, { access, repositoryId })).then(
@@ -186,7 +186,7 @@ async function finishRestore(session: Restoring, chosen: ClusterBackups, request
       (reason) => reason !== undefined && leftOut.push(`${title} ${reason}`),
       (error: unknown) => {
         signal.throwIfAborted();
-        failures.push(`${title} could not be restored: ${messageOf(error)}`);
+        failures.push(`${title} could not be restored: ${errorMessageOf(error)}`);
       },
     );
   await attempt(describeSubject({ kind: 'images' }), completeImages(session, chosen));

@@ -1,5 +1,5 @@
 /** `flotilla restore`: an `init` whose cluster begins with the keys and the store of a backup. */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { readMachineRecord, waitUntil } from '@flotilla/cluster';
 import { listClaims } from '@flotilla/cluster/volumes';
 import { type OpenedBackup, backupId, openBackupFile } from '../backup/backup-file.ts';
@@ -60,6 +60,6 @@ async function missingVolumes(context: MachineContext): Promise<readonly string[
     );
     return claims.flatMap(({ state, problem }) => (state === 'missing' && problem !== undefined ? [problem] : []));
   } catch (error) {
-    return [`the volumes could not be checked (${messageOf(error)}): see \`flotilla status\``];
+    return [`the volumes could not be checked (${errorMessageOf(error)}): see \`flotilla status\``];
   }
 }

@@ -1,7 +1,7 @@
 /** `flotilla image` on a server: the images that all machines of the cluster can run. */
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { codeOf, messageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { waitUntil } from '@flotilla/cluster';
 import { readImageServers } from '@flotilla/cluster/image-servers';
 import {
@@ -67,8 +67,8 @@ async function awaitCopies(
       });
     }
   } catch (error) {
-    if (codeOf(error) !== 'NOT_READY') throw error;
-    report(`${messageOf(error)}; the servers go on copying`);
+    if (errorCodeOf(error) !== 'NOT_READY') throw error;
+    report(`${errorMessageOf(error)}; the servers go on copying`);
   }
 }
 

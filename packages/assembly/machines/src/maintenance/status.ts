@@ -1,7 +1,7 @@
 /** Gathers what `flotilla status` shows of a cluster of machines, and says what is wrong with it. */
 import { type ElectionStatus, type Node, configMaps, electionProblem, findCondition, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { durationMs, messageOf, timeoutSignal } from '@flotilla/base';
+import { durationMs, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { type AdminClients, type MachineRecord, type RunningProcess, readRunning } from '@flotilla/cluster';
 import { networkReport } from '@flotilla/cluster/network-report';
 import { whyNotReady } from '@flotilla/cluster/node-lifecycle';
@@ -59,9 +59,9 @@ export async function clusterStatus(
   const [{ items }, report, schedule, ofVolumes, asked] = await Promise.all([
     api.resource(nodes).list({ signal }),
     unlessNotFound(api.resource(configMaps).get(statusReport, { signal })),
-    readSchedule(api, signal).catch(messageOf),
+    readSchedule(api, signal).catch(errorMessageOf),
     volumeProblems({ api, clock, signal }),
-    readElections(access, AbortSignal.any([signal, timeoutSignal(electionsTimeoutMs)])).catch(messageOf),
+    readElections(access, AbortSignal.any([signal, timeoutSignal(electionsTimeoutMs)])).catch(errorMessageOf),
   ]);
   const members = observed ?? (JSON.parse(report?.data?.['members'] ?? '[]') as readonly MemberReport[]);
   const elections = typeof asked === 'string' ? [] : asked;
@@ -137,7 +137,7 @@ async function askCluster(
   try {
     return await withClients(context, record, ({ api }, access) => clusterStatus({ api, access }, context, observed));
   } catch (error) {
-    return { ...withoutApi, problems: [...withoutApi.problems, messageOf(error)] };
+    return { ...withoutApi, problems: [...withoutApi.problems, errorMessageOf(error)] };
   }
 }
 

@@ -2,11 +2,11 @@
  * Changes the members of a store that runs on machines. A server joins as a learner, and becomes a candidate for promotion
  * only when its join is complete: a join that fails never costs a quorum. One lock in the store serializes all changes.
  */
-import { type Clock, OperatingError, codeOf, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, sleep } from '@flotilla/base';
 import type { StoreTlsFiles } from '@flotilla/cluster';
 import { type EtcdClient, type Member, prefixRange } from '@flotilla/etcd-client';
 import { openMemberStatuses } from './member-statuses.ts';
-import { promotionsDue, removalProblem, votersOf } from './voters.ts';
+import { promotionsDue, removalProblem, votingMembers } from './voters.ts';
 
 export interface StoreAdmin {
   readonly etcd: EtcdClient;
@@ -119,7 +119,7 @@ async function planRemoval(store: StoreAdmin, name: string): Promise<{ member?: 
   const member = members.find((one) => one.name === name);
   if (!member) return {};
   const answering = await answeringAmong(store, members);
-  const isOnlyVoter = votersOf(members).every((voter) => voter === member);
+  const isOnlyVoter = votingMembers(members).every((voter) => voter === member);
   const [heir] = isOnlyVoter ? await candidatesAmong(store, answering) : [];
   if (heir) return { member, heir };
   const problem = removalProblem(member, { members, answering });
@@ -137,7 +137,7 @@ async function dropMember({ etcd, signal }: StoreAdmin, member: Member): Promise
   try {
     await etcd.cluster.memberRemove(member.id, { signal });
   } catch (error) {
-    if (codeOf(error) === 'ETCD_MEMBER_NOT_FOUND') return;
+    if (errorCodeOf(error) === 'ETCD_MEMBER_NOT_FOUND') return;
     // A member that removes itself may stop before it answers.
     const members = await etcd.cluster.memberList({ linearizable: true, signal });
     if (members.some(({ id }) => id === member.id)) throw error;

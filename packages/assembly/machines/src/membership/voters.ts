@@ -4,7 +4,7 @@ import type { Member } from '@flotilla/etcd-client';
 /** An even number of voters tolerates no more failures than one voter less, and has one more machine that can fail. */
 const voterCounts = [5, 3];
 
-export const votersOf = (members: readonly Member[]): readonly Member[] =>
+export const votingMembers = (members: readonly Member[]): readonly Member[] =>
   members.filter(({ isLearner }) => !isLearner);
 
 /**
@@ -13,7 +13,7 @@ export const votersOf = (members: readonly Member[]): readonly Member[] =>
  * @param candidates learners that have completed their join and answer
  */
 export function promotionsDue(members: readonly Member[], candidates: readonly Member[]): readonly Member[] {
-  const voters = votersOf(members).length;
+  const voters = votingMembers(members).length;
   const target = voterCounts.find((count) => count <= voters + candidates.length) ?? 0;
   return candidates.slice(0, Math.max(0, target - voters));
 }
@@ -27,7 +27,7 @@ export function removalProblem(
   { members, answering }: { readonly members: readonly Member[]; readonly answering: readonly Member[] },
 ): string | undefined {
   if (member.isLearner) return undefined;
-  const remaining = votersOf(members).filter((voter) => voter !== member);
+  const remaining = votingMembers(members).filter((voter) => voter !== member);
   if (remaining.length === 0) return "it is the store's only voter, and no other server answers";
   const silent = remaining.filter((voter) => !answering.includes(voter));
   const isSafe = answering.includes(member) ? silent.length === 0 : 2 * silent.length < remaining.length;

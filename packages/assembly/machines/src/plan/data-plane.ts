@@ -12,7 +12,7 @@ import {
   type PlannedProxyOptions,
   apiClient,
   componentPorts,
-  kubeconfigOf,
+  componentKubeconfigPath,
   loopback,
   monitoringOptions,
 } from '@flotilla/cluster';
@@ -139,7 +139,7 @@ export const ingressIdentity: Identity = { id: 'ingress', user: ingressUser };
 export function planIngress(input: MachineInput): readonly Planned<PlannedIngressOptions>[] {
   const { server, address } = input.machine;
   const options = {
-    kubeconfig: kubeconfigOf(input, ingressIdentity),
+    kubeconfig: componentKubeconfigPath(input, ingressIdentity),
     address,
     'http-port': dataPlanePorts.ingressHttp,
     'https-port': dataPlanePorts.ingressHttps,

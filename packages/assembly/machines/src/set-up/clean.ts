@@ -1,7 +1,7 @@
 /** Removes all that Flotilla has put on a machine, except the data of PersistentVolumes. Its supervisor must have stopped. */
 import { existsSync, readdirSync, rmdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { type MachineRecord, type StateDirectory, machineRunDirectory } from '@flotilla/cluster';
 import { endPods } from '@flotilla/cluster/kubelet';
 import { csiRecordsIn } from '@flotilla/kubelet';
@@ -71,6 +71,6 @@ function removeIfEmpty(directory: string): void {
   try {
     rmdirSync(directory);
   } catch (error) {
-    if (!['ENOENT', 'ENOTEMPTY', 'EBUSY', 'ENOTDIR'].includes(codeOf(error) ?? '')) throw error;
+    if (!['ENOENT', 'ENOTEMPTY', 'EBUSY', 'ENOTDIR'].includes(errorCodeOf(error) ?? '')) throw error;
   }
 }

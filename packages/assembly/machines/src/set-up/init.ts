@@ -1,5 +1,5 @@
 /** The steps of `flotilla init` that `join` does not share. */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { MachineRecord } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import { prefixRange } from '@flotilla/etcd-client';
@@ -7,14 +7,14 @@ import type { MachineContext } from '../context.ts';
 import type { Datastore } from '../datastore.ts';
 import { overlappingRanges } from '../system/addresses.ts';
 import { refuse, settingsProblems } from './preflight.ts';
-import { type InitRequest, newRecord, settingsOf } from './request.ts';
+import { type InitRequest, newRecord, initialClusterSettings } from './request.ts';
 
 /** The keys of the API server's objects, and of its elections and endpoints. */
 const clusterPrefixes = ['/registry/', '/flotilla/'];
 
 /** Changes nothing. @throws OperatingError `PREFLIGHT_FAILED` */
 export async function checkInit(request: InitRequest, context: MachineContext): Promise<MachineRecord> {
-  const settings = settingsOf(request);
+  const settings = initialClusterSettings(request);
   const overlaps = await overlappingRanges(settings);
   refuse([
     ...settingsProblems(settings),
@@ -32,7 +32,7 @@ async function datastoreProblems(datastore: Datastore, signal: AbortSignal): Pro
     const { count } = await asked.finally(() => etcd.close());
     return count === 0 ? [] : [`${flag} holds a cluster already: join that one, or delete the keys below /registry/`];
   } catch (error) {
-    return [`${flag} can't be used: ${messageOf(error)}`];
+    return [`${flag} can't be used: ${errorMessageOf(error)}`];
   }
 }
 

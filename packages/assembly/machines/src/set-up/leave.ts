@@ -1,7 +1,7 @@
 /** `flotilla leave`, and the undoing of a set-up that failed. Both can be repeated after any interruption. */
 import { existsSync, readdirSync } from 'node:fs';
 import { isReason, nodes } from '@flotilla/api';
-import { OperatingError, codeOf, endAll, messageOf, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorCodeOf, endAll, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import {
   type MachineRecord,
   type PodWait,
@@ -58,7 +58,7 @@ export async function leaveCluster(
   // A broken runtime must not keep a machine in its cluster.
   const stopPods = (): Promise<void> =>
     (stopping ??= stopMachinePods(state, createPodWait()).catch((error: unknown) =>
-      report(`the remaining pods can't be stopped gracefully: ${messageOf(error)}`),
+      report(`the remaining pods can't be stopped gracefully: ${errorMessageOf(error)}`),
     ));
   let hasAsked = false;
   const askAbout = async (claims: readonly string[]): Promise<void> => {
@@ -70,7 +70,7 @@ export async function leaveCluster(
     await withClients(context, record, (clients) => leave(clients, { record, force, askAbout, stopPods }, context));
   } catch (error) {
     context.signal.throwIfAborted();
-    if (!force || codeOf(error) === 'NOT_CONFIRMED') throw withForceHint(error);
+    if (!force || errorCodeOf(error) === 'NOT_CONFIRMED') throw withForceHint(error);
     await askAbout(claimsOnDisk(state.volumes));
     report(notToldText(record, error));
   }
@@ -104,7 +104,7 @@ function withForceHint(error: unknown): unknown {
 }
 
 function notToldText({ nodeName }: MachineRecord, error: unknown): string {
-  return `The cluster still lists this machine (${messageOf(error)}): run \`flotilla node remove ${nodeName}\` on a server.`;
+  return `The cluster still lists this machine (${errorMessageOf(error)}): run \`flotilla node remove ${nodeName}\` on a server.`;
 }
 
 interface Leaving {
@@ -167,7 +167,9 @@ export async function undoSetUp(interrupted: MachineContext): Promise<string | u
   const left = await undone.then(
     () => undefined,
     (error: unknown) =>
-      record.origin === 'join' ? notToldText(record, error) : `The datastore was not emptied: ${messageOf(error)}.`,
+      record.origin === 'join'
+        ? notToldText(record, error)
+        : `The datastore was not emptied: ${errorMessageOf(error)}.`,
   );
   await cleanMachine(context, record);
   return left;

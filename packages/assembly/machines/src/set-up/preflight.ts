@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
-import { OperatingError, codeOf, messageOf, parseIpv4Range, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, parseIpv4Range, timeoutSignal } from '@flotilla/base';
 import { type ClusterSettings, type MachineRecord, type StateDirectory, cidrsOverlap } from '@flotilla/cluster';
 import { missingPackages } from '@flotilla/linux';
 import { checkContainerd } from '@flotilla/runtime';
@@ -86,7 +86,7 @@ export const memberPorts = [
 ];
 
 /** The ports that a machine binds, besides those of its member. */
-export function portsOf(role: MachineRecord['role']): readonly NodePort[] {
+export function requiredMachinePorts(role: MachineRecord['role']): readonly NodePort[] {
   const api = role === 'server' ? [tcp(machinePorts.api, 'the API server')] : [];
   return [
     ...api,
@@ -112,7 +112,7 @@ async function isFree({ protocol, port }: NodePort): Promise<boolean> {
     await once(socket, 'listening');
     return true;
   } catch (error) {
-    if (codeOf(error) === 'EADDRINUSE') return false;
+    if (errorCodeOf(error) === 'EADDRINUSE') return false;
     throw error;
   } finally {
     socket.close();
@@ -139,7 +139,7 @@ export function connectProblem(host: string, port: number): Promise<string | und
       resolve(problem);
     };
     socket.once('connect', () => end()).once('timeout', () => end('timed out'));
-    socket.once('error', (error) => end(codeOf(error) ?? messageOf(error)));
+    socket.once('error', (error) => end(errorCodeOf(error) ?? errorMessageOf(error)));
   });
 }
 

@@ -46,13 +46,13 @@ export type MachineRequest = InitRequest | JoinRequest;
 /** kubeadm's Service range, and flannel's pod range. */
 const defaultSettings: ClusterSettings = { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' };
 
-export const roleOf = (request: MachineRequest): MachineRecord['role'] =>
+export const requestedRole = (request: MachineRequest): MachineRecord['role'] =>
   request.type === 'init' ? 'server' : request.join.role;
 
-export const nodeNameOf = ({ nodeName }: MachineFlags): string => nodeName ?? hostname().toLowerCase();
+export const chooseNodeName = ({ nodeName }: MachineFlags): string => nodeName ?? hostname().toLowerCase();
 
 /** For a machine that joins, they are placeholders until it has read the cluster's. */
-export function settingsOf(request: MachineRequest): ClusterSettings {
+export function initialClusterSettings(request: MachineRequest): ClusterSettings {
   if (request.type === 'join') return defaultSettings;
   const { podCidr = defaultSettings.podCidr, serviceCidr = defaultSettings.serviceCidr } = request;
   return { podCidr, serviceCidr };
@@ -67,15 +67,15 @@ export async function newRecord(
   const { why, ...own } = await chooseAddress({ given: request.address, peer });
   report(`using the address ${own.address} of ${own.interface}, ${why}`);
   return {
-    role: roleOf(request),
+    role: requestedRole(request),
     origin: request.type,
     backupId: request.type === 'init' ? request.backup?.id : undefined,
     isComplete: false,
-    nodeName: nodeNameOf(request),
+    nodeName: chooseNodeName(request),
     ...own,
     tlsSans: request.tlsSans ?? [],
     runtime: request.runtime ?? { type: 'sandbox' },
-    settings: settingsOf(request),
+    settings: initialClusterSettings(request),
   };
 }
 
@@ -85,9 +85,9 @@ export async function newRecord(
  */
 export async function resumedRecord(record: MachineRecord, request: MachineRequest): Promise<MachineRecord> {
   const init = request.type === 'init' ? request : undefined;
-  if (roleOf(request) !== record.role) {
+  if (requestedRole(request) !== record.role) {
     refuse([
-      `this machine is already ${record.role} ${record.nodeName} of a cluster: run the command on the new machine, or, to make this one a ${roleOf(request)}, \`flotilla leave\` first`,
+      `this machine is already ${record.role} ${record.nodeName} of a cluster: run the command on the new machine, or, to make this one a ${requestedRole(request)}, \`flotilla leave\` first`,
     ]);
   }
   const fixed = [

@@ -1,7 +1,7 @@
 /** `init` or `join` on a machine that is set up. It starts whatever the cluster's condition, and nothing is undone. */
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import {
   type MachineRecord,
   adminCredential,
@@ -45,7 +45,7 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
     await Promise.all([renewIdentity(request, authority, context), awaitProcesses(context)]);
   } catch (error) {
     if ((await service.problem()) !== undefined || context.signal.aborted) throw error;
-    report(`${messageOf(error)}; Flotilla keeps running, and its logs are ${state.log('*')}`);
+    report(`${errorMessageOf(error)}; Flotilla keeps running, and its logs are ${state.log('*')}`);
   }
 }
 

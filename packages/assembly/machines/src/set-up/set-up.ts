@@ -6,7 +6,7 @@
  */
 import { chmodSync, existsSync, rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
-import { OperatingError, messageOf, syncDirectory } from '@flotilla/base';
+import { OperatingError, errorMessageOf, syncDirectory } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
   type MachineRecord,
@@ -36,9 +36,9 @@ import {
   type InitRequest,
   type JoinRequest,
   type MachineRequest,
-  nodeNameOf,
+  chooseNodeName,
   resumedRecord,
-  roleOf,
+  requestedRole,
 } from './request.ts';
 import { resumeMachine } from './resume.ts';
 
@@ -87,7 +87,7 @@ async function setUp(request: MachineRequest, known: MachineRecord | undefined, 
     report(signal.aborted ? 'interrupted; undoing all changes' : 'failed; undoing all changes');
     await service.remove();
     const left = await undoSetUp(options);
-    const reason = signal.aborted ? `${request.type} was interrupted` : messageOf(cause);
+    const reason = signal.aborted ? `${request.type} was interrupted` : errorMessageOf(cause);
     throw new OperatingError('SET_UP_FAILED', `${reason}\n${left ?? 'All changes were undone.'}`, { cause });
   }
   await awaitPromotions(options);
@@ -105,7 +105,7 @@ async function takeOver(known: MachineRecord, request: MachineRequest, options: 
   options.report(`resuming the ${command} that did not finish`);
   await stopMachine(options);
   // The processes of a supervisor that was killed are still ending. The checks report a port that stays in use.
-  const ports = [...preflight.portsOf(record.role), ...preflight.memberPorts].filter(
+  const ports = [...preflight.requiredMachinePorts(record.role), ...preflight.memberPorts].filter(
     ({ protocol }) => protocol === 'tcp',
   );
   await Promise.allSettled([waitUntil(options, async () => (await preflight.portProblems(ports))[0], 10_000)]);
@@ -119,9 +119,12 @@ async function checkMachine(
 ): Promise<void> {
   const runtime = request.runtime ?? earlier?.runtime ?? { type: 'sandbox' };
   const foundsStore = request.type === 'init' && !request.datastore;
-  const ports = [...preflight.portsOf(roleOf(request)), ...(foundsStore ? preflight.memberPorts : [])];
+  const ports = [
+    ...preflight.requiredMachinePorts(requestedRole(request)),
+    ...(foundsStore ? preflight.memberPorts : []),
+  ];
   preflight.refuse([
-    ...(earlier ? [] : [...preflight.directoryProblems(state), ...preflight.nameProblems(nodeNameOf(request))]),
+    ...(earlier ? [] : [...preflight.directoryProblems(state), ...preflight.nameProblems(chooseNodeName(request))]),
     ...preflight.clockProblems(clock.wallMs()),
     // The VXLAN device of an earlier attempt may still have its port.
     ...(await preflight.portProblems(ports.filter(({ protocol }) => !earlier || protocol === 'tcp'))),
@@ -225,14 +228,14 @@ async function awaitPromotions(options: SetUpOptions): Promise<void> {
       report(tolerance);
       return undefined;
     });
-  await waitUntil(options, whatIsDue, 30_000).catch((error: unknown) => report(messageOf(error)));
+  await waitUntil(options, whatIsDue, 30_000).catch((error: unknown) => report(errorMessageOf(error)));
 }
 
 /** Undefined, with the reason reported, if a resumed cluster does not serve yet. */
 function workerJoinString(record: MachineRecord, options: SetUpOptions): Promise<string | undefined> {
   return withClients(options, record, ({ api }) => createJoinString({ api, role: 'worker' })).catch(
     (error: unknown) => {
-      options.report(`no token was created (${messageOf(error)}); \`flotilla token create\` makes one`);
+      options.report(`no token was created (${errorMessageOf(error)}); \`flotilla token create\` makes one`);
       return undefined;
     },
   );

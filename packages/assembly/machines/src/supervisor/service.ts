@@ -1,6 +1,6 @@
 /** The two ways to keep a machine's supervisor running: in this process, or as a systemd unit. */
 import { existsSync } from 'node:fs';
-import { codeOf, messageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
   type PodWait,
@@ -39,7 +39,7 @@ export function foregroundService(context: MachineContext): MachineService {
     start() {
       refuseIfRunning(context.state);
       running = runMachine({ ...context, signal: AbortSignal.any([context.signal, removing.signal]) });
-      running.catch((error: unknown) => (problem = messageOf(error)));
+      running.catch((error: unknown) => (problem = errorMessageOf(error)));
       return Promise.resolve();
     },
     problem: () => Promise.resolve(problem),
@@ -93,7 +93,7 @@ export async function stopMachine({ state, clock }: Pick<MachineContext, 'state'
   try {
     process.kill(pid, 'SIGTERM');
   } catch (error) {
-    if (codeOf(error) !== 'ESRCH') throw error;
+    if (errorCodeOf(error) !== 'ESRCH') throw error;
   }
   const stillRuns = () =>
     Promise.resolve(processIdentity(pid) === identity ? `the supervisor (process ${pid}) has not stopped` : undefined);

@@ -1,6 +1,6 @@
 /** `flotilla stop-pods`: gives the pods of a machine their preStop hooks and grace periods, before it shuts down or leaves. */
 import { closeSync, existsSync, openSync } from 'node:fs';
-import { OperatingError, codeOf, createLogger, endAll, sleep } from '@flotilla/base';
+import { OperatingError, errorCodeOf, createLogger, endAll, sleep } from '@flotilla/base';
 import { type PodWait, type StateDirectory, machineRunDirectory, openPodShutdown } from '@flotilla/cluster';
 import { reopenRuntime, serveShutdown } from '@flotilla/cluster/kubelet';
 import { createKeptPodStopper } from '@flotilla/kubelet';
@@ -20,7 +20,7 @@ export async function stopNodePods(state: StateDirectory, nodeName: string, wait
     try {
       return await stopWithoutKubelet(state, directory, wait);
     } catch (error) {
-      if (codeOf(error) !== 'DATA_DIR_IN_USE' || attempt === busyRetry.attempts || wait.kill.aborted) throw error;
+      if (errorCodeOf(error) !== 'DATA_DIR_IN_USE' || attempt === busyRetry.attempts || wait.kill.aborted) throw error;
     }
     await sleep(wait.clock, busyRetry.delayMs);
   }

@@ -4,7 +4,15 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
-import { type Logger, OperatingError, createLogger, endAll, messageOf, sleep, systemRandomness } from '@flotilla/base';
+import {
+  type Logger,
+  OperatingError,
+  createLogger,
+  endAll,
+  errorMessageOf,
+  sleep,
+  systemRandomness,
+} from '@flotilla/base';
 import {
   type MachineRecord,
   type ProcessEvent,
@@ -50,7 +58,7 @@ export async function runMachine(context: MachineContext): Promise<void> {
   const logger = createLogger({ component: 'supervisor', level: 'info', fd });
   // The node must start even if this fails, for example on a full disk.
   await startShutdownUnit(state, firstRecord).catch((error: unknown) =>
-    context.report(`a reboot may kill the pods without their grace periods: ${messageOf(error)}`),
+    context.report(`a reboot may kill the pods without their grace periods: ${errorMessageOf(error)}`),
   );
   try {
     while (!signal.aborted) {
@@ -90,7 +98,7 @@ async function runAtAddress(record: MachineRecord, context: MachineContext & { l
       writeRunning(state.running, { ...running, ready, processes });
     } catch (error) {
       // A full disk must not stop the machine.
-      logger.warn('failed to write running.json', { reason: messageOf(error) });
+      logger.warn('failed to write running.json', { reason: errorMessageOf(error) });
     }
   };
   const retire = (): void => {

@@ -3,7 +3,7 @@
  * join string's hash, and reads it again under that CA. No token is sent until the server has been verified.
  */
 import { type ConfigMap, clusterInfoSignature } from '@flotilla/api';
-import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { authorityHash } from '@flotilla/cluster';
 import { type ClusterInfo, clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
 import { httpsCall } from './https-call.ts';
@@ -26,7 +26,7 @@ export async function discoverCluster(
   } catch (error) {
     options.signal.throwIfAborted();
     const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
-    if (errors.some((one) => codeOf(one) === 'TOKEN_REJECTED')) throw tokenRejected();
+    if (errors.some((one) => errorCodeOf(one) === 'TOKEN_REJECTED')) throw tokenRejected();
     const reasons = errors.map((one, i) => `\n  ${join.servers[i]}: ${reasonOf(one)}`).join('');
     throw new OperatingError('DISCOVERY_FAILED', `no server of the cluster could be reached and verified:${reasons}`, {
       cause: error,
@@ -71,8 +71,8 @@ function isSignedWith(token: string, info: Pick<ConfigMap, 'data'>): boolean {
 }
 
 function reasonOf(error: unknown): string {
-  const remedy = remedyFor(codeOf(error));
-  return messageOf(error) + (remedy === undefined ? '' : `; ${remedy}`);
+  const remedy = remedyFor(errorCodeOf(error));
+  return errorMessageOf(error) + (remedy === undefined ? '' : `; ${remedy}`);
 }
 
 function remedyFor(code = ''): string | undefined {

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isReason, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, codeOf, messageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
 import { makeKey } from '@flotilla/base/certificate-signing-request';
 import { type StateDirectory, writeKeyFile } from '@flotilla/cluster';
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
@@ -70,8 +70,9 @@ function keyIn(pem: string): string | undefined {
 
 function explained(error: unknown, { nodeName, credential }: Enrollment): unknown {
   if (isReason(error, 'Unauthorized') && 'token' in credential) return tokenRejected();
-  if (codeOf(error) === 'CERTIFICATE_DENIED' && messageOf(error).includes('NodeNameTaken')) return nameTaken(nodeName);
-  if (codeOf(error) !== 'ABORTED') return error;
+  if (errorCodeOf(error) === 'CERTIFICATE_DENIED' && errorMessageOf(error).includes('NodeNameTaken'))
+    return nameTaken(nodeName);
+  if (errorCodeOf(error) !== 'ABORTED') return error;
   return new OperatingError(
     'NOT_APPROVED',
     "the node's certificate was not issued in time: see `flotilla status` and `kubectl get csr`",

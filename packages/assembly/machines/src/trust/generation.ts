@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { type StateDirectory, generationFile, replaceFile, writeKeyFile } from '@flotilla/cluster';
 
 const read = (file: string): number => (existsSync(file) ? Number(readFileSync(file, 'utf8')) || 0 : 0);
@@ -21,7 +21,7 @@ export function rememberGeneration(state: StateDirectory, generation: number): v
   try {
     replaceFile(state.generation, `${generation}\n`, { flush: true });
   } catch (error) {
-    if (codeOf(error) !== 'ENOSPC') throw error;
+    if (errorCodeOf(error) !== 'ENOSPC') throw error;
   }
 }
 

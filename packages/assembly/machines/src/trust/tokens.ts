@@ -2,12 +2,12 @@
 import { randomInt } from 'node:crypto';
 import {
   type Secret,
-  bootstrapTokenOf,
+  parseBootstrapToken,
   configMaps,
   endpointSlices,
   secrets,
   serverTokenHash,
-  serverTokenOf,
+  parseServerToken,
   serverTokens,
 } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
@@ -138,7 +138,7 @@ export async function listTokens(api: ApiClient): Promise<readonly TokenSummary[
 
 function summaryOf(secret: Secret): TokenSummary | undefined {
   const id = secret.metadata.name.slice(-6);
-  const [worker, server] = [bootstrapTokenOf(secret), serverTokenOf(secret)];
+  const [worker, server] = [parseBootstrapToken(secret), parseServerToken(secret)];
   const isInvitation = worker?.extraGroups.some((group) => group.startsWith('system:bootstrappers:clusternet:'));
   if (worker) return { id, role: isInvitation ? 'child' : 'worker', endMs: worker.endMs, usedBy: undefined };
   return server && { id, role: 'server', endMs: server.endMs, usedBy: server.usedBy?.node };

@@ -19,7 +19,7 @@ import { type ApiClient, createMemoryServer, unlessNotFound } from '@flotilla/ap
 import { createManualClock, systemClock } from '@flotilla/base';
 import { until } from '@flotilla/linux/test/support/bench';
 import { openImageLibrary } from '@flotilla/oci';
-import { tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t from 'tap';
 import { readClusterInfo } from '../../dist/trust/cluster-info.js';
 import {
@@ -272,7 +272,7 @@ t.test(
     const [directory, archive, metadata] = [state.sharedImages, `${state.root}/image.tar`, system('flotilla-images')];
     const library = openImageLibrary({ directory, clock: systemClock });
     t.teardown(() => library.close());
-    await writeImageArchive(archive, [{ name: 'app:1', layers: [await tarOf([{ name: 'file', text: 'app' }])] }]);
+    await writeImageArchive(archive, [{ name: 'app:1', layers: [await packTar([{ name: 'file', text: 'app' }])] }]);
     await library.load(archive);
     rmSync(archive);
     const entry = (digest = '') => JSON.stringify({ name: 'app:1', digest, id: digest, size: 1 });

@@ -6,7 +6,7 @@ import { buffer } from 'node:stream/consumers';
 import { nodes } from '@flotilla/api';
 import { requestCertificate, servingCertificate } from '@flotilla/kubelet';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
-import { tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t, { type Test } from 'tap';
 import { describeSubject } from '../../dist/backup/index.js';
 import { readRecords } from '../../dist/backup/schedule/records.js';
@@ -68,7 +68,7 @@ await t.test('a cluster that is backed up to a repository', { ...onOwnSystem, ti
     t.strictSame(await listSharedImages(one), []);
     for (const name of ['app', 'tool']) {
       await writeImageArchive('/run/image.tar', [
-        { name: `example.com/${name}:1`, layers: [await tarOf([{ name, text: name }])] },
+        { name: `example.com/${name}:1`, layers: [await packTar([{ name, text: name }])] },
       ]);
       t.strictSame(await shareImages(one, '/run/image.tar'), [`example.com/${name}:1`]);
     }

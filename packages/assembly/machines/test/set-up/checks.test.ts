@@ -16,7 +16,7 @@ import {
 } from '@flotilla/linux/test/support/bench';
 import { hideProgram, sh } from '@flotilla/linux/test/support/own-machine';
 import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
-import { tarOf, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t, { type Test } from 'tap';
 import { requireRecord } from '../../dist/context.js';
 import { readDatastore, saveDatastore } from '../../dist/datastore.js';
@@ -25,7 +25,7 @@ import { backUpNow, requireMember, takeBackup } from '../../dist/maintenance/bac
 import { cniPluginsProblem } from '../../dist/requirements.js';
 import { cleanMachine } from '../../dist/set-up/clean.js';
 import * as preflight from '../../dist/set-up/preflight.js';
-import { nodeNameOf, resumedRecord } from '../../dist/set-up/request.js';
+import { chooseNodeName, resumedRecord } from '../../dist/set-up/request.js';
 import {
   type TestContext,
   contextAt,
@@ -71,7 +71,7 @@ t.test("a node's name is a DNS name of at most 63 characters", async (t) => {
     t.strictSame(preflight.nameProblems(name), [
       `"${name}" can't be a node's name: give --node-name a unique one of lower-case letters, digits and "-"`,
     ]);
-  t.equal(nodeNameOf({}), hostname().toLowerCase());
+  t.equal(chooseNodeName({}), hostname().toLowerCase());
 });
 
 t.test("a clock must have been set, and be within 30 s of the cluster's", async (t) => {
@@ -123,7 +123,7 @@ t.test('a state directory must hold nothing that leave would delete', async (t) 
 });
 
 t.test('each role needs the documented ports', async (t) => {
-  const list = (ports: typeof preflight.memberPorts | ReturnType<typeof preflight.portsOf>) =>
+  const list = (ports: typeof preflight.memberPorts | ReturnType<typeof preflight.requiredMachinePorts>) =>
     ports.map(({ protocol, port, purpose }) => `${port}/${protocol} ${purpose}`);
   const common = [
     '6444/tcp the API load balancer',
@@ -133,8 +133,8 @@ t.test('each role needs the documented ports', async (t) => {
     '10053/tcp cluster DNS',
   ];
   const metrics = ['10249/tcp metrics (proxy)', '9153/tcp metrics (dns)'];
-  t.strictSame(list(preflight.portsOf('worker')), [...common, ...metrics]);
-  t.strictSame(list(preflight.portsOf('server')), [
+  t.strictSame(list(preflight.requiredMachinePorts('worker')), [...common, ...metrics]);
+  t.strictSame(list(preflight.requiredMachinePorts('server')), [
     '6443/tcp the API server',
     ...common,
     '10080/tcp the ingress controller',
@@ -456,7 +456,7 @@ t.test('cleaning keeps the images that were loaded here, and removes an empty im
   t.notOk(existsSync('/var/lib/flotilla'));
   const library = openImageLibrary({ directory, clock: systemClock });
   await writeImageArchive('/run/image.tar', [
-    { name: 'app:1', layers: [await tarOf([{ name: 'file', text: 'app' }])] },
+    { name: 'app:1', layers: [await packTar([{ name: 'file', text: 'app' }])] },
   ]);
   await library.load('/run/image.tar');
   await library.close();

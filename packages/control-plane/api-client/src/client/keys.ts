@@ -20,7 +20,7 @@ export function nameOfKey(key: string): ObjectName {
  * Parses a resourceVersion as a store revision. Since 1.35 Kubernetes lets clients compare resourceVersions.
  * @throws OperatingError code `API_BAD_RESPONSE`
  */
-export function revisionOf(resourceVersion: string | undefined): number {
+export function parseResourceVersion(resourceVersion: string | undefined): number {
   const revision = Number(resourceVersion === undefined || resourceVersion === '' ? NaN : resourceVersion);
   if (Number.isSafeInteger(revision)) return revision;
   throw new OperatingError('API_BAD_RESPONSE', `"${resourceVersion}" is not a resource version`);

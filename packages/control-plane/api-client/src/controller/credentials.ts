@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { delimiter, join } from 'node:path';
-import { type Clock, OperatingError, messageOf, systemClock } from '@flotilla/base';
+import { type Clock, OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
 import { loadKubeconfig } from '@flotilla/base/kubeconfig';
 import type { ApiClientOptions } from '../client/client.ts';
 
@@ -58,7 +58,7 @@ function readMountedFile(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch (cause) {
-    const problem = `failed to read the pod's ServiceAccount credentials (${messageOf(cause)})`;
+    const problem = `failed to read the pod's ServiceAccount credentials (${errorMessageOf(cause)})`;
     throw new OperatingError('NO_CREDENTIALS', `${problem}: set automountServiceAccountToken to true`, { cause });
   }
 }

@@ -1,6 +1,6 @@
 /** The health and metrics endpoints of a controller, over plain HTTP. */
-import { type Logger, OperatingError, messageOf } from '@flotilla/base';
-import { type Metrics, createEndpoints, gaugeOf, processMetrics } from '@flotilla/base/metrics';
+import { type Logger, OperatingError, errorMessageOf } from '@flotilla/base';
+import { type Metrics, createEndpoints, buildGauge, processMetrics } from '@flotilla/base/metrics';
 import { startMetricsServer } from '../monitoring/metrics-server.ts';
 
 /** The address of `/healthz`, `/livez`, `/readyz` and `/metrics`. */
@@ -28,7 +28,7 @@ export async function serveEndpoints(options: EndpointOptions): Promise<{ close(
   const { name, metrics, state, logger, host = isInPod ? '' : '127.0.0.1', port = isInPod ? 8080 : 0 } = options;
   metrics.collect(() => [
     ...processMetrics(),
-    gaugeOf('leader_election_master_status', '1 if this process leads the election.', [
+    buildGauge('leader_election_master_status', '1 if this process leads the election.', [
       { labels: { name }, value: state() === 'standby' ? 0 : 1 },
     ]),
   ]);
@@ -41,7 +41,7 @@ export async function serveEndpoints(options: EndpointOptions): Promise<{ close(
     logger.info('serving health and metrics', { ...(host !== '' && { host }), port: server.port });
     return server;
   } catch (cause) {
-    const problem = `failed to serve health and metrics (${messageOf(cause)})`;
+    const problem = `failed to serve health and metrics (${errorMessageOf(cause)})`;
     throw new OperatingError('LISTEN_FAILED', `${problem}: choose another port in the option "endpoints"`, { cause });
   }
 }

@@ -3,7 +3,7 @@
  * process share one thread, which exists only while the process leads.
  */
 import { Worker } from 'node:worker_threads';
-import { type Logger, type Timer, answerProgressProbes, messageOf, systemClock } from '@flotilla/base';
+import { type Logger, type Timer, answerProgressProbes, errorMessageOf, systemClock } from '@flotilla/base';
 import type { GrpcAccess } from '../transport/election-service.ts';
 import { type RenewalOrder, createRenewalTimes, msSinceRenewal, recordRenewal } from './renewal-order.ts';
 
@@ -98,6 +98,6 @@ function stop(thread: RenewalThread): void {
 
 function warnOfMissingThread(logger: Logger, error: unknown): void {
   logger.warn('the renewal thread is not running, so the lease expires if this process is busy for its duration', {
-    reason: messageOf(error),
+    reason: errorMessageOf(error),
   });
 }

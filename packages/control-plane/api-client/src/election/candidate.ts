@@ -1,5 +1,5 @@
 /** The steps by which one process stands in a `flotilla.v1` election. `fenced-election.ts` puts them in order. */
-import { type Backoff, createBackoff, messageOf, sleep } from '@flotilla/base';
+import { type Backoff, createBackoff, errorMessageOf, sleep } from '@flotilla/base';
 import type { CampaignResult, ElectionService } from '../transport/election-service.ts';
 import { isForbidden, isLeaderFenced, isUnimplemented, unlessNotFound } from '../transport/errors.ts';
 import { type ElectionOptions, leaseSecondsFor } from './election.ts';
@@ -49,7 +49,7 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
         if (signal.aborted || isUnimplemented(error) || isLeaderFenced(error)) throw error;
         // A missing permission does not go away by itself, so it is worth a warning.
         const level = isForbidden(error) ? 'warn' : 'debug';
-        logger[level]('failed to campaign; retrying', { election: name, reason: messageOf(error) });
+        logger[level]('failed to campaign; retrying', { election: name, reason: errorMessageOf(error) });
         await sleep(clock, pauses.nextMs(), signal);
       }
     }

@@ -6,7 +6,7 @@
  * Kubernetes' components know only the Lease object, so the winner must also acquire that. While one of them holds it, we don't even
  * campaign: the server rejects a candidate's unfenced writes, and the holder may be the same user.
  */
-import { messageOf, sleep } from '@flotilla/base';
+import { errorMessageOf, sleep } from '@flotilla/base';
 import type { ElectionService } from '../transport/election-service.ts';
 import { isUnimplemented } from '../transport/errors.ts';
 import { type Victory, createFencedCandidate } from './candidate.ts';
@@ -43,7 +43,8 @@ export function fencedElection(elections: ElectionService, options: ElectionOpti
         } catch (error) {
           await victory?.session.close();
           if (isUnimplemented(error)) throw error;
-          if (!signal.aborted) logger.warn('restarting the campaign', { election: name, reason: messageOf(error) });
+          if (!signal.aborted)
+            logger.warn('restarting the campaign', { election: name, reason: errorMessageOf(error) });
           await sleep(clock, pauses.nextMs(), signal);
         }
       }

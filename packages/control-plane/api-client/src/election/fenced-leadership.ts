@@ -9,8 +9,8 @@
  * The term ends as soon as a rival is seen, and at the latest one lease duration after the interruption.
  */
 import type { Lease } from '@flotilla/api';
-import { messageOf, sleep, untilSharedMoment } from '@flotilla/base';
-import { revisionOf } from '../client/keys.ts';
+import { errorMessageOf, sleep, untilSharedMoment } from '@flotilla/base';
+import { parseResourceVersion } from '../client/keys.ts';
 import { isLeaderFenced } from '../transport/errors.ts';
 import type { FencedCandidate, Victory } from './candidate.ts';
 import { type ElectionOptions, type Leadership, untilReplicated } from './election.ts';
@@ -56,7 +56,7 @@ export function keepLeadership(first: Tenure, context: LeadershipContext): Leade
       try {
         tenure = await regain(tenure, interruption, context, AbortSignal.any([stopped, released.signal]));
       } catch (error) {
-        return `${reason}, and ${messageOf(error)}`;
+        return `${reason}, and ${errorMessageOf(error)}`;
       }
       termFence.resume(tenure.victory.fence);
       logger.info('nobody led in between; the term continues', { election: name, identity });
@@ -69,7 +69,7 @@ export function keepLeadership(first: Tenure, context: LeadershipContext): Leade
     fence: termFence.fence,
     // An unfenced leader may have written after this election was won.
     electedRevision: acquisition.followsUnfenced
-      ? revisionOf(acquisition.lease.metadata.resourceVersion)
+      ? parseResourceVersion(acquisition.lease.metadata.resourceVersion)
       : victory.electedRevision,
     get isInterrupted() {
       return termFence.fence.current() === undefined;
@@ -175,7 +175,7 @@ function keptItsHolder(before: Lease, { lease, followsUnfenced }: Acquisition): 
 /** Resolves with the reason once `signal` is aborted. It stays pending if `until` is aborted first. */
 function abortReason(signal: AbortSignal, until: AbortSignal): Promise<string> {
   return new Promise((resolve) => {
-    const report = (): void => resolve(messageOf(signal.reason));
+    const report = (): void => resolve(errorMessageOf(signal.reason));
     if (signal.aborted) report();
     else signal.addEventListener('abort', report, { once: true, signal: until });
   });

@@ -6,7 +6,7 @@
  * never compared with it. A fenced leader need not wait for a fenced predecessor, whose writes already fail.
  */
 import { type Lease, leases, microTimestamp } from '@flotilla/api';
-import { type Timer, messageOf, sleep } from '@flotilla/base';
+import { type Timer, errorMessageOf, sleep } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
 import { isConflict, isLeaderFenced, isNotFound, unlessNotFound } from '../transport/errors.ts';
 import type { ElectionOptions } from './election.ts';
@@ -105,7 +105,8 @@ export function createLeaseLock(options: LeaseLockOptions): LeaseLock {
           await sleep(clock, delayMs(), signal);
         } catch (error) {
           if (isLeaderFenced(error)) expired.abort();
-          if (!signal.aborted) logger.debug('failed to renew the Lease', { election: name, reason: messageOf(error) });
+          if (!signal.aborted)
+            logger.debug('failed to renew the Lease', { election: name, reason: errorMessageOf(error) });
           await sleep(clock, retryMs, signal);
         }
       }

@@ -8,7 +8,7 @@ import {
   type Clock,
   type Logger,
   type Timer,
-  messageOf,
+  errorMessageOf,
   sleep,
   timeoutSignal,
   untilSharedMoment,
@@ -90,7 +90,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
       try {
         await keepAliveOnce();
       } catch (error) {
-        if (!stop.signal.aborted) logger.debug('keep-alive was interrupted', { reason: messageOf(error) });
+        if (!stop.signal.aborted) logger.debug('keep-alive was interrupted', { reason: errorMessageOf(error) });
       }
       await sleep(clock, reopenMs, stop.signal);
     }
@@ -129,7 +129,7 @@ export async function farewell(call: Promise<void>, logger: Logger): Promise<voi
   try {
     await call;
   } catch (error) {
-    logger.debug('failed to revoke the lease; it will expire', { reason: messageOf(error) });
+    logger.debug('failed to revoke the lease; it will expire', { reason: errorMessageOf(error) });
   }
 }
 

@@ -2,8 +2,8 @@
  * Leadership by the Lease object alone, for API servers without `flotilla.v1`. It does not fence: a leader that was paused may write
  * for a moment after another has begun. As in client-go, a leader that could not renew for two thirds of the duration steps down.
  */
-import { messageOf, sleep, timeoutSignal } from '@flotilla/base';
-import { revisionOf } from '../client/keys.ts';
+import { errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { parseResourceVersion } from '../client/keys.ts';
 import { isForbidden } from '../transport/errors.ts';
 import { type Election, type ElectionOptions, type Leadership, leaseSecondsFor, untilReplicated } from './election.ts';
 import { type Acquisition, type LeaseLock, createLeaseLock } from './lease-object.ts';
@@ -22,7 +22,7 @@ export function plainElection(options: ElectionOptions): Election {
     );
     return {
       fence: undefined,
-      electedRevision: revisionOf(lease.metadata.resourceVersion),
+      electedRevision: parseResourceVersion(lease.metadata.resourceVersion),
       isInterrupted: false,
       lost: durationSeconds > ttlSeconds ? Promise.race([held, untilReplicated(options, stop.signal)]) : held,
       async release() {
@@ -47,7 +47,7 @@ export function plainElection(options: ElectionOptions): Election {
           // A missing permission does not go away by itself, so it is worth a warning.
           const level = isForbidden(error) ? 'warn' : 'debug';
           if (!signal.aborted)
-            logger[level]('failed to acquire the Lease', { election: name, reason: messageOf(error) });
+            logger[level]('failed to acquire the Lease', { election: name, reason: errorMessageOf(error) });
         }
         await sleep(clock, retryMs * (1 + 0.2 * randomness.next()), signal);
       }

@@ -6,7 +6,7 @@
  * - The main thread is responsive. Its renewals then fail because its API server does, and its writes would fail too.
  */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { messageOf, sleep, systemClock as clock, watchProgress } from '@flotilla/base';
+import { errorMessageOf, sleep, systemClock as clock, watchProgress } from '@flotilla/base';
 import { connectService, flotillaLeaseService, fromId, openChannel, toSafeInteger } from '@flotilla/wire';
 import type { GrpcAccess } from '../transport/election-service.ts';
 import { type LeaseToRenew, type RenewalOrder, msSinceRenewal, recordRenewal } from './renewal-order.ts';
@@ -46,7 +46,7 @@ async function renew({ lease, ttlMs, times, servers }: LeaseToRenew): Promise<vo
     else leases.delete(lease);
   } catch (error) {
     const failures: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
-    parent.postMessage({ lease, reason: failures.map(messageOf).join('; ') });
+    parent.postMessage({ lease, reason: failures.map(errorMessageOf).join('; ') });
   } finally {
     done.abort();
   }

@@ -23,7 +23,7 @@ import {
 import type { LogSink } from '../log-sink.ts';
 import type { ApiClient, InNamespace, ResourceType } from '../client/client.ts';
 import { type Indexers, type ReadonlyIndexer, createIndexer } from './indexer.ts';
-import { keyOf, revisionOf } from '../client/keys.ts';
+import { keyOf, parseResourceVersion } from '../client/keys.ts';
 import { createReflector } from './reflector.ts';
 import type { ObjectList, ReadHints, Selectors, WatchEvent } from '../transport/transport.ts';
 
@@ -113,7 +113,7 @@ export function createInformer<T extends KubeObject>(
     for (const handler of handlers) handler.deleted?.(object, how);
   };
   const reached = (resourceVersion: string | undefined): void => {
-    revision = revisionOf(resourceVersion);
+    revision = parseResourceVersion(resourceVersion);
     for (const wake of waiters) wake();
   };
 

@@ -11,7 +11,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import type { KubeObject } from '@flotilla/api';
-import { type Clock, type Randomness, AssertionFailure, createBackoff, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Randomness, AssertionFailure, createBackoff, errorMessageOf, sleep } from '@flotilla/base';
 import type { LogSink } from '../log-sink.ts';
 import type { InNamespace, ResourceClient } from '../client/client.ts';
 import { isExpired, isResourceVersionTooLarge } from '../transport/errors.ts';
@@ -75,7 +75,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
     try {
       return work();
     } catch (error) {
-      const failure = error instanceof Error ? error : new AssertionFailure(messageOf(error));
+      const failure = error instanceof Error ? error : new AssertionFailure(errorMessageOf(error));
       sinkFailures.add(failure);
       throw failure;
     }
@@ -132,7 +132,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
     if (!worked && clock.monotonicMs() - startedMs < shortWatchMs) throw failure;
     backoff.reset();
     if (!signal.aborted)
-      logger.debug('resuming the watch', { resource: resource.type.plural, reason: messageOf(failure) });
+      logger.debug('resuming the watch', { resource: resource.type.plural, reason: errorMessageOf(failure) });
   };
 
   const isSinkFailure = (error: unknown): boolean => error instanceof Error && sinkFailures.has(error);
@@ -152,7 +152,11 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
           if (isSinkFailure(error)) throw error;
           if (either.aborted) continue;
           const delayMs = backoff.nextMs();
-          const fields = { resource: resource.type.plural, reason: messageOf(error), delayMs: Math.round(delayMs) };
+          const fields = {
+            resource: resource.type.plural,
+            reason: errorMessageOf(error),
+            delayMs: Math.round(delayMs),
+          };
           logger.warn(version === undefined ? 'list failed' : 'watch failed', fields);
           if (isVersionLost(error)) version = undefined;
           await sleep(clock, delayMs, either);

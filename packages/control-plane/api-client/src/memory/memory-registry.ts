@@ -16,7 +16,7 @@ import {
   methodNotAllowed,
   notFound,
   objectWrite,
-  resourceOf,
+  groupResourceOf,
   servedPart,
   storedIfUnchanged,
 } from '@flotilla/api';
@@ -31,10 +31,10 @@ export interface MemoryRegistry {
 
 export function memoryRegistry(history: History, dependencies: WriteDependencies): MemoryRegistry {
   const stored = ({ kind, namespace, name }: Target): KubeObject | undefined =>
-    history.get(collectionOf(kind), storageKey(namespace, name));
+    history.get(collectionName(kind), storageKey(namespace, name));
   const present = (target: Target): KubeObject => {
     const object = stored(target);
-    if (!object) throw notFound(resourceOf(target), target.name);
+    if (!object) throw notFound(groupResourceOf(target), target.name);
     return object;
   };
 
@@ -49,7 +49,7 @@ export function memoryRegistry(history: History, dependencies: WriteDependencies
       const { type, object } = write.settle(old, write.propose(old));
       const { namespace = '', name } = object.metadata;
       const key = storageKey(namespace, name);
-      const collection = collectionOf(target.kind);
+      const collection = collectionName(target.kind);
       const taken = isCreation ? history.get(collection, key) : undefined;
       if (taken && !write.drawsName) write.propose(taken);
       if (taken) return registry.write(request);
@@ -64,7 +64,7 @@ export function memoryRegistry(history: History, dependencies: WriteDependencies
       const { type, object } = deletion(target.kind.resource, old, options, dependencies.clock.wallMs());
       const key = storageKey(target.namespace, target.name);
       if (type === 'keep' || (type === 'put' && deepEqual(object, old))) return target.kind.fromStored(object);
-      const left = history.put(collectionOf(target.kind), key, type === 'delete' ? undefined : object);
+      const left = history.put(collectionName(target.kind), key, type === 'delete' ? undefined : object);
       return left && target.kind.fromStored(left);
     },
   };
@@ -73,12 +73,12 @@ export function memoryRegistry(history: History, dependencies: WriteDependencies
 
 function partOf(target: Target, subresource: string, verb: string): ServedPart {
   const part = servedPart(target.kind, subresource);
-  if (!part) throw methodNotAllowed(resourceOf(target), verb);
+  if (!part) throw methodNotAllowed(groupResourceOf(target), verb);
   return part;
 }
 
 /** All versions of a resource are one collection. */
-export function collectionOf({ resource }: Kind): string {
+export function collectionName({ resource }: Kind): string {
   return `${resource.group}/${resource.plural}`;
 }
 

@@ -14,7 +14,7 @@ import {
   matchesLabels,
   parseFieldSelector,
   parseLabelSelector,
-  resourceOf,
+  groupResourceOf,
   unknownResource,
 } from '@flotilla/api';
 import { type Clock, OperatingError, type Randomness, systemClock, systemRandomness } from '@flotilla/base';
@@ -32,7 +32,7 @@ import type {
 } from '../transport/transport.ts';
 import { type MemoryElections, createMemoryElections } from './elections.ts';
 import { type History, type HistoryEvent, createHistory, versioned } from './history.ts';
-import { collectionOf, memoryRegistry } from './memory-registry.ts';
+import { collectionName, memoryRegistry } from './memory-registry.ts';
 
 export type MemoryVerb = 'get' | 'list' | 'watch' | 'create' | 'update' | 'patch' | 'delete';
 
@@ -100,7 +100,7 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
     apply: (target: Target) => unknown,
   ): Promise<unknown> => {
     const target = await begin(call.verb, call.ref, call.body);
-    if (fence && !elections.holds(fence)) throw leaderFenced(resourceOf(target), target.name, 'election');
+    if (fence && !elections.holds(fence)) throw leaderFenced(groupResourceOf(target), target.name, 'election');
     const answer = apply(target);
     await server.interceptAnswer(call);
     return answer;
@@ -141,7 +141,7 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
     async list(ref, options) {
       const { kind, namespace } = await begin('list', ref);
       const selected = selectorOf(kind, { ...options, namespace });
-      const all = history.list(collectionOf(kind)).filter(selected);
+      const all = history.list(collectionName(kind)).filter(selected);
       // The token is the position of the next page. Unlike on a real server, that page shows the state at the later
       // call.
       const start = Number(options.continue ?? 0);
@@ -157,7 +157,9 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
       const { kind, namespace } = await begin('watch', ref);
       const selected = selectorOf(kind, { ...watchOptions, namespace });
       const after = Number(watchOptions.resourceVersion ?? history.revision);
-      const queue = history.follow(collectionOf(kind), after, { bookmark: watchOptions.allowWatchBookmarks === true });
+      const queue = history.follow(collectionName(kind), after, {
+        bookmark: watchOptions.allowWatchBookmarks === true,
+      });
       const stop = (): void => queue.fail(new OperatingError(apiUnreachable, 'the call was cancelled'));
       watchOptions.signal?.addEventListener('abort', stop, { once: true });
       if (watchOptions.signal?.aborted === true) stop();

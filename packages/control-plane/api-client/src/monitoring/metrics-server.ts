@@ -8,7 +8,7 @@ import { createServer as createHttpsServer } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { deepEqual } from '@flotilla/api';
-import { type Logger, limitConnections, messageOf, tlsHandshakeTimeoutMs } from '@flotilla/base';
+import { type Logger, limitConnections, errorMessageOf, tlsHandshakeTimeoutMs } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 import type { Endpoint, PlainResponse } from '@flotilla/base/metrics';
 import { type FrontProxies, type FrontProxySettings, frontProxies, oneHandshake } from '@flotilla/wire';
@@ -63,7 +63,7 @@ export async function startMetricsServer(options: MetricsServerOptions): Promise
         if (!options.secure) socket.resume();
       },
       (error: unknown) => {
-        logger.error('failed to set up the metrics server', { reason: messageOf(error) });
+        logger.error('failed to set up the metrics server', { reason: errorMessageOf(error) });
         socket.destroy();
       },
     );
@@ -85,7 +85,7 @@ async function httpServer(options: MetricsServerOptions, trusted: TrustedClients
   const proxies = frontProxy && frontProxies(frontProxy, clientCa);
   const handle: RequestListener = (request, response) =>
     void respond(options, request, proxies)
-      .catch((error: unknown): PlainResponse => ({ code: 500, text: messageOf(error) }))
+      .catch((error: unknown): PlainResponse => ({ code: 500, text: errorMessageOf(error) }))
       .then(({ code, text, type = 'text/plain; charset=utf-8' }) =>
         response.writeHead(code, { 'content-type': type }).end(text),
       );

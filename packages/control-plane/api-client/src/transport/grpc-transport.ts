@@ -16,7 +16,7 @@ import { OperatingError } from '@flotilla/base';
 import { createCallScope } from './call-scope.ts';
 import { type GrpcCalls, grpcElections } from './election-service.ts';
 import { apiUnimplemented, unreachable } from './errors.ts';
-import { apiErrorOf, asItIs, badResponse, parseJson, parseObject } from './json.ts';
+import { responseToApiError, asItIs, badResponse, parseJson, parseObject } from './json.ts';
 import {
   type BearerToken,
   type Fence,
@@ -26,7 +26,7 @@ import {
   type Transport,
   type WatchEvent,
   type Write,
-  authorizationOf,
+  authorizationHeader,
 } from './transport.ts';
 
 export interface GrpcTransportOptions {
@@ -57,7 +57,7 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
   const resources = connectService(channel, resourcesService);
   const scope = createCallScope();
   const credentials = (): Pick<RpcOptions, 'metadata'> =>
-    token === undefined ? {} : { metadata: authorizationOf(token) };
+    token === undefined ? {} : { metadata: authorizationHeader(token) };
 
   const calls = scopedCalls({ target, timeoutMs }, scope, credentials);
   const alone = async (write: Write): Promise<unknown> => {
@@ -198,7 +198,8 @@ function bytesOf(body: unknown): Uint8Array {
 }
 
 function settledOf(write: Write, { object, rejection }: flotilla.v1.IWriteOutcome): PromiseSettledResult<unknown> {
-  if (rejection && rejection.length > 0) return { status: 'rejected', reason: apiErrorOf(500, parseJson(rejection)) };
+  if (rejection && rejection.length > 0)
+    return { status: 'rejected', reason: responseToApiError(500, parseJson(rejection)) };
   return { status: 'fulfilled', value: resultOf(write, object ?? new Uint8Array(0)) };
 }
 
@@ -211,7 +212,7 @@ function eventOf({ type, object }: WireEvent): WatchEvent<KubeObject> {
     case 'BOOKMARK':
       return { type, object: parseObject(bytes) };
     case 'ERROR':
-      throw apiErrorOf(500, parseJson(bytes));
+      throw responseToApiError(500, parseJson(bytes));
     default:
       throw badResponse(`unknown watch event type ${JSON.stringify(type)}`);
   }
@@ -220,7 +221,7 @@ function eventOf({ type, object }: WireEvent): WatchEvent<KubeObject> {
 function errorOf(target: string, error: unknown): Error {
   if (!isRpcError(error)) return error instanceof Error ? error : new Error(String(error));
   const status = error.trailers[statusTrailer];
-  if (status !== undefined) return apiErrorOf(500, parseJson(status), error);
+  if (status !== undefined) return responseToApiError(500, parseJson(status), error);
   // To kube-apiserver a gRPC method is an unknown path, which only administrators may ask for.
   switch (/HTTP status (code )?403$/u.test(error.message) ? StatusCode.UNIMPLEMENTED : error.status) {
     case StatusCode.UNIMPLEMENTED:
@@ -232,13 +233,13 @@ function errorOf(target: string, error: unknown): Error {
         },
       );
     case StatusCode.UNAUTHENTICATED:
-      return apiErrorOf(401, error.message, error);
+      return responseToApiError(401, error.message, error);
     case StatusCode.PERMISSION_DENIED:
-      return apiErrorOf(403, error.message, error);
+      return responseToApiError(403, error.message, error);
     case StatusCode.INVALID_ARGUMENT:
-      return apiErrorOf(400, error.message, error);
+      return responseToApiError(400, error.message, error);
     case StatusCode.NOT_FOUND:
-      return apiErrorOf(404, error.message, error);
+      return responseToApiError(404, error.message, error);
     default:
       return unreachable(target, error);
   }

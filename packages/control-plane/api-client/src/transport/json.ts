@@ -32,7 +32,7 @@ export function asStatus(value: unknown): Status | undefined {
 }
 
 /** The error for a response with this HTTP status code, whether or not its body is a Status. */
-export function apiErrorOf(code: number, body: unknown, cause?: unknown): ApiError {
+export function responseToApiError(code: number, body: unknown, cause?: unknown): ApiError {
   const status = asStatus(body);
   if (status) return new ApiError(status, { cause });
   const [reason] = Object.entries(statusCodes).find(([, known]) => known === code) ?? ['InternalError'];

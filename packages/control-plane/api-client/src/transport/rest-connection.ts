@@ -5,8 +5,8 @@
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { type SecureContext, createSecureContext } from 'node:tls';
-import { messageOf, createLineSplitter, readBytes } from '@flotilla/base';
-import { type BearerToken, authorizationOf } from './transport.ts';
+import { errorMessageOf, createLineSplitter, readBytes } from '@flotilla/base';
+import { type BearerToken, authorizationHeader } from './transport.ts';
 import { isAborted, unreachable } from './unreachable.ts';
 
 export interface RestTls {
@@ -64,7 +64,12 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
       const call = (secure ? https : http).request({
         ...target,
         ...(secure && tls && { secureContext: (secureContext ??= contextOf(tls)) }),
-        headers: { ...headers, ...(token !== undefined && authorizationOf(token)), ...request.headers, ...bodyHeaders },
+        headers: {
+          ...headers,
+          ...(token !== undefined && authorizationHeader(token)),
+          ...request.headers,
+          ...bodyHeaders,
+        },
         ...(signal && { signal }),
       });
       let isAnswered = false;
@@ -126,7 +131,7 @@ export async function* readLines(server: string, response: http.IncomingMessage)
       }
     }
   } catch (error) {
-    throw unreachable(server, `the stream was interrupted: ${messageOf(error)}`);
+    throw unreachable(server, `the stream was interrupted: ${errorMessageOf(error)}`);
   } finally {
     response.destroy();
   }

@@ -6,7 +6,7 @@
 import { type DeleteOptions, type KubeObject, objectJson } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import { createCallScope } from './call-scope.ts';
-import { apiErrorOf, asItIs, asObject, badResponse, parseJson } from './json.ts';
+import { responseToApiError, asItIs, asObject, badResponse, parseJson } from './json.ts';
 import {
   type RestConnectionOptions,
   type RestRequest,
@@ -34,7 +34,7 @@ export function restTransport(options: RestTransportOptions): Transport {
       const response = await connection.send({ ...request, signal: open.signal });
       const text = await readText(server, response);
       const code = response.statusCode ?? 500;
-      if (code >= 400) throw apiErrorOf(code, jsonOrText(text));
+      if (code >= 400) throw responseToApiError(code, jsonOrText(text));
       return parseJson(text);
     } finally {
       open.leave();
@@ -76,7 +76,7 @@ export function restTransport(options: RestTransportOptions): Transport {
       try {
         const response = await connection.send({ method: 'GET', path, signal: open.signal });
         const code = response.statusCode ?? 500;
-        if (code >= 400) throw apiErrorOf(code, jsonOrText(await readText(server, response)));
+        if (code >= 400) throw responseToApiError(code, jsonOrText(await readText(server, response)));
         for await (const line of readLines(server, response)) yield eventOf(parseJson(line));
       } finally {
         open.leave();
@@ -88,7 +88,7 @@ export function restTransport(options: RestTransportOptions): Transport {
       try {
         const response = await connection.send({ method: 'POST', path, body, signal: open.signal });
         const code = response.statusCode ?? 500;
-        if (code >= 400) throw apiErrorOf(code, jsonOrText(await readText(server, response)));
+        if (code >= 400) throw responseToApiError(code, jsonOrText(await readText(server, response)));
         yield* response as AsyncIterable<Buffer>;
       } finally {
         open.leave();
@@ -161,7 +161,7 @@ function eventOf(value: unknown): WatchEvent {
     case 'BOOKMARK':
       return { type, object: asObject(object) };
     case 'ERROR':
-      throw apiErrorOf(500, object);
+      throw responseToApiError(500, object);
     default:
       throw badResponse(`unknown watch event type ${JSON.stringify(type)}`);
   }

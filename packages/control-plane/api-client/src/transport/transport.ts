@@ -26,7 +26,7 @@ export interface Fence {
 /** A function is asked before each call. */
 export type BearerToken = string | (() => string);
 
-export function authorizationOf(token: BearerToken): { readonly authorization: string } {
+export function authorizationHeader(token: BearerToken): { readonly authorization: string } {
   return { authorization: `Bearer ${typeof token === 'string' ? token : token()}` };
 }
 

@@ -6,7 +6,7 @@
  * assertion, which is a bug.
  */
 import { setMaxListeners } from 'node:events';
-import { AssertionFailure, messageOf, silentLogger } from '@flotilla/base';
+import { AssertionFailure, errorMessageOf, silentLogger } from '@flotilla/base';
 import type { LogSink } from '../log-sink.ts';
 import { isConflict, isLeaderFenced, isTooManyRequests } from '../transport/errors.ts';
 import type { WorkQueue } from './work-queue.ts';
@@ -49,7 +49,7 @@ export async function runWorkers(queue: WorkQueue, options: WorkersOptions): Pro
       }
       if (signal.aborted) return;
       if (!isConflict(error))
-        logger.warn('reconcile failed', { key, reason: messageOf(error), retries: queue.retries(key) });
+        logger.warn('reconcile failed', { key, reason: errorMessageOf(error), retries: queue.retries(key) });
       const retryAfterMs = isTooManyRequests(error) ? (error.status.details?.retryAfterSeconds ?? 0) * 1000 : 0;
       if (retryAfterMs > 0) queue.addAfter(key, retryAfterMs);
       else queue.addRateLimited(key);

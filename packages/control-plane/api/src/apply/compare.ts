@@ -3,11 +3,19 @@
  * itself, beside what is in it; one that changed does not.
  */
 import { isRecord } from '@flotilla/base';
-import { deepEqual, entryOf } from '../object-rules.ts';
+import { deepEqual, getOwnEntry } from '../object-rules.ts';
 import { alwaysWritten, inGoForm } from '../go-form.ts';
 import { type Field, anything } from '../schema/schema.ts';
 import { type FieldSet, emptySet, isEmptySet, memberAlone } from './field-set.ts';
-import { type Inner, type JsonRecord, type Place, type Shape, partsOf, placeOf, shapeOf } from './shape.ts';
+import {
+  type Inner,
+  type JsonRecord,
+  type Place,
+  type Shape,
+  splitIntoParts,
+  fieldPlace,
+  resolveShape,
+} from './shape.ts';
 
 export interface Comparison {
   readonly added: FieldSet;
@@ -35,7 +43,7 @@ export function compare(place: Place, before: unknown, after: unknown, form: For
   // Most of an object is unchanged, and checking that is faster than comparing it part by part.
   // Values without a schema may nest deeply, and each level would check all levels below it again.
   if (form === 'applied' || place.schema === anything ? before === after : deepEqual(before, after)) return nothing;
-  const shape = shapeOf(place);
+  const shape = resolveShape(place);
   if (shape.type === 'leaf') return compareLeaves(place, before, after, form);
   const parts = new Parts();
   if (shape.type === 'struct' || shape.type === 'map') parts.compareFields(shape, before, after, form);
@@ -92,14 +100,14 @@ class Parts {
     const visit = (key: string, one: unknown, other: unknown): void => {
       this.count++;
       if (one === other && one !== undefined) return;
-      const place = placeOf(shape, key);
+      const place = fieldPlace(shape, key);
       const unset = isLiteral ? undefined : (place as Partial<Field>).unset;
       const difference = compare(place, orUnset(one, unset, before), orUnset(other, unset, after), form);
       if (difference !== nothing) this.#add(shape.type === 'struct' ? fieldElement(key) : `f:${key}`, difference);
     };
-    for (const key in now) if (now[key] !== undefined) visit(key, entryOf(old, key), now[key]);
+    for (const key in now) if (now[key] !== undefined) visit(key, getOwnEntry(old, key), now[key]);
     for (const key in old)
-      if (old[key] !== undefined && entryOf(now, key) === undefined) visit(key, old[key], undefined);
+      if (old[key] !== undefined && getOwnEntry(now, key) === undefined) visit(key, old[key], undefined);
     if (shape.type === 'map') return;
     for (const [key] of alwaysWritten(shape.fields)) {
       if (old[key] === undefined && now[key] === undefined) visit(key, undefined, undefined);
@@ -107,7 +115,7 @@ class Parts {
   }
 
   compareItems(shape: Shape, before: unknown, after: unknown, form: Form): void {
-    const [old, now] = [partsOf(shape, before), partsOf(shape, after)];
+    const [old, now] = [splitIntoParts(shape, before), splitIntoParts(shape, after)];
     this.isOneSided = !old || !now;
     this.count = (old?.size ?? 0) + (now?.size ?? 0);
     for (const [element, item] of now ?? []) this.#add(element, compareItem(old?.get(element), item, form));

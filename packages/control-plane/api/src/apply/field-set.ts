@@ -28,7 +28,7 @@ export function isEmptySet(set: FieldSet): boolean {
 }
 
 /** A set of places inside one; children that are empty are left out. */
-export function setOf(member: boolean, children: Iterable<readonly [string, FieldSet]>): FieldSet {
+export function buildFieldSet(member: boolean, children: Iterable<readonly [string, FieldSet]>): FieldSet {
   const kept = new Map<string, FieldSet>();
   for (const [element, child] of children) if (!isEmptySet(child)) kept.set(element, child);
   if (kept.size > 0) return { member, children: kept };
@@ -55,7 +55,7 @@ export function unionOfAll(sets: readonly FieldSet[]): FieldSet {
     }
   }
   const children = Array.from(byElement, ([element, all]) => [element, unionOfAll(all)] as const);
-  return setOf(
+  return buildFieldSet(
     sets.some(({ member }) => member),
     children,
   );
@@ -71,7 +71,7 @@ export function difference(a: FieldSet, b: FieldSet): FieldSet {
     const left = child && taken && difference(child, taken);
     if (left && left !== child) (children ??= new Map(a.children)).set(element, left);
   }
-  return children || (a.member && b.member) ? setOf(a.member && !b.member, children ?? a.children) : a;
+  return children || (a.member && b.member) ? buildFieldSet(a.member && !b.member, children ?? a.children) : a;
 }
 
 /** Returns the paths in `a` that are neither in `b` nor inside a member of `b`. */
@@ -82,7 +82,7 @@ export function outside(a: FieldSet, b: FieldSet): FieldSet {
     const child = a.children.get(element);
     if (child) (children ??= new Map(a.children)).set(element, outside(child, taken));
   }
-  return children ? setOf(a.member, children) : a;
+  return children ? buildFieldSet(a.member, children) : a;
 }
 
 export function intersection(a: FieldSet, b: FieldSet): FieldSet {
@@ -91,10 +91,10 @@ export function intersection(a: FieldSet, b: FieldSet): FieldSet {
     const other = b.children.get(element);
     if (other) children.push([element, intersection(child, other)]);
   }
-  return setOf(a.member && b.member, children);
+  return buildFieldSet(a.member && b.member, children);
 }
 
-/** The number of paths that `membersOf` yields. */
+/** The number of paths that `fieldSetMembers` yields. */
 export function countMembers({ children }: FieldSet): number {
   let count = 0;
   for (const child of children.values()) count += Number(child.member) + countMembers(child);
@@ -102,10 +102,10 @@ export function countMembers({ children }: FieldSet): number {
 }
 
 /** The members, each as the elements that lead to it; those of one place come before those inside its parts. */
-export function* membersOf({ children }: FieldSet, path: readonly string[] = []): Generator<readonly string[]> {
+export function* fieldSetMembers({ children }: FieldSet, path: readonly string[] = []): Generator<readonly string[]> {
   const inOrder = [...children].toSorted(([a], [b]) => (a < b ? -1 : 1));
   for (const [element, { member }] of inOrder) if (member) yield [...path, element];
-  for (const [element, child] of inOrder) yield* membersOf(child, [...path, element]);
+  for (const [element, child] of inOrder) yield* fieldSetMembers(child, [...path, element]);
 }
 
 type FieldsV1 = { readonly [element: string]: FieldsV1 };
@@ -143,7 +143,7 @@ function hasKeys(value: object): boolean {
   return false;
 }
 
-/** True if `fieldsV1Of` would write the value like this. */
+/** True if `toFieldsV1` would write the value like this. */
 function isCanonical(value: unknown): value is FieldsV1 {
   if (!isRecord(value)) return false;
   let previous = '';
@@ -157,7 +157,7 @@ function isCanonical(value: unknown): value is FieldsV1 {
 }
 
 /** The JSON of a set, its elements in order, so that equal sets have equal texts. */
-export function fieldsV1Of(set: FieldSet): FieldsV1 {
+export function toFieldsV1(set: FieldSet): FieldsV1 {
   if (set instanceof JsonSet) return set.json;
   const { member, children } = set;
   if (children.size === 0) return noFields;
@@ -165,7 +165,7 @@ export function fieldsV1Of(set: FieldSet): FieldsV1 {
   if (member) fields['.'] = noFields;
   const elements = [...children.keys()];
   // Every element has a prefix, so none is `__proto__`.
-  for (const element of elements.sort()) fields[keyOf(element)] = fieldsV1Of(children.get(element) ?? emptySet);
+  for (const element of elements.sort()) fields[keyOf(element)] = toFieldsV1(children.get(element) ?? emptySet);
   return fields;
 }
 
@@ -187,7 +187,7 @@ function placesIn(
     if (!child) return undefined;
     children.push([elementOf(element), child]);
   }
-  return setOf(!isRoot && (entries.length === 0 || Object.hasOwn(value, '.')), children);
+  return buildFieldSet(!isRoot && (entries.length === 0 || Object.hasOwn(value, '.')), children);
 }
 
 /** For people: `.spec.containers[name="web"].image`. */

@@ -7,7 +7,7 @@ import { type FieldSet, difference, emptySet, intersection, isEmptySet, union, u
 import type { Manager } from './managers.ts';
 import { without } from './merge-configuration.ts';
 import { setOfValue, withNamedFields } from './set-of-value.ts';
-import { rootOf } from './shape.ts';
+import { rootPlace } from './shape.ts';
 
 type Owned = Pick<Manager, 'apiVersion' | 'set'>;
 
@@ -21,7 +21,7 @@ export interface Ownership {
 }
 
 export function* givenUp(kind: Kind, { all, last, owners }: Ownership): Steps<FieldSet> {
-  const place = rootOf(kind);
+  const place = rootPlace(kind);
   const fields = setOfValue(place, all);
   yield;
   const present = withNamedFields(place, fields);
@@ -59,6 +59,10 @@ function translated(
   if (isEmptySet(foreign)) return set;
   const there = version.fromStored(kind.toStored(all));
   const back = (object: unknown): KubeObject => kind.fromStored(version.toStored(object as KubeObject));
-  const { modified, removed } = compare(rootOf(kind), back(there), back(without(rootOf(version), there, foreign)));
+  const { modified, removed } = compare(
+    rootPlace(kind),
+    back(there),
+    back(without(rootPlace(version), there, foreign)),
+  );
   return [modified, removed].reduce(union, set);
 }

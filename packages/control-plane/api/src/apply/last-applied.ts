@@ -11,7 +11,7 @@ import { goJson } from '../protobuf/go-json.ts';
 import { compare } from './compare.ts';
 import { type FieldSet, difference, emptySet } from './field-set.ts';
 import { setOfValue } from './set-of-value.ts';
-import { rootOf } from './shape.ts';
+import { rootPlace } from './shape.ts';
 
 const annotation = 'kubectl.kubernetes.io/last-applied-configuration';
 /** The only manager that takes over the fields of client-side apply. */
@@ -31,7 +31,7 @@ export function lastAppliedFields(kind: Kind, live: KubeObject): FieldSet {
   const text = live.metadata.annotations?.[annotation];
   const applied = text === undefined ? undefined : parsed(text);
   if (!isRecord(applied)) return emptySet;
-  const place = rootOf(kind);
+  const place = rootPlace(kind);
   const { added, modified, removed } = compare(place, applied, live);
   return [added, modified, removed].reduce(difference, setOfValue(place, applied));
 }

@@ -22,18 +22,18 @@ import {
   intersection,
   isEmptySet,
   memberAlone,
-  membersOf,
+  fieldSetMembers,
   outside,
   pathText,
-  setOf,
+  buildFieldSet,
   union,
 } from './field-set.ts';
 import { givenUp } from './given-up.ts';
 import { kubectl, lastAppliedFields, withLastApplied } from './last-applied.ts';
-import { type Manager, type Writer, capped, isSameWriter, managersOf, withManagers } from './managers.ts';
+import { type Manager, type Writer, capped, isSameWriter, parseManagedFields, withManagers } from './managers.ts';
 import { merged, without } from './merge-configuration.ts';
 import { setOfValue, withAtomicValues } from './set-of-value.ts';
-import { rootOf } from './shape.ts';
+import { rootPlace } from './shape.ts';
 
 export interface TrackedWrite {
   readonly kind: Kind;
@@ -65,7 +65,7 @@ function setOfPaths(paths: readonly (readonly string[])[]): FieldSet {
 }
 
 function setOfPath([first, ...rest]: readonly string[]): FieldSet {
-  return first === undefined ? memberAlone : setOf(false, [[`f:${first}`, setOfPath(rest)]]);
+  return first === undefined ? memberAlone : buildFieldSet(false, [[`f:${first}`, setOfPath(rest)]]);
 }
 
 function bare(object: KubeObject): KubeObject {
@@ -91,7 +91,8 @@ function comparisons(
       version && version !== kind ? version.fromStored(kind.toStored(one)) : one;
     const form = writer.operation === 'Apply' && version === kind ? 'applied' : 'decoded';
     const all =
-      version && compare(rootOf(version), live ? unmanagedPart(shown(live)) : {}, unmanagedPart(shown(object)), form);
+      version &&
+      compare(rootPlace(version), live ? unmanagedPart(shown(live)) : {}, unmanagedPart(shown(object)), form);
     // For a custom resource, Kubernetes knows the reset fields in the request's version only.
     const ignored = kind.conversion && version !== kind ? emptySet : setOfPaths(resetFields);
     const left = all && {
@@ -109,7 +110,7 @@ function reconciled({ conversion, resource }: Kind, managers: readonly Manager[]
   if (!conversion) return managers;
   return managers.map((manager) => {
     const version = resource.versions.find(({ apiVersion }) => apiVersion === manager.apiVersion);
-    return version ? { ...manager, set: withAtomicValues(rootOf(version), manager.set) } : manager;
+    return version ? { ...manager, set: withAtomicValues(rootPlace(version), manager.set) } : manager;
   });
 }
 
@@ -153,8 +154,8 @@ export function managersOfWrite(live: KubeObject | undefined, sent: KubeObject |
   const managedFields = sent?.metadata.managedFields;
   // A client clears them with an empty list, or one with an empty entry.
   if (managedFields && managedFields.length <= 1 && Object.keys(managedFields[0] ?? {}).length === 0) return [];
-  const given = (sent && managersOf(sent)) ?? [];
-  return given.length > 0 ? given : ((live && managersOf(live)) ?? []);
+  const given = (sent && parseManagedFields(sent)) ?? [];
+  return given.length > 0 ? given : ((live && parseManagedFields(live)) ?? []);
 }
 
 export interface Configuration {
@@ -178,7 +179,7 @@ export function applyConfiguration(write: TrackedWrite, configuration: Configura
 /** Does the same as `applyConfiguration`, and yields between its steps. */
 export function* applyInSteps(write: TrackedWrite, { fields, force }: Configuration): Steps<KubeObject> {
   const { kind, live, writer, resetFields } = write;
-  const place = rootOf(kind);
+  const place = rootPlace(kind);
   const managers = reconciled(kind, managersBefore(write));
   const last = managers.find((manager) => isSameWriter(manager, writer));
   const others = managers.filter((manager) => !isSameWriter(manager, writer));
@@ -224,10 +225,10 @@ function conflictsOutside(conflicts: readonly Manager[], allowed: FieldSet): rea
 /** If the object has no managers, its existing fields go to the manager `before-first-apply`. */
 function managersBefore({ kind, live, writer: applier, resetFields }: TrackedWrite): readonly Manager[] {
   if (!live) return [];
-  const managers = managersOf(live) ?? [];
+  const managers = parseManagedFields(live) ?? [];
   if (managers.length > 0) return managers;
   const writer: Writer = { ...applier, name: beforeFirstApply, operation: 'Update' };
-  return managersOf(trackUpdate({ kind, live: undefined, writer, resetFields }, live, [])) ?? [];
+  return parseManagedFields(trackUpdate({ kind, live: undefined, writer, resetFields }, live, [])) ?? [];
 }
 
 /** Each listed conflict repeats its manager and its whole path, so the list ends when it has become long. */
@@ -235,7 +236,7 @@ function conflictOf(conflicts: readonly Manager[]): Error {
   const listed: { readonly manager: string; readonly field: string }[] = [];
   let length = 0;
   for (const conflict of conflicts) {
-    for (const path of membersOf(conflict.set)) {
+    for (const path of fieldSetMembers(conflict.set)) {
       if (length > toldLengthMax) break;
       const [manager, field] = [managerText(conflict), pathText(path)];
       listed.push({ manager, field });

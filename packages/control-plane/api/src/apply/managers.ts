@@ -1,7 +1,7 @@
 /** Reads and writes `metadata.managedFields`: which manager has set which fields. */
 import { deepEqual, inOrder, withMetadata } from '../object-rules.ts';
 import type { KubeObject, ManagedFieldsEntry } from '../object.ts';
-import { type FieldSet, fieldsV1Of, isEmptySet, setOfFieldsV1, unionOfAll } from './field-set.ts';
+import { type FieldSet, toFieldsV1, isEmptySet, setOfFieldsV1, unionOfAll } from './field-set.ts';
 
 /** One `managedFields` entry. A manager has one per API version, subresource and operation. */
 export interface Manager {
@@ -24,7 +24,7 @@ export function isSameWriter(a: Writer, b: Writer): boolean {
 }
 
 /** @returns undefined when an entry can't be read. */
-export function managersOf({ metadata }: KubeObject): readonly Manager[] | undefined {
+export function parseManagedFields({ metadata }: KubeObject): readonly Manager[] | undefined {
   const managers = (metadata.managedFields ?? []).map(managerOf);
   return managers.every((manager) => manager !== undefined) ? managers : undefined;
 }
@@ -53,7 +53,7 @@ function entryOf({ name, operation, apiVersion, subresource, time, set }: Manage
     apiVersion,
     ...(time !== '' && { time }),
     fieldsType: 'FieldsV1',
-    fieldsV1: fieldsV1Of(set),
+    fieldsV1: toFieldsV1(set),
     ...(subresource !== '' && { subresource }),
   };
 }

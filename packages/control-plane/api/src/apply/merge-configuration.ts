@@ -1,15 +1,15 @@
 /** Merges an applied configuration into an object, and removes the fields that it no longer names. */
 import { isRecord } from '@flotilla/base';
 import type { FieldSet } from './field-set.ts';
-import { type Place, itemElement, partsOf, shapeOf } from './shape.ts';
+import { type Place, itemElement, splitIntoParts, resolveShape } from './shape.ts';
 import { innerPlace } from './set-of-value.ts';
 
 /** The object with what the configuration says; lists and maps with owners of their own are merged, all else is replaced. */
 export function merged(place: Place, live: unknown, configuration: unknown): unknown {
   if (configuration === undefined) return live;
-  const shape = shapeOf(place);
-  const old = partsOf(shape, live);
-  const given = partsOf(shape, configuration);
+  const shape = resolveShape(place);
+  const old = splitIntoParts(shape, live);
+  const given = splitIntoParts(shape, configuration);
   if (!old || !given || old.size + given.size === 0) return configuration;
   const mergedPart = (element: string): unknown => {
     const one = given.get(element) ?? old.get(element);
@@ -67,8 +67,8 @@ function mergedOrder(live: readonly string[], given: readonly string[]): readonl
 /** The value without the members of the set and all that is in them; null when that was everything. */
 export function without(place: Place, value: unknown, set: FieldSet): unknown {
   if (set.children.size === 0) return value;
-  const shape = shapeOf(place);
-  const parts = partsOf(shape, value);
+  const shape = resolveShape(place);
+  const parts = splitIntoParts(shape, value);
   if (!parts) return value;
   const kept: [string, unknown][] = [];
   const entries = Array.isArray(value)

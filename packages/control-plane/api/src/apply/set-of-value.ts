@@ -1,17 +1,17 @@
 /** The fields that a value names. An applied configuration takes ownership of them. */
 import { isRecord } from '@flotilla/base';
-import { type FieldSet, memberAlone, setOf } from './field-set.ts';
-import { type Place, type Shape, partsOf, placeOf, shapeOf } from './shape.ts';
+import { type FieldSet, memberAlone, buildFieldSet } from './field-set.ts';
+import { type Place, type Shape, splitIntoParts, fieldPlace, resolveShape } from './shape.ts';
 
 /**
  * Leaves, items of lists and entries of maps belong to the set; a non-empty object or map does not, because it exists
  * only for its content.
  */
 export function setOfValue(place: Place, value: unknown): FieldSet {
-  const shape = shapeOf(place);
-  const parts = partsOf(shape, value);
+  const shape = resolveShape(place);
+  const parts = splitIntoParts(shape, value);
   if (!parts) return memberAlone;
-  return setOf(
+  return buildFieldSet(
     false,
     [...parts].map(([element, inner]) => {
       const set = setOfValue(inner.place, inner.value);
@@ -28,7 +28,7 @@ function isNamed(shape: Shape, element: string, value: unknown): boolean {
 
 /** The set with the fields of structs that lead to its members: the owner of a part also owns the path to it. */
 export function withNamedFields(place: Place, set: FieldSet): FieldSet {
-  const shape = shapeOf(place);
+  const shape = resolveShape(place);
   if (shape.type === 'leaf' || set.children.size === 0) return set;
   const children = [...set.children].map(([element, child]): [string, FieldSet] => {
     const inner = innerPlace(shape, element);
@@ -36,25 +36,25 @@ export function withNamedFields(place: Place, set: FieldSet): FieldSet {
     const isField = shape.type === 'struct' && shape.field(element.slice(2)) !== undefined;
     return [element, isField && child.children.size > 0 ? { member: true, children: named.children } : named];
   });
-  return setOf(set.member, children);
+  return buildFieldSet(set.member, children);
 }
 
 /** The set under a schema that may have changed: the owner of a part of what is now atomic owns all of it. */
 export function withAtomicValues(place: Place, set: FieldSet): FieldSet {
   if (set.children.size === 0) return set;
-  const shape = shapeOf(place);
+  const shape = resolveShape(place);
   if (shape.type === 'leaf') return memberAlone;
   const children = [...set.children].map(([element, child]): [string, FieldSet] => {
     const inner = innerPlace(shape, element);
     return [element, inner ? withAtomicValues(inner, child) : child];
   });
-  return setOf(set.member, children);
+  return buildFieldSet(set.member, children);
 }
 
 export function innerPlace(shape: Shape, element: string): Place | undefined {
   switch (shape.type) {
     case 'struct':
-      return placeOf(shape, element.slice(2));
+      return fieldPlace(shape, element.slice(2));
     case 'map':
       return shape.values;
     case 'items':

@@ -38,7 +38,7 @@ const anyLeaf: Place = { schema: { type: 'raw' }, merging: {} };
 
 const shapes = new WeakMap<Place, Shape>();
 
-export function shapeOf(place: Place): Shape {
+export function resolveShape(place: Place): Shape {
   const { type } = place.schema;
   if (type !== 'model' && type !== 'map' && type !== 'list') return leaf;
   const known = shapes.get(place);
@@ -96,7 +96,7 @@ const none: ReadonlyMap<string, Inner> = new Map();
  * The parts of a value, by element; null has none. A list with items that lack their keys counts as a leaf.
  * @returns undefined for a leaf.
  */
-export function partsOf(shape: Shape, value: unknown): ReadonlyMap<string, Inner> | undefined {
+export function splitIntoParts(shape: Shape, value: unknown): ReadonlyMap<string, Inner> | undefined {
   if (value === null && shape.type !== 'leaf') return none;
   switch (shape.type) {
     case 'leaf':
@@ -115,13 +115,13 @@ function fieldsOf(shape: Extract<Shape, { type: 'struct' | 'map' }>, value: Json
   for (const key of Object.keys(value)) {
     const inner = value[key];
     if (inner === undefined) continue;
-    parts.set(`f:${key}`, { place: placeOf(shape, key), value: inner });
+    parts.set(`f:${key}`, { place: fieldPlace(shape, key), value: inner });
   }
   return parts;
 }
 
 /** Fields that the schema does not know are leaves, unless it says what they are. */
-export function placeOf(shape: Extract<Shape, { type: 'struct' | 'map' }>, key: string): Place {
+export function fieldPlace(shape: Extract<Shape, { type: 'struct' | 'map' }>, key: string): Place {
   return shape.type === 'map' ? shape.values : (shape.field(key) ?? shape.others);
 }
 
@@ -167,7 +167,7 @@ export function keyElement(
 const roots = new WeakMap<Schema, Place>();
 
 /** The place of a whole object. */
-export function rootOf({ model }: { readonly model: Schema }): Place {
+export function rootPlace({ model }: { readonly model: Schema }): Place {
   const place = roots.get(model) ?? { schema: model, merging: {} };
   roots.set(model, place);
   return place;

@@ -6,7 +6,7 @@ import { isRecord } from '@flotilla/base';
 import { collect, errorsToTell } from '../field-error.ts';
 import { type Schema, anything } from '../schema/schema.ts';
 import { pathText } from './field-set.ts';
-import { type Place, type Shape, keyElement, shapeOf } from './shape.ts';
+import { type Place, type Shape, keyElement, resolveShape } from './shape.ts';
 
 interface TypedError {
   /** The path of the error, such as `.spec.ports[port=1]`. */
@@ -67,7 +67,7 @@ function fieldErrors(
 
 /** The errors end with the first item that has no place in the list. */
 function itemErrors(place: Place, items: readonly unknown[], options: TypedOptions): readonly TypedError[] {
-  const shape = shapeOf({ ...place, merging: { ...place.merging, mapType: 'granular' } });
+  const shape = resolveShape({ ...place, merging: { ...place.merging, mapType: 'granular' } });
   const { schema } = place;
   const item = schema.type === 'list' ? { schema: schema.items, merging: schema.merging ?? {} } : place;
   const known = new Set<string>();

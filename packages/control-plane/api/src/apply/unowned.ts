@@ -3,13 +3,13 @@ import { isRecord } from '@flotilla/base';
 import type { KubeObject } from '../object.ts';
 import { merged } from './merge-configuration.ts';
 import { innerPlace } from './set-of-value.ts';
-import { type Place, placeOf, rootOf, shapeOf } from './shape.ts';
+import { type Place, fieldPlace, rootPlace, resolveShape } from './shape.ts';
 
 /** Paths of what can only be replaced as a whole: a configuration that names a part of it would drop the rest. */
 function wholesIn(place: Place, value: unknown, path: string): readonly string[] {
   const isList = Array.isArray(value);
   if (!isList && !isRecord(value)) return [];
-  const shape = shapeOf(place);
+  const shape = resolveShape(place);
   if (shape.type === 'leaf') return [path];
   if (isList) {
     const inner = innerPlace(shape, '');
@@ -17,13 +17,13 @@ function wholesIn(place: Place, value: unknown, path: string): readonly string[]
   }
   if (shape.type !== 'struct') return [];
   return Object.entries(value).flatMap(([name, field]) =>
-    shape.field(name) ? wholesIn(placeOf(shape, name), field, `${path}.${name}`) : [],
+    shape.field(name) ? wholesIn(fieldPlace(shape, name), field, `${path}.${name}`) : [],
   );
 }
 
 /** @throws Error if the configuration refers to part of an atomic value. */
 export function withFields(kind: { readonly model: Place['schema'] }, object: object, fields: object): KubeObject {
-  const place = rootOf(kind);
+  const place = rootPlace(kind);
   const wholes = wholesIn(place, fields, '');
   if (wholes.length > 0) {
     const text = `may not mutate atomic arrays, maps or structs: ${wholes.join(', ')}`;

@@ -1,5 +1,5 @@
 /** The CEL variable `request` of authorization match conditions: a SubjectAccessReviewSpec. */
-import { type SchemaKeywords, type Scope, declaredSchema, readerOf, types } from '@flotilla/cel';
+import { type SchemaKeywords, type Scope, declaredSchema, schemaReader, types } from '@flotilla/cel';
 import { scopeWith } from './environment.ts';
 
 const text: SchemaKeywords = { type: 'string' };
@@ -38,4 +38,4 @@ export const accessReviewScope: Scope = scopeWith(
 );
 
 /** Converts the value of `request`. */
-export const readAccessReview = readerOf(schema);
+export const readAccessReview = schemaReader(schema);

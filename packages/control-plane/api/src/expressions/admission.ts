@@ -11,7 +11,7 @@ import {
   declaredSchema,
   isProgram,
   joinFunctions,
-  readerOf,
+  schemaReader,
   types,
 } from '@flotilla/cel';
 import { scopeWith } from './environment.ts';
@@ -83,7 +83,7 @@ const requestType = typeOf(requestSchema, 'kubernetes.AdmissionRequest', new Map
 const namespaceType = typeOf(namespaceSchema, 'kubernetes.Namespace');
 
 /** Converts a Namespace for `namespaceObject`. */
-export const readNamespace = readerOf(namespaceSchema);
+export const readNamespace = schemaReader(namespaceSchema);
 
 const withoutAuthorizer: readonly (readonly [string, CelType])[] = [
   ['object', types.dyn],

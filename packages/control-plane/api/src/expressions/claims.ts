@@ -1,5 +1,5 @@
 /** The CEL variables of structured authentication: a token's `claims`, and the `user` mapped from them. */
-import { type SchemaKeywords, type Scope, declaredSchema, readerOf, types } from '@flotilla/cel';
+import { type SchemaKeywords, type Scope, declaredSchema, schemaReader, types } from '@flotilla/cel';
 import { scopeWith } from './environment.ts';
 
 const text: SchemaKeywords = { type: 'string' };
@@ -22,4 +22,4 @@ const user = declaredSchema(userSchema, { name: 'kubernetes.UserInfo', isObjectO
 export const userScope: Scope = scopeWith(new Map([['user', user]]));
 
 /** Converts the value of `user`. */
-export const readUser = readerOf(userSchema);
+export const readUser = schemaReader(userSchema);

@@ -58,13 +58,13 @@ function jsonOfMade({ typeName, fields }: Made, isPatch: boolean): unknown {
         const text = `unexpected type name ${JSON.stringify(value.typeName)}, expected ${wanted}`;
         throw new Error(`type mismatch: ${text}, which matches field name path from root Object type`);
       }
-      return [name, jsonOf(value)] as const;
+      return [name, celValueToJson(value)] as const;
     }),
   );
 }
 
 /** Converts a CEL value to JSON. @throws Error if it has no JSON form. */
-export function jsonOf(value: Value): unknown {
+export function celValueToJson(value: Value): unknown {
   if (typeof value === 'bigint') return Number(value);
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
@@ -76,9 +76,11 @@ export function jsonOf(value: Value): unknown {
     case 'duration':
       return durationText(value);
     case 'list':
-      return Array.from({ length: value.size }, (_, index) => jsonOf(value.at(index)));
+      return Array.from({ length: value.size }, (_, index) => celValueToJson(value.at(index)));
     case 'map':
-      return Object.fromEntries(value.keys().map((key) => [String(jsonOf(key)), jsonOf(value.get(key) ?? null)]));
+      return Object.fromEntries(
+        value.keys().map((key) => [String(celValueToJson(key)), celValueToJson(value.get(key) ?? null)]),
+      );
     case 'made':
       return jsonOfMade(value, value.typeName === jsonPatchType.name);
     default:

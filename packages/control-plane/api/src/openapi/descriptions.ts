@@ -39,6 +39,6 @@ export function describedModel(model: Model, descriptions: Descriptions): Descri
 }
 
 /** The `description` of a published schema; nothing where there is none to tell. */
-export function descriptionOf({ description }: { readonly description: string }): { readonly description?: string } {
+export function descriptionField({ description }: { readonly description: string }): { readonly description?: string } {
   return description === '' ? {} : { description };
 }

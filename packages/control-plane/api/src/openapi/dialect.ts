@@ -1,6 +1,6 @@
 /** Writes the paths of a kind as far as OpenAPI v2 and v3 agree. A dialect writes the rest. */
 import type { Kind } from '../kind.ts';
-import { type Operation, type Parameter, type PathItem, pathItemsOf } from './operations.ts';
+import { type Operation, type Parameter, type PathItem, buildPathItems } from './operations.ts';
 
 export interface Dialect<WrittenParameter> {
   parameter(parameter: Parameter): WrittenParameter;
@@ -18,7 +18,7 @@ export function pathsIn<WrittenParameter>(
     ...Object.fromEntries(operations.map((operation) => [operation.method, operationIn(dialect, operation)])),
     parameters: parameters.map(dialect.parameter),
   });
-  return Object.fromEntries(Object.entries(pathItemsOf(kind)).map(([path, item]) => [path, itemOf(item)]));
+  return Object.fromEntries(Object.entries(buildPathItems(kind)).map(([path, item]) => [path, itemOf(item)]));
 }
 
 function operationIn(dialect: Dialect<unknown>, operation: Operation): object {

@@ -3,9 +3,9 @@ import { createHash } from 'node:crypto';
 import type { Kind } from '../kind.ts';
 import type { Descriptions } from './descriptions.ts';
 import { groupVersionRoot } from './operations.ts';
-import { pathsOf } from './paths.ts';
+import { buildOpenApiV3Paths } from './paths.ts';
 import { protocolModels, publishedInfo, publishedModels } from './published-models.ts';
-import { componentOf, scalarComponents, type OpenApiSchema } from './schemas.ts';
+import { toOpenApiV3Component, scalarComponents, type OpenApiSchema } from './schemas.ts';
 
 export interface OpenApiDocument {
   readonly openapi: '3.0.0';
@@ -23,12 +23,12 @@ export function openApiDocument(
   const members = kinds.filter((kind) => kind.apiVersion === apiVersion);
   if (members.length === 0) return undefined;
   const components = publishedModels(members, descriptions).map(
-    (model) => [model.model.name, componentOf(model)] as const,
+    (model) => [model.model.name, toOpenApiV3Component(model)] as const,
   );
   return {
     openapi: '3.0.0',
     info: publishedInfo,
-    paths: Object.assign({}, ...members.map(pathsOf)) as OpenApiDocument['paths'],
+    paths: Object.assign({}, ...members.map(buildOpenApiV3Paths)) as OpenApiDocument['paths'],
     components: { schemas: { ...Object.fromEntries(components), ...scalarComponents, ...protocolModels } },
   };
 }

@@ -5,10 +5,10 @@
  */
 import type { GroupVersionKind, Kind } from '../kind.ts';
 import type { Strategy, Subresource, Verb } from '../resource.ts';
-import { modelOf } from '../schema/model-of.ts';
+import { loadModel } from '../schema/model-of.ts';
 import { servedSubresources } from '../served-version.ts';
 import { listModel } from '../object.ts';
-import { patchTypesOf } from '../patch/patch-object.ts';
+import { supportedPatchTypes } from '../patch/patch-object.ts';
 import type { Model } from '../schema/schema.ts';
 import { patchModelName } from './published-models.ts';
 
@@ -105,7 +105,7 @@ interface OperationTarget {
 function bodyOf(action: Action, { model, patchTypes }: OperationTarget): Body | undefined {
   if (action === 'patch') return { contentTypes: patchTypes, model: patchModelName, required: true };
   if (action === 'delete' || action === 'deletecollection')
-    return { contentTypes: [jsonType], model: modelOf('meta/v1', 'DeleteOptions').name, required: false };
+    return { contentTypes: [jsonType], model: loadModel('meta/v1', 'DeleteOptions').name, required: false };
   if ((action === 'post' || action === 'put') && model)
     return { contentTypes: [jsonType], model: model.name, required: true };
   return undefined;
@@ -123,7 +123,7 @@ const methods: Readonly<Record<Action, Method>> = {
 
 function answerOf(action: Action, { model, deleteAnswer }: OperationTarget): string | undefined {
   const isStatus = action === 'deletecollection' || (action === 'delete' && deleteAnswer !== 'object');
-  return isStatus ? modelOf('meta/v1', 'Status').name : model?.name;
+  return isStatus ? loadModel('meta/v1', 'Status').name : model?.name;
 }
 
 function operation(action: Action, target: OperationTarget): Operation {
@@ -179,12 +179,12 @@ export function groupVersionRoot(apiVersion: string): string {
 function subresourceItem(kind: Kind, { name, responseKind, verbs, model }: Subresource): PathItem {
   const actions = verbs.flatMap((verb) => actionsOfVerb[verb] ?? []);
   const id = `${kind.apiVersion}${kind.kind}/${name}`;
-  const target = { gvk: responseKind, tag: kind.apiVersion, id, model, patchTypes: patchTypesOf(kind) };
+  const target = { gvk: responseKind, tag: kind.apiVersion, id, model, patchTypes: supportedPatchTypes(kind) };
   return pathItem(actions, () => target, kind.namespaced ? [nameParameter, namespaceParameter] : [nameParameter]);
 }
 
 /** All paths of a kind. */
-export function pathItemsOf(row: Kind): Readonly<Record<string, PathItem>> {
+export function buildPathItems(row: Kind): Readonly<Record<string, PathItem>> {
   const { group, version, kind, apiVersion, plural, namespaced, model } = row;
   const root = groupVersionRoot(apiVersion);
   const collection = namespaced ? `${root}/namespaces/{namespace}/${plural}` : `${root}/${plural}`;
@@ -195,7 +195,7 @@ export function pathItemsOf(row: Kind): Readonly<Record<string, PathItem>> {
     tag: apiVersion,
     id,
     model: body,
-    patchTypes: patchTypesOf(row),
+    patchTypes: supportedPatchTypes(row),
     deleteAnswer: row.resource.strategy.deleteAnswer,
   });
   const one = target(`${apiVersion}${kind}`, model);

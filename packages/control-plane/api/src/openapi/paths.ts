@@ -29,6 +29,6 @@ function answerOf({ answer }: Operation): OpenApiSchema {
 }
 
 /** All paths of a kind. */
-export function pathsOf(kind: Kind): Readonly<Record<string, OpenApiSchema>> {
+export function buildOpenApiV3Paths(kind: Kind): Readonly<Record<string, OpenApiSchema>> {
   return pathsIn({ parameter: parameterOf, request: requestOf, answer: answerOf }, kind);
 }

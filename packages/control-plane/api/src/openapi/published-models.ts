@@ -2,7 +2,7 @@
 import type { GroupVersionKind, Kind } from '../kind.ts';
 import { gitVersion } from '../kubernetes-version.ts';
 import { listModel } from '../object.ts';
-import { modelOf } from '../schema/model-of.ts';
+import { loadModel } from '../schema/model-of.ts';
 import type { Model, PublishedSchema, Schema } from '../schema/schema.ts';
 import { type DescribedModel, type Descriptions, describedModel } from './descriptions.ts';
 import { servedSubresources, servesVerb } from '../served-version.ts';
@@ -61,7 +61,7 @@ function rootModels(kinds: readonly Kind[]): readonly Model[] {
     ...(servesVerb(kind, '', 'list') ? [listModel(kind.model)] : []),
     ...servedSubresources(kind).flatMap((subresource) => subresource.model ?? []),
   ]);
-  return [...ofKinds, modelOf('meta/v1', 'DeleteOptions'), modelOf('meta/v1', 'Status')];
+  return [...ofKinds, loadModel('meta/v1', 'DeleteOptions'), loadModel('meta/v1', 'Status')];
 }
 
 /** The models themselves and all that their fields refer to. */
@@ -73,7 +73,7 @@ function reachableModels(roots: readonly Model[]): readonly Model[] {
     if (schema.type !== 'model' || found.has(schema.name)) return;
     found.set(schema.name, schema);
     // A model with its own published schema refers to no model but `ObjectMeta`.
-    if (schema.published) return visit(modelOf('meta/v1', 'ObjectMeta'));
+    if (schema.published) return visit(loadModel('meta/v1', 'ObjectMeta'));
     for (const field of Object.values(schema.fields)) visit(field.schema);
   };
   roots.forEach(visit);

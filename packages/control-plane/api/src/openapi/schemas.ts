@@ -1,6 +1,6 @@
 /** From our schema to the component schemas of OpenAPI v3. */
 import type { Schema } from '../schema/schema.ts';
-import { type DescribedModel, descriptionOf } from './descriptions.ts';
+import { type DescribedModel, descriptionField } from './descriptions.ts';
 import { fieldExtensions, modelExtensions } from './extensions.ts';
 import type { PublishedModel } from './published-models.ts';
 import { type ScalarDefinition, isNamedScalar, namedScalars, plainScalars } from './scalars.ts';
@@ -56,15 +56,15 @@ function propertyOf(field: DescribedModel['fields'][string]): OpenApiSchema {
   const inner = schemaOf(schema);
   const shape = '$ref' in inner ? { allOf: [inner] } : inner;
   const zero = required || (filled && schema.type === 'model') ? zeroOf(schema) : {};
-  return { ...descriptionOf(field), ...shape, ...zero, ...fieldExtensions(merging) };
+  return { ...descriptionField(field), ...shape, ...zero, ...fieldExtensions(merging) };
 }
 
-export function componentOf({ model, gvks, own }: PublishedModel): OpenApiSchema {
+export function toOpenApiV3Component({ model, gvks, own }: PublishedModel): OpenApiSchema {
   if (own) return { ...own.v3(), ...modelExtensions(model, gvks) };
   const entries = Object.entries(model.fields);
   const required = entries.filter(([, field]) => field.required).map(([name]) => name);
   return {
-    ...descriptionOf(model),
+    ...descriptionField(model),
     type: 'object',
     ...(required.length > 0 && { required }),
     properties: Object.fromEntries(entries.map(([name, field]) => [name, propertyOf(field)])),

@@ -1,6 +1,6 @@
 /** A PATCH request: content type and body in, the new object out, with the Status that a client gets when it can't be. */
 import type { KubeObject } from '../object.ts';
-import { isRecord, messageOf } from '@flotilla/base';
+import { isRecord, errorMessageOf } from '@flotilla/base';
 import { decodeObject, strictDecodingText, type BodyType, type FieldValidation } from '../decode-body.ts';
 import { invalid } from '../field-error.ts';
 import { parseJson } from '../schema/parse-json.ts';
@@ -23,7 +23,7 @@ export type PatchType = (typeof patchTypes)[number];
 type MergeType = (typeof mergeTypes)[number];
 
 /** The forms of patches that objects of a type take. */
-export function patchTypesOf({ codec }: Pick<BodyType<unknown>, 'codec'>): readonly PatchType[] {
+export function supportedPatchTypes({ codec }: Pick<BodyType<unknown>, 'codec'>): readonly PatchType[] {
   return codec.isCompiled ? patchTypes : patchTypes.filter((type) => type !== strategicMergeType);
 }
 
@@ -46,7 +46,7 @@ function parsePatch(body: string): unknown {
   try {
     return parseJson(body);
   } catch (error) {
-    throw badRequest(`error decoding patch: ${messageOf(error)}`, error);
+    throw badRequest(`error decoding patch: ${errorMessageOf(error)}`, error);
   }
 }
 
@@ -79,7 +79,7 @@ export function patchObject<T extends KubeObject>(request: PatchRequest<T>): Dec
 export function* patchInSteps<T extends KubeObject>(request: PatchRequest<T>): Steps<Decoded<T>> {
   const { type, body, contentType, fieldValidation } = request;
   const mediaType = contentType.split(';')[0]?.trim() ?? '';
-  const accepted = patchTypesOf(type);
+  const accepted = supportedPatchTypes(type);
   if (!isMergeType(mediaType) || !accepted.includes(mediaType)) throw unsupportedMediaType(accepted);
   const patch = parsePatch(body);
   request.screen?.(patch);
@@ -99,6 +99,6 @@ function decodePatched<T extends KubeObject>(request: PatchRequest<T>, value: un
   try {
     return decodeObject(request.type, value);
   } catch (error) {
-    throw invalidPatch(request, messageOf(error));
+    throw invalidPatch(request, errorMessageOf(error));
   }
 }

@@ -11,7 +11,7 @@
  *     containers: [{name: a, image: 2}, {name: c}]
  */
 import { type JsonObject, isRecord } from '@flotilla/base';
-import { entryOf } from '../object-rules.ts';
+import { getOwnEntry } from '../object-rules.ts';
 import { badRequest } from '../status.ts';
 import { type Steps, atOnce } from '../steps.ts';
 import type { Field, Model, Schema } from '../schema/schema.ts';
@@ -124,7 +124,7 @@ function* mergeKey(
   { old, patch, key }: { readonly old: unknown; readonly patch: JsonObject; readonly key: string },
 ): Steps<unknown> {
   const value = patch[key];
-  const field = entryOf(fieldsOf(schema), key);
+  const field = getOwnEntry(fieldsOf(schema), key);
   if (Array.isArray(old) && (Array.isArray(value) || value === undefined))
     return yield* mergeList(old, patch, { key, field });
   if (value === undefined) return old;

@@ -4,7 +4,7 @@
  * the keys.
  */
 import type { LabelSelectorRequirement, Pod, PodAffinity, PodAffinityTerm, StringMap } from '../object.ts';
-import { entryOf } from '../object-rules.ts';
+import { getOwnEntry } from '../object-rules.ts';
 
 type WithKeys = Pick<PodAffinityTerm, 'labelSelector' | 'matchLabelKeys' | 'mismatchLabelKeys'>;
 
@@ -19,10 +19,10 @@ function withOwnValues<T extends WithKeys>(term: T, labels: StringMap): T {
   const lacking = (keys: readonly string[], operator: string): readonly LabelSelectorRequirement[] => {
     const present = new Set<string>();
     for (const { key, operator: its, values } of matchExpressions) {
-      if (its === operator && values?.length === 1 && values[0] === entryOf(labels, key)) present.add(key);
+      if (its === operator && values?.length === 1 && values[0] === getOwnEntry(labels, key)) present.add(key);
     }
     return keys.flatMap((key) => {
-      const value = entryOf(labels, key);
+      const value = getOwnEntry(labels, key);
       return value === undefined || value.length > copiedMaxLength || present.has(key)
         ? []
         : { key, operator, values: [value] };

@@ -35,14 +35,14 @@ export function fitRejection(check: FitCheck): FitRejection | undefined {
   }
   const asked = Object.keys(allocatable).filter((resource) => requestOf(pod, resource) > 0n);
   for (const resource of new Set(['pods', ...asked])) {
-    const shortage = shortageOf(resource, check);
+    const shortage = findResourceShortage(resource, check);
     if (shortage) return shortage.rejection;
   }
   return undefined;
 }
 
 /** @returns undefined when the node has enough of the resource for the pod and the others */
-export function shortageOf(resource: string, { pod, others, allocatable }: FitCheck): Shortage | undefined {
+export function findResourceShortage(resource: string, { pod, others, allocatable }: FitCheck): Shortage | undefined {
   const quantity = allocatable[resource];
   if (quantity === undefined) return undefined;
   const capacity = amountOf(resource, quantity);

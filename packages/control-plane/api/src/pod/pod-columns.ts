@@ -2,7 +2,7 @@
 import type { KubeObject, LabelSelector, Pod, PodTemplateSpec } from '../object.ts';
 import { ageColumn, joined, nameColumn, none, text, wide } from '../columns.ts';
 import type { Column } from '../kind.ts';
-import { labelSelectorText, requirementsOf } from '../selector/label-selector.ts';
+import { labelSelectorText, compileLabelSelector } from '../selector/label-selector.ts';
 import { podSummary, restartsText } from './pod-summary.ts';
 
 /** How many of the pod's readiness gates are open. */
@@ -41,7 +41,7 @@ export const podColumns: readonly Column<Pod>[] = [
 ];
 
 export function selectorText(selector: LabelSelector | undefined): string {
-  const formatted = labelSelectorText(requirementsOf(selector ?? {}));
+  const formatted = labelSelectorText(compileLabelSelector(selector ?? {}));
   return formatted === '' ? none : formatted;
 }
 

@@ -1,5 +1,5 @@
 /** The resources that the containers of a pod request together, or are limited to. */
-import { type Amounts, amountsOf, combined, larger, resourceListOf, sumOf } from '../amounts.ts';
+import { type Amounts, parseAmounts, combined, larger, toResourceList, addAmounts } from '../amounts.ts';
 import { type Quantity, addQuantities, parseQuantity } from '../units/quantity.ts';
 import type { Container, PodSpec, ResourceList } from '../object.ts';
 
@@ -26,11 +26,11 @@ function ofContainers({ containers, initContainers = [] }: PodSpec, side: Side):
 }
 
 export function totalRequests(spec: PodSpec): ResourceList {
-  return resourceListOf(ofContainers(spec, 'requests'));
+  return toResourceList(ofContainers(spec, 'requests'));
 }
 
 export function totalLimits(spec: PodSpec): ResourceList {
-  return resourceListOf(ofContainers(spec, 'limits'));
+  return toResourceList(ofContainers(spec, 'limits'));
 }
 
 /**
@@ -38,7 +38,7 @@ export function totalLimits(spec: PodSpec): ResourceList {
  * RuntimeClass overhead is added. Overhead is added only to limits that are set.
  */
 export function podResources(spec: PodSpec, side: Side): ResourceList {
-  const own = combined(ofContainers(spec, side), amountsOf(spec.resources?.[side]), (_, ofPod) => ofPod);
-  const overhead = [...amountsOf(spec.overhead)].filter(([name]) => side === 'requests' || own.has(name));
-  return resourceListOf(sumOf(own, new Map(overhead)));
+  const own = combined(ofContainers(spec, side), parseAmounts(spec.resources?.[side]), (_, ofPod) => ofPod);
+  const overhead = [...parseAmounts(spec.overhead)].filter(([name]) => side === 'requests' || own.has(name));
+  return toResourceList(addAmounts(own, new Map(overhead)));
 }

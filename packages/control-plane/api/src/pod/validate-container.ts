@@ -1,7 +1,7 @@
 /** Validation of containers: main, init and ephemeral ones. */
 import type { Container, ContainerPort, EphemeralContainer, PodSpec } from '../object.ts';
 import { type FieldError, collect, duplicate, forbidden, invalid, missing, notFound } from '../field-error.ts';
-import { each, formatted, oneOf, optionalFormatted, repeated } from '../validation/checks.ts';
+import { each, formatted, requireOneOf, optionalFormatted, repeated } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import { dnsLabelProblems, portNameProblems, portNumberProblems } from '../validation/names.ts';
 import type { PodContext } from './context.ts';
@@ -22,7 +22,7 @@ function validatePort({ name, containerPort, hostPort = 0, protocol }: Container
       ? [missing(`${path}.containerPort`)]
       : invalidAll(`${path}.containerPort`, containerPort, portNumberProblems(containerPort))),
     ...(hostPort === 0 ? [] : invalidAll(`${path}.hostPort`, hostPort, portNumberProblems(hostPort))),
-    ...oneOf(`${path}.protocol`, protocol, protocols),
+    ...requireOneOf(`${path}.protocol`, protocol, protocols),
   ];
 }
 
@@ -57,8 +57,8 @@ function resizeErrors(
   const again = repeated(resizePolicy, ({ resourceName }) => resourceName);
   return collect(resizePolicy, ({ resourceName, restartPolicy }, index) => [
     ...(again.has(index) ? [duplicate(`${path}[${index}]`, resourceName)] : []),
-    ...oneOf(path, resourceName, ['cpu', 'memory']),
-    ...oneOf(path, restartPolicy, ['NotRequired', 'RestartContainer']),
+    ...requireOneOf(path, resourceName, ['cpu', 'memory']),
+    ...requireOneOf(path, restartPolicy, ['NotRequired', 'RestartContainer']),
     ...(podRestartPolicy === 'Never' && restartPolicy !== 'NotRequired'
       ? [invalid(path, restartPolicy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'")]
       : []),
@@ -78,11 +78,11 @@ function validateContainer(container: Container, path: string, context: PodConte
   return [
     ...formatted(`${path}.name`, name, dnsLabelProblems),
     ...imageErrors(image, `${path}.image`, context),
-    ...oneOf(`${path}.terminationMessagePolicy`, terminationMessagePolicy, ['File', 'FallbackToLogsOnError']),
+    ...requireOneOf(`${path}.terminationMessagePolicy`, terminationMessagePolicy, ['File', 'FallbackToLogsOnError']),
     ...validatePorts(ports, `${path}.ports`),
     ...validateEnvironment(container, path),
     ...validateVolumeUse(container, path, context),
-    ...oneOf(`${path}.imagePullPolicy`, imagePullPolicy, pullPolicies),
+    ...requireOneOf(`${path}.imagePullPolicy`, imagePullPolicy, pullPolicies),
     ...validateResources(resources, `${path}.resources`, context.claimNames),
     ...resizeErrors(container, `${path}.resizePolicy`, context.spec.restartPolicy),
     ...validateSecurityContext(securityContext, `${path}.securityContext`, context.spec),

@@ -2,7 +2,7 @@
 import type { PodSpec } from '../object.ts';
 import { forbidden, invalid, missing, tooLong, type FieldError } from '../field-error.ts';
 import { ipErrors } from '../validation/addresses.ts';
-import { each, oneOf, optionalFormatted } from '../validation/checks.ts';
+import { each, requireOneOf, optionalFormatted } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems, searchDomainProblems } from '../validation/names.ts';
 
@@ -75,7 +75,7 @@ export function validateHostPorts(
 
 export function validateNetworking(spec: PodSpec, path: string): readonly FieldError[] {
   return [
-    ...oneOf(`${path}.dnsPolicy`, spec.dnsPolicy, dnsPolicies),
+    ...requireOneOf(`${path}.dnsPolicy`, spec.dnsPolicy, dnsPolicies),
     ...dnsConfigErrors(spec, `${path}.dnsConfig`),
     ...hostnameErrors(spec, path),
     ...optionalFormatted(`${path}.hostname`, spec.hostname, dnsLabelProblems),

@@ -1,7 +1,7 @@
 /** Rules for the new status of a pod, given its old status. */
 import type { Container, Pod, PodStatus, ResourceStatus } from '../object.ts';
 import { duplicate, forbidden, invalid, missing, notSupported, type FieldError } from '../field-error.ts';
-import { entryOf } from '../object-rules.ts';
+import { getOwnEntry } from '../object-rules.ts';
 import { ipErrors, isDualStack } from '../validation/addresses.ts';
 import { each, givenFormatted, repeated, within } from '../validation/checks.ts';
 import { immutable, invalidAll } from '../validation/metadata.ts';
@@ -145,7 +145,7 @@ function extendedClaimErrors({ extendedResourceClaimStatus: claim }: PodStatus, 
     ...(mappings.length === 0 ? [missing(`${path}.requestMappings`, 'at least one request mapping is required')] : []),
     ...each(mappings, `${path}.requestMappings`, ({ containerName, resourceName, requestName }, at, index) => {
       const container = containers.get(containerName);
-      const isRequested = entryOf(container?.resources?.requests, resourceName) !== undefined;
+      const isRequested = getOwnEntry(container?.resources?.requests, resourceName) !== undefined;
       return [
         ...(container ? [] : [invalid(`${at}.containerName`, containerName, noContainer)]),
         ...(container && !isRequested ? [invalid(`${at}.resourceName`, resourceName, noResource)] : []),

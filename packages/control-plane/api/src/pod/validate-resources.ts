@@ -1,5 +1,5 @@
 /** Validation of what containers ask for, and pods as a whole: known resources, and no request above its limit. */
-import { entryOf } from '../object-rules.ts';
+import { getOwnEntry } from '../object-rules.ts';
 import type { PodSpec, ResourceClaim, ResourceRequirements } from '../object.ts';
 import {
   collect,
@@ -100,7 +100,7 @@ function requirementErrors(
     ...listErrors(limits, `${path}.limits`),
     ...listErrors(requests, `${path}.requests`),
     ...collect(Object.entries(requests), ([name, request]) =>
-      requestErrors(name, request, { limit: entryOf(limits, name), path }),
+      requestErrors(name, request, { limit: getOwnEntry(limits, name), path }),
     ),
     ...(onlyPages ? [forbidden(path, 'HugePages require cpu or memory')] : []),
   ];
@@ -137,19 +137,19 @@ export function validatePodResources(
   const { limits = {}, requests = {}, claims } = resources;
   const together = totalRequests(spec);
   const tooLittle = collect(Object.entries(requests), ([name, request]) => {
-    const sum = entryOf(together, name) ?? '0';
+    const sum = getOwnEntry(together, name) ?? '0';
     const detail = `must be greater than or equal to aggregate container requests of ${sum}`;
     return compare(sum, request) > 0 ? [invalid(`${path}.requests[${name}]`, request, detail)] : [];
   });
   const tooFewPages = Object.entries(totalLimits(spec)).flatMap(([name, sum]) => {
-    const limit = entryOf(limits, name);
+    const limit = getOwnEntry(limits, name);
     if (!isHugePages(name) || limit === undefined || compare(sum, limit) <= 0) return [];
     const detail = `must be greater than or equal to aggregate container limits of ${sum}`;
     return [invalid(`${path}.limits[${name}]`, limit, detail)];
   });
   const above = collect(containers, (container, index) =>
     Object.entries(container.resources?.limits ?? {}).flatMap(([name, limit]) => {
-      const ofPod = entryOf(limits, name);
+      const ofPod = getOwnEntry(limits, name);
       if (ofPod === undefined || compare(limit, ofPod) <= 0) return [];
       const at = `${path}.containers[${index}][${name}].limits`;
       return [invalid(at, limit, `must be less than or equal to pod limits of ${ofPod}`)];

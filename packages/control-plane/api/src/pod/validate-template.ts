@@ -1,7 +1,7 @@
 /** Checks that the selector and the template of a workload fit each other. */
 import type { LabelSelector, PodTemplateSpec } from '../object.ts';
 import { forbidden, invalid, notSupported, missing, type FieldError } from '../field-error.ts';
-import { matchesLabels, requirementsOf } from '../selector/label-selector.ts';
+import { matchesLabels, compileLabelSelector } from '../selector/label-selector.ts';
 import { isEmptySelector, validateLabelSelector } from '../validation/label-selector.ts';
 import { validatePodTemplate } from './validate-pod-spec.ts';
 
@@ -23,7 +23,7 @@ function selectorErrors(selector: LabelSelector | undefined, path: string, owner
 /** A missing selector selects nothing. */
 function matchErrors({ selector, template }: Workload, path: string): readonly FieldError[] {
   const labels = template.metadata?.labels;
-  if (selector && matchesLabels(requirementsOf(selector), labels ?? {})) return [];
+  if (selector && matchesLabels(compileLabelSelector(selector), labels ?? {})) return [];
   return [invalid(`${path}.metadata.labels`, labels, '`selector` does not match template `labels`')];
 }
 

@@ -18,7 +18,7 @@ import {
   each,
   formatted,
   notEmpty,
-  oneOf,
+  requireOneOf,
   optionalFormatted,
   repeated,
   tokenLifeErrors,
@@ -145,7 +145,7 @@ function ephemeralErrors({ volumeClaimTemplate }: EphemeralVolumeSource, path: s
 function imageErrors({ reference, pullPolicy }: ImageVolumeSource, path: string, isPod: boolean) {
   return [
     ...(isPod ? notEmpty(`${path}.reference`, reference) : []),
-    ...oneOf(`${path}.pullPolicy`, pullPolicy, pullPolicies),
+    ...requireOneOf(`${path}.pullPolicy`, pullPolicy, pullPolicies),
   ];
 }
 

@@ -1,6 +1,6 @@
 /** Warnings for the writer of a pod or of a template of pods. */
 import type { Container, KubeObject, PodSpec, PodTemplateSpec } from '../object.ts';
-import { entryOf } from '../object-rules.ts';
+import { getOwnEntry } from '../object-rules.ts';
 import { ipWarnings } from '../validation/addresses.ts';
 import { each, repeated } from '../validation/checks.ts';
 import {
@@ -9,7 +9,7 @@ import {
   nodeLabelWarnings,
   nodeLabelsWarnings,
   nodeTermWarnings,
-  warnedOf,
+  applicableWarnings,
 } from '../validation/warnings.ts';
 import { claimSpecWarnings } from '../volume/claim-spec.ts';
 import { sourceWarnings } from '../volume/sources.ts';
@@ -37,7 +37,7 @@ export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string)
     ...placementWarnings(spec, path),
     ...unschedulableWarnings(spec, path),
     ...Object.keys(metadata?.annotations ?? {}).flatMap((key) => {
-      const advice = entryOf(deadAnnotations, key);
+      const advice = getOwnEntry(deadAnnotations, key);
       return advice === undefined ? [] : [`${prefix}metadata.annotations[${key}]: ${advice}`];
     }),
     ...profileAnnotationWarnings({ metadata, spec }, `${prefix}metadata.annotations`),
@@ -46,7 +46,7 @@ export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string)
       ...claimSpecWarnings(volume.ephemeral?.volumeClaimTemplate?.spec, `${at}.ephemeral.volumeClaimTemplate.spec`),
     ]),
     ...listWarnings(spec, path),
-    ...warnedOf([
+    ...applicableWarnings([
       (spec.terminationGracePeriodSeconds ?? 0) < 0,
       `${path}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1`,
     ]),
@@ -116,7 +116,7 @@ function unschedulableWarnings(spec: PodSpec, path: string): readonly string[] {
   const { nodeName = '', schedulerName = 'default-scheduler', resourceClaims = [], schedulingGroup } = spec;
   if (nodeName !== '' || schedulerName !== 'default-scheduler') return [];
   const pending = "by Flotilla's scheduler; such pods stay Pending unless another scheduler places them";
-  return warnedOf(
+  return applicableWarnings(
     [resourceClaims.length > 0, `${path}.resourceClaims: dynamic resource allocation is not supported ${pending}`],
     [schedulingGroup !== undefined, `${path}.schedulingGroup: PodGroups are not supported ${pending}`],
   );
@@ -134,12 +134,12 @@ function listWarnings({ hostAliases, imagePullSecrets, dnsConfig }: PodSpec, pat
   const repeatedNames = repeated(imagePullSecrets, ({ name = '' }) => name);
   return [
     ...each(hostAliases, `${path}.hostAliases`, ({ ip }, at, index) => [
-      ...warnedOf([repeatedIps.has(index), `${at}.ip: duplicate ip "${ip}"`]),
+      ...applicableWarnings([repeatedIps.has(index), `${at}.ip: duplicate ip "${ip}"`]),
       ...ipWarnings(`${at}.ip`, ip),
     ]),
     ...each(dnsConfig?.nameservers, `${path}.dnsConfig.nameservers`, (ip, at) => ipWarnings(at, ip)),
     ...each(imagePullSecrets, `${path}.imagePullSecrets`, ({ name = '' }, at, index) =>
-      warnedOf(
+      applicableWarnings(
         [repeatedNames.has(index), `${at}.name: duplicate name ${JSON.stringify(name)}`],
         [name === '', `${at}.name: invalid empty name ""`],
       ),

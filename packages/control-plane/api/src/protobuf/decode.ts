@@ -6,7 +6,7 @@
  * memory grow with the size of the body, up to `protobufMaxFields`.
  */
 import { scalarZeros } from '../schema/scalar.ts';
-import { type FieldType, type Message, type MessageField, layoutOf, objectMessage } from './message.ts';
+import { type FieldType, type Message, type MessageField, messageLayout, objectMessage } from './message.ts';
 import { type LeafType, leaves } from './leaves.ts';
 import { WireFormatError, WireReader, wireTypes } from './wire-reader.ts';
 
@@ -68,7 +68,7 @@ interface Place {
 function readMessage(message: Message, end: number, { reader, depth }: Place, json: Json): void {
   if (depth > maxDepth) throw new WireFormatError('exceeded max depth');
   const inner = { reader, depth: depth + 1 };
-  const { byNumber } = layoutOf(message);
+  const { byNumber } = messageLayout(message);
   for (let number = reader.next(end); number !== 0; number = reader.next(end)) {
     const field = byNumber.get(number);
     // It may belong to a later version than that of the facts.

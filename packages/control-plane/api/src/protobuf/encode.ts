@@ -4,7 +4,7 @@
  */
 import { magic } from './decode.ts';
 import { leaves } from './leaves.ts';
-import { type FieldType, type Message, type MessageField, layoutOf, objectMessage } from './message.ts';
+import { type FieldType, type Message, type MessageField, messageLayout, objectMessage } from './message.ts';
 import { wireTypes } from './wire-reader.ts';
 import { WireWriter } from './wire-writer.ts';
 
@@ -58,7 +58,7 @@ export function encodeWatchFrame(type: string, object: TypedObject): Buffer {
 }
 
 function writeMessage(writer: WireWriter, message: Message, json: Json): void {
-  const { fields } = layoutOf(message);
+  const { fields } = messageLayout(message);
   for (let index = fields.length - 1; index >= 0; index--) {
     const field = fields[index];
     if (field) writeField(writer, field, json);

@@ -1,5 +1,5 @@
 /** Leaves of objects in protobuf: how each type is read, and how it is written. Some that are one value in JSON are small messages here. */
-import { durationMs, messageOf as textOf } from '@flotilla/base';
+import { durationMs, errorMessageOf as textOf } from '@flotilla/base';
 import { parseJson } from '../schema/parse-json.ts';
 import type { ScalarType } from '../schema/schema.ts';
 import { goJson } from './go-json.ts';

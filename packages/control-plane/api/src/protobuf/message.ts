@@ -1,5 +1,5 @@
 /** The protobuf messages of Kubernetes' structs, made from the facts when they are first used. */
-import { hasStruct, sections, structFacts, structNameOf } from '../schema/facts.ts';
+import { hasStruct, sections, structFacts, splitStructName } from '../schema/facts.ts';
 import type { LeafType } from './leaves.ts';
 import { type Union, type WrittenField, schemaType, unionsOfSchema } from './unions.ts';
 
@@ -18,7 +18,7 @@ export interface MessageField {
 
 export type FieldType = LeafType | Message;
 
-/** Its fields are made when `layoutOf` is first asked for them. */
+/** Its fields are made when `messageLayout` is first asked for them. */
 export interface Message {
   readonly type: string;
   /** For a message that is one of several values in JSON. */
@@ -42,7 +42,7 @@ function messageOf(type: string): Message {
   return made;
 }
 
-export function layoutOf(message: Message): Layout {
+export function messageLayout(message: Message): Layout {
   if (message.layout) return message.layout;
   const fields = message.union?.fields.map(messageField) ?? fieldsOf(message.type);
   message.layout = { fields, byNumber: new Map(fields.map((field) => [field.number, field])) };
@@ -50,7 +50,7 @@ export function layoutOf(message: Message): Layout {
 }
 
 function fieldsOf(type: string): readonly MessageField[] {
-  const written = structFacts(structNameOf(type)).fields.filter(({ number }) => number > 0);
+  const written = structFacts(splitStructName(type)).fields.filter(({ number }) => number > 0);
   const fields = written.map(messageField).sort((a, b) => a.number - b.number);
   return type === schemaType ? fields.map(withUnion) : fields;
 }
@@ -101,5 +101,5 @@ export function objectMessage(apiVersion: string, kind: string): Message | undef
   const section = [own, isShared && 'meta/v1'].find((one) => one && hasStruct({ section: one, name: kind }));
   if (!section) return undefined;
   const message = messageOf(`${section}.${kind}`);
-  return layoutOf(message).fields.length > 0 ? message : undefined;
+  return messageLayout(message).fields.length > 0 ? message : undefined;
 }

@@ -2,7 +2,7 @@
  * The usage that quotas count for an object. Each object counts as one, `count/deployments.apps`, and some under older names too. For pods,
  * services and claims, quotas also count the amounts that they request.
  */
-import { type Amounts, amountsOf, combined, larger, resourceListOf } from '../amounts.ts';
+import { type Amounts, parseAmounts, combined, larger, toResourceList } from '../amounts.ts';
 import type { Container, KubeObject, PersistentVolumeClaim, Pod, PodSpec, ResourceList, Service } from '../object.ts';
 import { isBatchResource } from '../pod/qos.ts';
 import { isFinished } from '../pod/lifecycle.ts';
@@ -76,12 +76,12 @@ function ofPod(pod: Pod, nowMs: number): Iterable<readonly [string, Quantity]> {
   const endsMs = deletionTimestamp === undefined ? Infinity : Date.parse(deletionTimestamp);
   if (isFinished(pod) || endsMs + deletionGracePeriodSeconds * 1_000 < nowMs) return [];
   const spec = specInUse(pod);
-  const requested = [...amountsOf(podResources(spec, 'requests'))].flatMap(([name, amount]) => {
+  const requested = [...parseAmounts(podResources(spec, 'requests'))].flatMap(([name, amount]) => {
     const full = [`requests.${name}`, amount] as const;
     // Devices have the long name alone.
     return isExtended(name) ? [full] : [[name, amount] as const, full];
   });
-  const limits = [...amountsOf(podResources(spec, 'limits'))].filter(([name]) => computed.includes(name));
+  const limits = [...parseAmounts(podResources(spec, 'limits'))].filter(([name]) => computed.includes(name));
   return [['pods', one], ...requested, ...limits.map(([name, amount]) => [`limits.${name}`, amount] as const)];
 }
 
@@ -93,7 +93,7 @@ function specInUse({ spec, status }: Pod): PodSpec {
     const held = reported.get(container.name);
     if (!held) return container;
     const most = (side: 'requests' | 'limits'): ResourceList =>
-      resourceListOf(combined(amountsOf(container.resources?.[side]), amountsOf(held[side]), larger));
+      toResourceList(combined(parseAmounts(container.resources?.[side]), parseAmounts(held[side]), larger));
     return { ...container, resources: { requests: most('requests'), limits: most('limits') } };
   };
   return { ...spec, containers: spec.containers.map(inUse), initContainers: (spec.initContainers ?? []).map(inUse) };

@@ -1,6 +1,11 @@
 /** Node selectors: terms are alternatives, and a term's expressions must all hold. A term without any selects nothing. */
 import type { Node, NodeSelector, NodeSelectorTerm, PodSpec } from '../object.ts';
-import { type LabelRequirements, matchesLabels, requirementOf, requirementsOfMap } from '../selector/label-selector.ts';
+import {
+  type LabelRequirements,
+  matchesLabels,
+  compileRequirement,
+  requirementsOfMap,
+} from '../selector/label-selector.ts';
 
 /** One term, compiled. */
 interface Term {
@@ -19,7 +24,7 @@ export function termMatcher(term: NodeSelectorTerm): NodeMatcher {
 }
 
 function compile({ matchExpressions = [], matchFields = [] }: NodeSelectorTerm): Term {
-  return { labels: matchExpressions.map(requirementOf), fields: matchFields.map(requirementOf) };
+  return { labels: matchExpressions.map(compileRequirement), fields: matchFields.map(compileRequirement) };
 }
 
 export function selectorMatcher({ nodeSelectorTerms }: NodeSelector): NodeMatcher {

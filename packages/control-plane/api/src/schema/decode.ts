@@ -9,7 +9,7 @@
  */
 import { type OperatingError, isRecord } from '@flotilla/base';
 import { shownPath, strictProblemsMax } from './duplicate-keys.ts';
-import { goTypes, jsonTypeOf, scalarDecoders, scalarZeros, undecodable } from './scalar.ts';
+import { goTypes, goJsonTypeName, scalarDecoders, scalarZeros, undecodable } from './scalar.ts';
 import type { Field, Model, Schema } from './schema.ts';
 
 export interface Decoded<T> {
@@ -57,7 +57,7 @@ function wrongType(schema: Schema, value: unknown, { steps, models }: Walk): Ope
   const model = models.at(-1);
   const where = model ? `Go struct field ${shortName(model)}.${pathText(steps, { indexes: false })}` : 'Go value';
   return undecodable(
-    `json: cannot unmarshal ${jsonTypeOf(value, schema.type)} into ${where} of type ${goType(schema)}`,
+    `json: cannot unmarshal ${goJsonTypeName(value, schema.type)} into ${where} of type ${goType(schema)}`,
   );
 }
 

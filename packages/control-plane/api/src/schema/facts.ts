@@ -42,7 +42,7 @@ export function publishedName({ section, name }: StructName): string {
 }
 
 /** `core/v1.Pod` in two parts. */
-export function structNameOf(type: string): StructName {
+export function splitStructName(type: string): StructName {
   const dot = type.indexOf('.');
   return { section: type.slice(0, dot), name: type.slice(dot + 1) };
 }

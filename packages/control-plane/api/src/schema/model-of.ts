@@ -3,7 +3,7 @@
  * read: a process pays for what it uses.
  */
 import type { Sections } from '../../gen/types/index.d.ts';
-import { type FieldFacts, type StructName, publishedName, structFacts, structNameOf } from './facts.ts';
+import { type FieldFacts, type StructName, publishedName, structFacts, splitStructName } from './facts.ts';
 import { emptyValue } from './decode.ts';
 import type { Field, Model, PublishedSchema, ScalarType, Schema } from './schema.ts';
 
@@ -12,8 +12,8 @@ type Fields = Readonly<Record<string, Field>>;
 const claimTemplates = new Set(['PersistentVolumeClaimTemplate', 'ResourceClaimTemplateSpec']);
 const models = new Map<string, Model>();
 
-/** The model of a struct in `facts/`, e.g. `modelOf('apps/v1', 'Deployment')`. Memoized. */
-export function modelOf<S extends keyof Sections, N extends keyof Sections[S] & string>(
+/** The model of a struct in `facts/`, e.g. `loadModel('apps/v1', 'Deployment')`. Memoized. */
+export function loadModel<S extends keyof Sections, N extends keyof Sections[S] & string>(
   section: S,
   name: N,
 ): Model<Sections[S][N]> {
@@ -67,7 +67,7 @@ const structs = new Set(['model', 'time', 'microTime', 'intOrString', 'quantity'
 
 function fieldOf(facts: FieldFacts, { isObject }: { readonly isObject: boolean }): Fields {
   const { name, type, required, filled, isPointer, isOmittable, isOmittableStruct, merging, initial } = facts;
-  if (name === '') return structModel(structNameOf(type)).fields;
+  if (name === '') return structModel(splitStructName(type)).fields;
   const schema = isObject && type === 'meta/v1.ObjectMeta' ? namedMeta : schemaOf(type);
   const isStruct = !isPointer && structs.has(schema.type);
   const isWritten = !isOmittable || (isStruct && !isOmittableStruct);
@@ -84,10 +84,10 @@ function schemaOf(type: string): Schema {
   if (type.startsWith('[]') || type.startsWith('<>')) return { type: 'list', items: schemaOf(inner) };
   if (type.startsWith('{}')) return { type: 'map', values: schemaOf(inner) };
   // Types other than structs are named by words of the table of facts.
-  return type.includes('.') ? structModel(structNameOf(type)) : { type: type as ScalarType };
+  return type.includes('.') ? structModel(splitStructName(type)) : { type: type as ScalarType };
 }
 
-const objectMeta = modelOf('meta/v1', 'ObjectMeta');
+const objectMeta = loadModel('meta/v1', 'ObjectMeta');
 
 /** Like the metadata of a template, but it always has a name, which may be empty. */
 const namedMeta = lazyModel(objectMeta.name, () => {

@@ -12,7 +12,7 @@ export function undecodable(text: string): OperatingError {
 }
 
 /** Go's name of the JSON type it met. A number that is only of the wrong size or has a fraction is told. */
-export function jsonTypeOf(value: unknown, wanted: string): string {
+export function goJsonTypeName(value: unknown, wanted: string): string {
   if (Array.isArray(value)) return 'array';
   if (typeof value === 'number') return wanted.startsWith('int') ? `number ${value}` : 'number';
   if (typeof value === 'boolean') return 'bool';

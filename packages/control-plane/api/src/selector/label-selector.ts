@@ -3,7 +3,7 @@
  * must all hold. The empty list selects everything. The grammar and the texts are those of apimachinery `labels`.
  */
 import type { LabelSelector, StringMap } from '../object.ts';
-import { entryOf } from '../object-rules.ts';
+import { getOwnEntry } from '../object-rules.ts';
 
 export type LabelOperator = 'in' | 'notin' | 'exists' | 'missing' | 'greater' | 'less';
 
@@ -66,20 +66,20 @@ export function requirementsOfMap(labels: StringMap | undefined): LabelRequireme
 }
 
 /** One expression of a LabelSelector or of a node selector term. An invalid operator selects nothing. */
-export function requirementOf(expression: {
+export function compileRequirement(expression: {
   readonly key: string;
   readonly operator: string;
   readonly values?: readonly string[] | undefined;
 }): LabelRequirement {
-  const operator = entryOf(objectOperators, expression.operator);
+  const operator = getOwnEntry(objectOperators, expression.operator);
   if (operator === undefined) return { key: expression.key, operator: 'in', values: new Set() };
   return { key: expression.key, operator, values: new Set(expression.values) };
 }
 
 /** Compiles a LabelSelector: an absent one selects nothing, an empty one everything. */
-export function requirementsOf(selector: LabelSelector | undefined): LabelRequirements {
+export function compileLabelSelector(selector: LabelSelector | undefined): LabelRequirements {
   if (selector === undefined) return nothing;
-  return [...requirementsOfMap(selector.matchLabels), ...(selector.matchExpressions ?? []).map(requirementOf)];
+  return [...requirementsOfMap(selector.matchLabels), ...(selector.matchExpressions ?? []).map(compileRequirement)];
 }
 
 function requirementText({ key, operator, values }: LabelRequirement): string {

@@ -1,5 +1,5 @@
 /** The query-string form of label selectors: `app=web,tier in (a,b),env!=dev,x notin (y),partition,!legacy,size>3`. */
-import { entryOf } from '../object-rules.ts';
+import { getOwnEntry } from '../object-rules.ts';
 import { labelValueProblems, qualifiedNameProblems } from '../validation/names.ts';
 import { badRequest } from '../status.ts';
 import { fieldErrorText, invalid } from '../field-error.ts';
@@ -72,7 +72,7 @@ function requirement(tokens: Tokens): LabelRequirement {
   const next = tokens.peek();
   if (negated || next === undefined || next === ',')
     return { key, operator: negated ? 'missing' : 'exists', values: new Set() };
-  const operator = entryOf(binaryOperators, next);
+  const operator = getOwnEntry(binaryOperators, next);
   if (operator === undefined) throw unexpected(next, expectedOperators);
   tokens.take();
   return { key, operator, values: valuesOf(next, tokens) };

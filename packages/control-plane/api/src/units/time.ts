@@ -19,6 +19,6 @@ export function microTimestamp(wallMs: number): string {
 }
 
 /** The date: `2026-01-02`. @param wallMs milliseconds since the epoch. */
-export function dayOf(wallMs: number): string {
+export function formatDate(wallMs: number): string {
   return new Date(wallMs).toISOString().slice(0, 10);
 }

@@ -1,7 +1,7 @@
 /** The checks that many kinds share; each returns the errors of one field. */
 import type { IntOrString } from '../object.ts';
 import { type FieldError, collect, invalid, missing, notSupported } from '../field-error.ts';
-import { percentOf } from '../int-or-percent.ts';
+import { parsePercent } from '../int-or-percent.ts';
 import { invalidAll } from './metadata.ts';
 import { dnsSubdomainProblems, portNameProblems, portNumberProblems } from './names.ts';
 
@@ -27,21 +27,25 @@ export function within(
 }
 
 /** The value must be there and be one of `supported`, which stand in the order in which the error lists them. */
-export function oneOf(field: string, value: string | undefined, supported: readonly string[]): readonly FieldError[] {
-  if (value === undefined || value === '') return [missing(field)];
-  return supported.includes(value) ? [] : [notSupported(field, value, supported)];
-}
-
-/** As `oneOf`, for a field that may be left out. */
-export function optionalOneOf(
+export function requireOneOf(
   field: string,
   value: string | undefined,
   supported: readonly string[],
 ): readonly FieldError[] {
-  return value === undefined ? [] : oneOf(field, value, supported);
+  if (value === undefined || value === '') return [missing(field)];
+  return supported.includes(value) ? [] : [notSupported(field, value, supported)];
 }
 
-/** As `optionalOneOf`, but an empty text counts as a wrong value. */
+/** As `requireOneOf`, for a field that may be left out. */
+export function allowOneOf(
+  field: string,
+  value: string | undefined,
+  supported: readonly string[],
+): readonly FieldError[] {
+  return value === undefined ? [] : requireOneOf(field, value, supported);
+}
+
+/** As `allowOneOf`, but an empty text counts as a wrong value. */
 export function knownValue(
   field: string,
   value: string | undefined,
@@ -92,11 +96,11 @@ const percentText =
 /** A count that is not negative, or a percentage. */
 export function countOrPercent(field: string, value: IntOrString): readonly FieldError[] {
   if (typeof value === 'number') return nonNegative(field, value);
-  return percentOf(value) === undefined ? [invalid(field, value, percentText)] : [];
+  return parsePercent(value) === undefined ? [invalid(field, value, percentText)] : [];
 }
 
 export function atMostAll(field: string, value: IntOrString): readonly FieldError[] {
-  return (percentOf(value) ?? 0) > 100 ? [invalid(field, value, 'must not be greater than 100%')] : [];
+  return (parsePercent(value) ?? 0) > 100 ? [invalid(field, value, 'must not be greater than 100%')] : [];
 }
 
 const pathFormat = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";

@@ -1,6 +1,6 @@
 /** Warnings that several kinds share: an object is accepted, but will hardly do what its writer thinks. The texts are Kubernetes' own. */
 import type { KubeObject, NodeSelector, ResourceList } from '../object.ts';
-import { entryOf } from '../object-rules.ts';
+import { getOwnEntry } from '../object-rules.ts';
 import { parseQuantity } from '../units/quantity.ts';
 import { each } from './checks.ts';
 import { dnsLabelProblems } from './names.ts';
@@ -17,24 +17,24 @@ const deprecatedNodeLabels: Readonly<Record<string, string>> = {
 };
 
 /** The texts whose conditions hold. */
-export function warnedOf(...cases: readonly (readonly [holds: boolean, text: string])[]): readonly string[] {
+export function applicableWarnings(...cases: readonly (readonly [holds: boolean, text: string])[]): readonly string[] {
   return cases.filter(([holds]) => holds).map(([, text]) => text);
 }
 
 export function hasAnnotation({ metadata }: KubeObject, key: string): boolean {
-  return entryOf(metadata.annotations, key) !== undefined;
+  return getOwnEntry(metadata.annotations, key) !== undefined;
 }
 
 /** For a field whose value is the key of a node's label. */
 export function nodeLabelWarnings(field: string, key: string): readonly string[] {
-  const advice = entryOf(deprecatedNodeLabels, key);
+  const advice = getOwnEntry(deprecatedNodeLabels, key);
   return advice === undefined ? [] : [`${field}: ${key} is ${advice}`];
 }
 
 /** For a map of labels that a node must have. */
 export function nodeLabelsWarnings(path: string, labels: Readonly<Record<string, string>> = {}): readonly string[] {
   return Object.keys(labels).flatMap((key) => {
-    const advice = entryOf(deprecatedNodeLabels, key);
+    const advice = getOwnEntry(deprecatedNodeLabels, key);
     return advice === undefined ? [] : [`${path}[${key}]: ${advice}`];
   });
 }

@@ -4,7 +4,7 @@
  */
 import type { PersistentVolume, PersistentVolumeClaim } from '../object.ts';
 import { quantityUnits } from '../units/quantity.ts';
-import { matchesLabels, requirementsOf } from '../selector/label-selector.ts';
+import { matchesLabels, compileLabelSelector } from '../selector/label-selector.ts';
 
 /** The annotation of a claim whose two-way binding is complete. */
 export const bindCompletedAnnotation = 'pv.kubernetes.io/bind-completed';
@@ -14,7 +14,7 @@ export const selectedNodeAnnotation = 'volume.kubernetes.io/selected-node';
 export const boundByControllerAnnotation = 'pv.kubernetes.io/bound-by-controller';
 
 /** The StorageClass name of a claim or a volume; empty for none. */
-export function storageClassOf({ metadata, spec }: PersistentVolumeClaim | PersistentVolume): string {
+export function storageClassNameOf({ metadata, spec }: PersistentVolumeClaim | PersistentVolume): string {
   return metadata.annotations?.['volume.beta.kubernetes.io/storage-class'] ?? spec.storageClassName ?? '';
 }
 
@@ -41,7 +41,7 @@ export function volumeMismatch(volume: PersistentVolume, claim: PersistentVolume
   if ((spec.volumeMode ?? 'Filesystem') !== volumeMode) return 'incompatible volumeMode';
   // A reserved volume was chosen for this claim, so its class and access modes don't matter.
   if (isReservedFor(volume, claim)) return undefined;
-  if (storageClassOf(volume) !== storageClassOf(claim)) return 'storageClassName does not match';
+  if (storageClassNameOf(volume) !== storageClassNameOf(claim)) return 'storageClassName does not match';
   if ((spec.volumeAttributesClassName ?? '') !== volumeAttributesClassName)
     return 'volumeAttributesClassName does not match';
   const offered = new Set(spec.accessModes);
@@ -53,7 +53,7 @@ function canServe(volume: PersistentVolume, claim: PersistentVolumeClaim): boole
   const isOffered = (): boolean =>
     volume.spec.claimRef === undefined &&
     volume.status?.phase === 'Available' &&
-    (selector === undefined || matchesLabels(requirementsOf(selector), volume.metadata.labels));
+    (selector === undefined || matchesLabels(compileLabelSelector(selector), volume.metadata.labels));
   return (isReservedFor(volume, claim) || isOffered()) && volumeMismatch(volume, claim) === undefined;
 }
 

@@ -1,7 +1,7 @@
 /** Computes the object that a request wants: the body itself, or the result of a patch or an applied configuration. */
 import { isRecord } from '@flotilla/base';
 import { applyInSteps } from '../apply/managed-fields.ts';
-import { rootOf } from '../apply/shape.ts';
+import { rootPlace } from '../apply/shape.ts';
 import { typedProblem } from '../apply/typed-errors.ts';
 import { decodeBody, decodeObject } from '../decode-body.ts';
 import { forbidden, missing } from '../field-error.ts';
@@ -12,11 +12,11 @@ import type { Decoded } from '../schema/decode.ts';
 import { badRequest, invalidObject, notFound } from '../status.ts';
 import { type Steps, noSteps } from '../steps.ts';
 import { checkManyEmptyItems } from './empty-items.ts';
-import { isApply, resetFieldsOf, writerOf } from './managed-fields-after.ts';
+import { isApply, fieldsResetByEndpoint, requestWriter } from './managed-fields-after.ts';
 import { addressed, checkManyLabels } from './metadata.ts';
 import type { WriteDependencies, WriteRequest } from './object-write.ts';
 import type { ServedPart } from './served-part.ts';
-import { resourceOf } from './target.ts';
+import { groupResourceOf } from './target.ts';
 
 /** Computes the wanted object, in the caller's version and at the place that its URL names. */
 export type Desired = (stored: KubeObject | undefined) => Steps<KubeObject>;
@@ -39,7 +39,7 @@ function desiredByPatch(request: WriteRequest, { type, view, draft = view }: Ser
   if (force) throw invalidOptions([forbidden('force', 'may not be specified for non-apply patch')]);
   const screen = body.length > largeBodyLength ? (patch: unknown): void => checkManyLabels(patch, target) : undefined;
   return function* (stored) {
-    if (!stored) throw notFound(resourceOf(target), target.name);
+    if (!stored) throw notFound(groupResourceOf(target), target.name);
     const patched = yield* patchInSteps({ type, current: draft(stored), contentType, body, fieldValidation, screen });
     yield;
     return addressed(named(accepted(patched, request), request), target);
@@ -77,7 +77,7 @@ function desiredByApply(
   const given = isRecord(fields) && isRecord(fields['metadata']) ? fields['metadata'] : {};
   if (given['managedFields']) throw badRequest('metadata.managedFields must be nil');
   const version = 'resourceVersion' in given ? (object.metadata.resourceVersion ?? '') : undefined;
-  const problem = typedProblem(rootOf(type), fields, { allowDuplicates: false });
+  const problem = typedProblem(rootPlace(type), fields, { allowDuplicates: false });
   if (problem !== undefined) {
     if (!isRecord(fields) || fields['apiVersion'] === undefined) {
       throw badRequest(
@@ -90,10 +90,10 @@ function desiredByApply(
     throw badRequest(`failed to create typed patch object (${what}): ${problem}`);
   }
   if (request.subresource === '') checkManyEmptyItems(object, body, target);
-  const writer = writerOf(request, clock.wallMs());
+  const writer = requestWriter(request, clock.wallMs());
   const { kind } = target;
   const apply = (live: KubeObject | undefined, wanted: unknown): Steps<KubeObject> =>
-    applyInSteps({ kind, live, writer, resetFields: resetFieldsOf(request) }, { fields: wanted, force });
+    applyInSteps({ kind, live, writer, resetFields: fieldsResetByEndpoint(request) }, { fields: wanted, force });
   function* resultOn(stored: KubeObject | undefined): Steps<KubeObject> {
     if (!stored || !appliedFields) return yield* apply(stored && view(stored), fields);
     // Managers own fields of the whole object, so a Scale is applied there.

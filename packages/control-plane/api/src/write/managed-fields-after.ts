@@ -1,7 +1,7 @@
 /** Computes the managers of fields after a write. */
 import { managersOfWrite, trackInSteps } from '../apply/managed-fields.ts';
 import type { Writer } from '../apply/managers.ts';
-import { rootOf } from '../apply/shape.ts';
+import { rootPlace } from '../apply/shape.ts';
 import { typedProblem } from '../apply/typed-errors.ts';
 import type { KubeObject, Scale } from '../object.ts';
 import { applyPatchType } from '../patch/patch-object.ts';
@@ -15,14 +15,14 @@ export function isApply({ operation, contentType }: Pick<WriteRequest, 'operatio
   return operation === 'patch' && contentType.split(';')[0]?.trim() === applyPatchType;
 }
 
-export function writerOf(request: WriteRequest, nowMs: number): Writer {
+export function requestWriter(request: WriteRequest, nowMs: number): Writer {
   const { fieldManager: name, target, subresource } = request;
   const operation = isApply(request) ? 'Apply' : 'Update';
   return { name, operation, apiVersion: target.kind.apiVersion, subresource, time: timestamp(nowMs) };
 }
 
 /** Returns the fields that a write to an endpoint can't change. */
-export function resetFieldsOf({ target, subresource }: WriteRequest): readonly (readonly string[])[] {
+export function fieldsResetByEndpoint({ target, subresource }: WriteRequest): readonly (readonly string[])[] {
   const { subresources, strategy } = target.kind.resource;
   const rules = subresources.find(({ name }) => name === subresource)?.part?.rules;
   if (typeof rules === 'object') return rules.keeps ?? [];
@@ -59,12 +59,12 @@ export function* managedFieldsAfter(
   // An object that was stored without managers gets some when it is first applied.
   if (live && managers.length === 0) return undefined;
   // An object whose values don't have the types of its schema can't give its fields to owners. Built-in kinds always have them.
-  const place = rootOf(kind);
+  const place = rootPlace(kind);
   const isUntyped = (one: KubeObject | undefined): boolean =>
     kind.conversion !== undefined && typedProblem(place, one, { allowDuplicates: true }) !== undefined;
   if (isUntyped(object) || isUntyped(live)) return live?.metadata.managedFields;
   yield;
-  const write = { kind, live, writer: writerOf(request, nowMs), resetFields: resetFieldsOf(request) };
+  const write = { kind, live, writer: requestWriter(request, nowMs), resetFields: fieldsResetByEndpoint(request) };
   try {
     const { managedFields } = (yield* trackInSteps(write, kind.fromStored(object), managers)).metadata;
     // A Scale leaves out 0 replicas, so Kubernetes sees the field removed: the next apply scales up again without a conflict.

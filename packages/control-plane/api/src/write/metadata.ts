@@ -7,7 +7,7 @@ import type { Part } from '../resource.ts';
 import { badRequest, conflict, invalidObject } from '../status.ts';
 import { repeated } from '../validation/checks.ts';
 import { validateLabels } from '../validation/metadata.ts';
-import { type Target, resourceOf } from './target.ts';
+import { type Target, groupResourceOf } from './target.ts';
 
 /** A random UUID (version 4, RFC 9562). */
 export function newUid(randomness: Randomness): string {
@@ -115,7 +115,7 @@ export interface ObjectPreconditions {
 export function checkPreconditions(preconditions: ObjectPreconditions, { metadata }: KubeObject, target: Target): void {
   const { uid, resourceVersion } = preconditions;
   const refuse = (detail: string): never => {
-    throw conflict(resourceOf(target), target.name, detail);
+    throw conflict(groupResourceOf(target), target.name, detail);
   };
   if (uid !== undefined && uid !== '' && uid !== metadata.uid) {
     refuse(`Precondition failed: UID in precondition: ${uid}, UID in object meta: ${metadata.uid}`);
@@ -131,9 +131,9 @@ export function checkPreconditions(preconditions: ObjectPreconditions, { metadat
 export function checkVersion(sent: KubeObject, stored: KubeObject, target: Target, part: Part): void {
   const { resourceVersion = '' } = sent.metadata;
   if (resourceVersion === stored.metadata.resourceVersion) return;
-  if (resourceVersion !== '' && resourceVersion !== '0') throw conflict(resourceOf(target), target.name);
+  if (resourceVersion !== '' && resourceVersion !== '0') throw conflict(groupResourceOf(target), target.name);
   if (!(part.allowUnconditionalUpdate ?? target.kind.resource.strategy.allowUnconditionalUpdate)) {
-    const { group, resource } = resourceOf(target);
+    const { group, resource } = groupResourceOf(target);
     const error = invalid('metadata.resourceVersion', 0, 'must be specified for an update');
     // Kubernetes names the resource here, not the kind.
     throw invalidObject({ group, kind: resource }, target.name, [error]);

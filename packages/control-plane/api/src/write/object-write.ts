@@ -25,7 +25,7 @@ import { type Desired, desiredBy } from './desired.ts';
 import { isApply, managedFieldsAfter } from './managed-fields-after.ts';
 import { checkPreconditions, checkVersion, keptMetadata, newMetadata, newUid, withDistinctOwners } from './metadata.ts';
 import { type ServedPart, servedPart } from './served-part.ts';
-import { type Target, resourceOf } from './target.ts';
+import { type Target, groupResourceOf } from './target.ts';
 import { isFromTemplate, sharedByTemplate } from './templates.ts';
 
 export interface WriteRequest {
@@ -85,7 +85,7 @@ export interface WriteDependencies {
 export function objectWrite(request: WriteRequest, dependencies: WriteDependencies): ObjectWrite {
   const { target, operation, subresource } = request;
   const part = servedPart(target.kind, subresource);
-  if (!part) throw methodNotAllowed(resourceOf(target), operation);
+  if (!part) throw methodNotAllowed(groupResourceOf(target), operation);
   const { view } = part;
   if (operation !== 'create' || subresource !== '') {
     const halves = replacement(request, part, desiredBy(request, part, dependencies), dependencies);
@@ -161,7 +161,7 @@ function creation(
 
   return {
     *propose(stored) {
-      if (stored) throw alreadyExists(resourceOf(target), stored.metadata.name);
+      if (stored) throw alreadyExists(groupResourceOf(target), stored.metadata.name);
       const object = yield* anonymous();
       yield;
       const { name: given, generateName = '' } = object.metadata;
@@ -202,7 +202,7 @@ function replacement(
     return yield* anonymousObject(request, withoutVersion(target, sent), dependencies);
   }
   const created = (): Halves => {
-    if (!mayCreate) throw notFound(resourceOf(target), target.name);
+    if (!mayCreate) throw notFound(groupResourceOf(target), target.name);
     return (halves ??= creation(request, anonymous, dependencies));
   };
 
@@ -290,7 +290,7 @@ function withoutVersion(target: Target, sent: KubeObject): KubeObject {
   if (!/^\d*$/u.test(resourceVersion)) throw badRequest(`invalid resourceVersion ${JSON.stringify(resourceVersion)}`);
   if (uid === '') return { ...sent, metadata };
   const detail = `Precondition failed: UID in precondition: ${uid}, UID in object meta: `;
-  throw conflict(resourceOf(target), target.name, detail);
+  throw conflict(groupResourceOf(target), target.name, detail);
 }
 
 function withDefaults(request: WriteRequest, object: KubeObject, clock: Clock): KubeObject {

@@ -2,8 +2,8 @@
 import { ageColumn, integer, nameColumn } from '../columns.ts';
 import type { KubeObject, LabelSelector, ReplicationController, Scale } from '../object.ts';
 import type { Part, Subresource } from '../resource.ts';
-import { modelOf } from '../schema/model-of.ts';
-import { labelSelectorText, requirementsOf } from '../selector/label-selector.ts';
+import { loadModel } from '../schema/model-of.ts';
+import { labelSelectorText, compileLabelSelector } from '../selector/label-selector.ts';
 
 /** The fields that Deployments and ReplicaSets share. */
 type Scalable = KubeObject & {
@@ -24,7 +24,7 @@ function scaleOf(object: KubeObject): Scale {
     kind: 'Scale',
     metadata: { name, namespace, uid, resourceVersion, creationTimestamp },
     spec: { replicas: spec.replicas ?? 0 },
-    status: { replicas: status?.replicas ?? 0, selector: labelSelectorText(requirementsOf(selector)) },
+    status: { replicas: status?.replicas ?? 0, selector: labelSelectorText(compileLabelSelector(selector)) },
   };
 }
 
@@ -52,7 +52,7 @@ export const scaleSubresource: Subresource = {
   name: 'scale',
   responseKind: { group: 'autoscaling', version: 'v1', kind: 'Scale' },
   verbs: ['get', 'patch', 'update'],
-  model: modelOf('autoscaling/v1', 'Scale'),
+  model: loadModel('autoscaling/v1', 'Scale'),
   columns: [
     nameColumn,
     integer<Scale>(

@@ -11,6 +11,6 @@ export interface Target {
 }
 
 /** The group and resource, as error messages name them. */
-export function resourceOf({ kind }: Pick<Target, 'kind'>): GroupResource {
+export function groupResourceOf({ kind }: Pick<Target, 'kind'>): GroupResource {
   return { group: kind.group, resource: kind.plural };
 }

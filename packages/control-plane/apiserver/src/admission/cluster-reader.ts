@@ -7,7 +7,7 @@
  */
 import { ApiError, type Kind, type KubeObject, type Resource, type Target } from '@flotilla/api';
 import type { KindCache } from '../cache/kind-cache.ts';
-import { type Version, objectOf } from '../cache/version.ts';
+import { type Version, versionToObject } from '../cache/version.ts';
 import type { Freshness } from '../cache/freshness.ts';
 import { collectionPrefix, objectKey } from '../store/keys.ts';
 import type { ClusterReader } from './plugin.ts';
@@ -65,7 +65,7 @@ export function clusterReaders(
       const versions = look(await cacheFor(kind));
       readings?.push({ kind, look, versions });
       // The cache of a kind holds objects of that kind.
-      return versions.map((version) => objectOf(version) as T);
+      return versions.map((version) => versionToObject(version) as T);
     };
     return {
       async get<T extends KubeObject>(typed: Kind<T>, name: string, namespace = '') {

@@ -5,7 +5,7 @@
 import {
   type APIService,
   apiServices,
-  availabilityOf,
+  findAvailableCondition,
   deepEqual,
   endpointSlices,
   localAvailability,
@@ -17,18 +17,18 @@ import {
   type Randomness,
   type TaskGroup,
   createBackoff,
-  messageOf,
+  errorMessageOf,
   createTtlCache,
   sleep,
 } from '@flotilla/base';
-import { type Metrics, gaugeOf } from '@flotilla/base/metrics';
+import { type Metrics, buildGauge } from '@flotilla/base/metrics';
 import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
 import { type WriteAvailability, availabilityWriter } from './availability-writer.ts';
 import type { PublishedElsewhere } from './merged-openapi-v2.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 import { type AggregatedVersion, type ApiView, emptyView } from './api-view.ts';
-import { examine, rootOf } from './availability.ts';
+import { examine, groupVersionPath } from './availability.ts';
 import { type AggregationNetwork, type ServerAccess, serverAccess } from './server-access.ts';
 
 export interface AggregatedApi {
@@ -92,7 +92,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
       const one = followed.get(name);
       return { labels: { name }, value: one && !isAvailable(one) ? 1 : 0 };
     });
-    return [gaugeOf('aggregator_unavailable_apiservice', '1 if the APIService is unavailable.', samples)];
+    return [buildGauge('aggregator_unavailable_apiservice', '1 if the APIService is unavailable.', samples)];
   });
 
   const show = (priorities: ApiView['priorities']): void => {
@@ -161,12 +161,12 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
           const all = await network.reader.list(apiServices);
           take(all, context);
           announce();
-          const local = all.filter((api) => !api.spec.service && availabilityOf(api)?.reason !== 'Local');
+          const local = all.filter((api) => !api.spec.service && findAvailableCondition(api)?.reason !== 'Local');
           for (const api of local) await writeAvailability(api, localAvailability(undefined), context);
           await sleep(clock, listEveryMs, AbortSignal.any([signal, changed]));
         } catch (error) {
           if (signal.aborted) break;
-          logger.warn('failed to sync APIServices', { error: messageOf(error) });
+          logger.warn('failed to sync APIServices', { error: errorMessageOf(error) });
           await sleep(clock, retryMs, signal);
         }
       }
@@ -211,7 +211,7 @@ async function follow(examiner: Examiner, one: Followed, context: WriteContext):
       if (signal.aborted) break;
       logger.warn('failed to check the availability of an APIService', {
         apiService: one.api.metadata.name,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       });
       waitMs = backoff.nextMs();
     }
@@ -230,7 +230,7 @@ async function fetchOpenApiDocuments(
     if (!version.isCurrent) continue;
     const address = `${access.host}:${access.port}`;
     const server = servers.get(address) ?? { access, roots: [] };
-    server.roots.push(rootOf(version));
+    server.roots.push(groupVersionPath(version));
     servers.set(address, server);
   }
   const documents = [...servers.values()].map(async ({ access, roots }) => {
@@ -239,7 +239,7 @@ async function fetchOpenApiDocuments(
     } catch (error) {
       logger.warn('failed to fetch the OpenAPI spec of an APIService', {
         host: access.host,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       });
       return [];
     }
@@ -265,7 +265,7 @@ function describeApi(one: Followed): AggregatedApi {
 }
 
 function isAvailable({ api }: Followed): boolean {
-  return availabilityOf(api)?.status === 'True';
+  return findAvailableCondition(api)?.status === 'True';
 }
 
 function lists({ resources }: AggregatedVersion, asked: Parameters<AggregatedApi['lists']>[0]): boolean {

@@ -4,14 +4,14 @@ import {
   type APIServiceCondition,
   type Kind,
   apiServices,
-  availabilityOf,
+  findAvailableCondition,
   isConflict,
   isReason,
   timestamp,
 } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
-import { patchOf } from '../registry/own-writes.ts';
+import { buildMergePatchWrite } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 
@@ -35,7 +35,7 @@ export function availabilityWriter({ registry, clock, metrics }: WriterOptions):
     labels: ['name', 'reason'],
   });
   return async (api, verdict, context) => {
-    const known = availabilityOf(api);
+    const known = findAvailableCondition(api);
     const { status, reason, message } = verdict;
     if (known?.status === status && known.reason === reason && known.message === message) return;
     const lastTransitionTime = known?.status === status ? known.lastTransitionTime : timestamp(clock.wallMs());
@@ -44,7 +44,7 @@ export function availabilityWriter({ registry, clock, metrics }: WriterOptions):
     const target = { kind: apiServices as unknown as Kind, namespace: '', name: api.metadata.name };
     const change = { metadata: { uid: api.metadata.uid }, status: { conditions: [...others, condition] } };
     try {
-      await registry.write(patchOf(target, change, 'status'), context);
+      await registry.write(buildMergePatchWrite(target, change, 'status'), context);
       if (known?.status === 'True' && status !== 'True') outages.with(api.metadata.name, reason ?? '').add();
     } catch (error) {
       // The APIService was deleted or replaced meanwhile.

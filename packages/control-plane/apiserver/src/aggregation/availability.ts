@@ -7,7 +7,7 @@ import {
   endpointSlices,
   services,
 } from '@flotilla/api';
-import { isRecord, messageOf } from '@flotilla/base';
+import { isRecord, errorMessageOf } from '@flotilla/base';
 import type { AggregationNetwork, ServerAccess } from './server-access.ts';
 
 type Verdict = Pick<APIServiceCondition, 'status' | 'reason' | 'message'>;
@@ -27,7 +27,7 @@ const no = (reason: string, message: string): Findings => ({
 });
 
 /** The paths of a group version begin with it. */
-export function rootOf({ group = '', version = '' }: Pick<APIService['spec'], 'group' | 'version'>): string {
+export function groupVersionPath({ group = '', version = '' }: Pick<APIService['spec'], 'group' | 'version'>): string {
   return group === '' ? `/api/${version}` : `/apis/${group}/${version}`;
 }
 
@@ -66,14 +66,14 @@ async function missingPart(
 }
 
 async function answered(spec: APIService['spec'], access: ServerAccess): Promise<Findings> {
-  const path = rootOf(spec);
+  const path = groupVersionPath(spec);
   try {
     const resources = discoveredResources(await access.ask(path), spec);
     const verdict = { status: 'True', reason: 'Passed', message: 'all checks passed' };
     return { verdict, resources, openApiUrl: await openApiUrlOf(path, access) };
   } catch (error) {
     const url = `https://${access.host}:${access.port}${path}`;
-    return no('FailedDiscoveryCheck', `failing or missing response from ${url}: ${messageOf(error)}`);
+    return no('FailedDiscoveryCheck', `failing or missing response from ${url}: ${errorMessageOf(error)}`);
   }
 }
 

@@ -15,10 +15,10 @@ import {
   nodeMetrics,
   timestamp,
 } from '@flotilla/api';
-import { type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
 import { type Creating, createTogether } from '../registry/create-together.ts';
-import { patchOf } from '../registry/own-writes.ts';
+import { buildMergePatchWrite } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 import { ownPriority, registrationGroup } from './own-priorities.ts';
@@ -73,7 +73,7 @@ export async function keepOwnApiServices(options: OwnApiServicesOptions): Promis
       before = wanted;
     } catch (error) {
       if (signal.aborted) break;
-      logger.warn('failed to reconcile local APIServices', { error: messageOf(error) });
+      logger.warn('failed to reconcile local APIServices', { error: errorMessageOf(error) });
       waitMs = retryMs;
     }
     await sleep(clock, waitMs, AbortSignal.any(ends));
@@ -121,7 +121,7 @@ async function putRight(
   try {
     if (own) {
       if (!deepEqual(one.spec, own.spec))
-        await registry.write(patchOf(target, { metadata: { uid }, spec: own.spec }), context);
+        await registry.write(buildMergePatchWrite(target, { metadata: { uid }, spec: own.spec }), context);
       // Another server may learn of a new definition first. So delete only APIServices that this server has served
       // before.
     } else if (!before || before.has(name)) {

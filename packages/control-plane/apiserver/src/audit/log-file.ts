@@ -8,7 +8,7 @@ import { basename, dirname, extname, join } from 'node:path';
 import process from 'node:process';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { type Clock, type Logger, OperatingError, type Timer, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, type Timer, errorMessageOf } from '@flotilla/base';
 
 export interface AuditLogOptions {
   /** `-`: standard output, which is not rotated. */
@@ -39,7 +39,7 @@ export async function checkAuditLog({ path }: AuditLogOptions): Promise<void> {
   try {
     if (path !== '-') await (await openFile(path)).handle.close();
   } catch (error) {
-    throw new OperatingError('INVALID_OPTIONS', `cannot write the audit log: ${messageOf(error)}`, {
+    throw new OperatingError('INVALID_OPTIONS', `cannot write the audit log: ${errorMessageOf(error)}`, {
       cause: error,
     });
   }
@@ -57,7 +57,7 @@ export function openAuditLog(options: AuditLogOptions, { clock, logger }: { cloc
     timer?.cancel();
     timer = undefined;
     writing = writing.then(writeWaiting).catch((error: unknown) => {
-      logger.error('failed to write the audit log', { error: messageOf(error) });
+      logger.error('failed to write the audit log', { error: errorMessageOf(error) });
     });
     return writing;
   };

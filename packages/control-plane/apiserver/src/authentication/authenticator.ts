@@ -4,7 +4,7 @@
  * credentials is anonymous.
  */
 import { createHash } from 'node:crypto';
-import { type Clock, type Logger, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf } from '@flotilla/base';
 import { ApiError, unauthorized } from '@flotilla/api';
 import type { ClientCertificate } from '@flotilla/wire';
 import { decodeJwt } from 'jose';
@@ -83,7 +83,7 @@ export function createAuthenticator({
       return await authenticator(question);
     } catch (error) {
       if (error instanceof ApiError) throw error;
-      const why = messageOf(error);
+      const why = errorMessageOf(error);
       logger.warn('token authenticator failed', { error: why });
       return { type: 'rejected', why };
     }

@@ -4,7 +4,7 @@
  */
 import { timingSafeEqual } from 'node:crypto';
 import type { Clock } from '@flotilla/base';
-import { type Secret, bootstrapTokenOf, secrets } from '@flotilla/api';
+import { type Secret, parseBootstrapToken, secrets } from '@flotilla/api';
 import type { KnownObjects } from '../cache/known-objects.ts';
 import { type User, authenticated } from '../request/user.ts';
 import type { TokenAuthenticator } from './authenticator.ts';
@@ -38,7 +38,7 @@ export function bootstrapTokens(objects: KnownObjects, clock: Clock): TokenAuthe
 
 /** The token's user; undefined if the Secret does not validate the token. */
 function secretUser(secret: Secret, shown: ShownToken, nowMs: number): User | undefined {
-  const token = bootstrapTokenOf(secret);
+  const token = parseBootstrapToken(secret);
   if (!token || secret.metadata.deletionTimestamp !== undefined) return undefined;
   if (!isSame(token.secret, shown.secret) || token.id !== shown.id) return undefined;
   const { endMs, extraGroups, mayAuthenticate } = token;

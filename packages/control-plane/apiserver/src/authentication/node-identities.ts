@@ -24,7 +24,7 @@ import { publicKeyHash } from '@flotilla/base';
 import { type ClientCertificate, shownCertificate } from '@flotilla/wire';
 import type { KindCaches } from '../cache/kind-caches.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
-import { type Version, objectOf } from '../cache/version.ts';
+import { type Version, versionToObject } from '../cache/version.ts';
 import { type User, nodeNameOf } from '../request/user.ts';
 
 /** Refuses some of the valid certificates of nodes. */
@@ -135,7 +135,7 @@ function guardClients({ caches, objects, accepts, userOf }: ClientRules): NodeKe
 
 /** Calls `check` with the name of a node whose keys may have been revoked, or with undefined if any node's may. */
 function onRevocations(caches: KindCaches, check: (node: string | undefined) => void): void {
-  const metadataOf = (version: Version) => objectOf(version).metadata;
+  const metadataOf = (version: Version) => versionToObject(version).metadata;
   // Deferred until both caches have all changes of this turn.
   const later = (node: string | undefined): void => queueMicrotask(() => check(node));
   caches.of(nodes.resource).follow({

@@ -1,5 +1,5 @@
 /** Server tokens: `ID.SECRET`, backed by the Secret `server-token-ID` in kube-system. `rest/server-keys.ts` serves their users. */
-import { type Secret, secrets, serverTokenHash, serverTokenOf, serverTokens } from '@flotilla/api';
+import { type Secret, secrets, serverTokenHash, parseServerToken, serverTokens } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { KnownObjects } from '../cache/known-objects.ts';
 import { authenticated } from '../request/user.ts';
@@ -19,7 +19,7 @@ export function serverTokenUsers(objects: KnownObjects, clock: Clock): TokenAuth
     // Never from a stale cache: the token may just have been revoked.
     await objects.renew([secrets], signal);
     const secret = findServerToken(objects, id);
-    const known = secret && serverTokenOf(secret);
+    const known = secret && parseServerToken(secret);
     if (known?.hash !== serverTokenHash(token) || known.endMs <= clock.wallMs()) return undefined;
     return { type: 'known', user: authenticated(`flotilla:server-token:${id}`, [serverTokens.group]), audiences };
   };

@@ -6,12 +6,12 @@ import type { User } from '../request/user.ts';
 /** The spec as CEL expressions see it: every string field is present, even if empty. */
 export function wholeQuestion({ name: user, uid = '', groups, extra = {} }: User, attributes: Attributes): unknown {
   const who = { user, uid, groups, extra };
-  if (attributes.type === 'path') return { ...who, ...questionOf(attributes) };
+  if (attributes.type === 'path') return { ...who, ...toAccessReviewAttributes(attributes) };
   return { ...who, resourceAttributes: { ...namesIn(attributes), ...selectorsIn(attributes) } };
 }
 
 /** The resource or non-resource attributes of a SubjectAccessReview spec. */
-export function questionOf(attributes: Attributes): Readonly<Record<string, unknown>> {
+export function toAccessReviewAttributes(attributes: Attributes): Readonly<Record<string, unknown>> {
   if (attributes.type === 'resource') return { resourceAttributes: resourceQuestion(attributes) };
   return { nonResourceAttributes: { path: attributes.path, verb: attributes.verb } };
 }

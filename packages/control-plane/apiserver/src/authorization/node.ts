@@ -21,7 +21,7 @@ import {
 import { type ResourceAttributes, groupResource } from '../request/attributes.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
-import { objectOf } from '../cache/version.ts';
+import { versionToObject } from '../cache/version.ts';
 import { nodeNameOf } from '../request/user.ts';
 import { type AuthorizationMode, type Decision, unknown } from './authorizer.ts';
 import { type Rule, ruleAllows } from './rules.ts';
@@ -65,7 +65,7 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
 function nodeRelations(options: NodeModeOptions) {
   const { objects } = options;
   const podsOn = (node: string): readonly Pod[] =>
-    [...options.pods.onNode(node)].map((version) => objectOf(version) as Pod);
+    [...options.pods.onNode(node)].map((version) => versionToObject(version) as Pod);
   const named = (node: string, namespace: string, has: (names: NamedObjects, pod: Pod) => boolean): boolean =>
     podsOn(node).some((pod) => pod.metadata.namespace === namespace && has(namedObjects(pod), pod));
 

@@ -1,5 +1,5 @@
 /** The Webhook authorizer. By default it has no opinion if the webhook is unreachable. */
-import { type Logger, createTtlCache, messageOf } from '@flotilla/base';
+import { type Logger, createTtlCache, errorMessageOf } from '@flotilla/base';
 import { readAccessReview } from '@flotilla/api';
 import type { Program } from '@flotilla/cel';
 import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../egress/review-webhook.ts';
@@ -7,7 +7,7 @@ import type { Attributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 import { evaluated } from '../config/expressions.ts';
 import { type AuthorizationMode, type Decision, unknown } from './authorizer.ts';
-import { questionOf, wholeQuestion } from './access-review.ts';
+import { toAccessReviewAttributes, wholeQuestion } from './access-review.ts';
 
 export interface AccessWebhookSettings extends ReviewWebhookSettings {
   /** How long an "authorized" response is cached. */
@@ -52,7 +52,7 @@ export function webhookMode(
       const matched = matches(conditions, user, attributes);
       if (matched === false) return unknown;
       if (matched !== true) return failed(matched.problem);
-      const question = questionOf(attributes);
+      const question = toAccessReviewAttributes(attributes);
       const spec = {
         ...question,
         user: name,
@@ -65,7 +65,7 @@ export function webhookMode(
         const isShort = JSON.stringify(question).length < rememberedMaxLength;
         return decisionOf(await (isShort ? answers.get(JSON.stringify(spec), () => ask(spec)) : ask(spec)));
       } catch (error) {
-        return failed(messageOf(error));
+        return failed(errorMessageOf(error));
       }
     },
     rulesFor: () => ({ rules: [], problems: ['webhook authorizer does not support user rule resolution'] }),
@@ -97,7 +97,7 @@ function matches(
       if (holds === false) return false;
       if (holds !== true) problems.push(`expression '${condition.source}' must evaluate to bool`);
     } catch (error) {
-      problems.push(messageOf(error));
+      problems.push(errorMessageOf(error));
     }
   }
   return problems.length === 0 ? true : { problem: problems.join('; ') };

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
-import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
 import type { AddressRange } from '../registry/services/address-range.ts';
@@ -52,7 +52,7 @@ export async function advertiseServer(options: AdvertiseOptions): Promise<void> 
       ends.push(await presence.ensure());
       await writeService(options, await livingServers(options));
     } catch (error) {
-      if (!signal.aborted) logger.warn('failed to reconcile the kubernetes Service', { error: messageOf(error) });
+      if (!signal.aborted) logger.warn('failed to reconcile the kubernetes Service', { error: errorMessageOf(error) });
       pauseMs = retryMs;
     }
     await sleep(clock, pauseMs, AbortSignal.any(ends));

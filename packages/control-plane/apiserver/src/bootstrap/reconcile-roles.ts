@@ -15,7 +15,7 @@ import {
   roles,
 } from '@flotilla/api';
 import { type Creating, createTogether } from '../registry/create-together.ts';
-import { creationOf, patchOf } from '../registry/own-writes.ts';
+import { buildCreateWrite, buildMergePatchWrite } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
@@ -128,7 +128,10 @@ export async function keepBootstrapRoles(keeping: RoleKeeping, context: WriteCon
       if (present && !missing) return;
       const target = { kind, namespace, name };
       try {
-        await registry.write(missing ? patchOf(target, missing) : creationOf(target, object), context);
+        await registry.write(
+          missing ? buildMergePatchWrite(target, missing) : buildCreateWrite(target, object),
+          context,
+        );
       } catch (error) {
         // Another server was faster.
         if (!isReason(error, 'AlreadyExists')) throw error;

@@ -1,8 +1,8 @@
 /** The objects that every cluster has. Each server creates them at startup, possibly concurrently with others. */
 import { type Kind, type KubeObject, isReason, namespaces, priorityClasses } from '@flotilla/api';
-import { messageOf, sleep } from '@flotilla/base';
+import { errorMessageOf, sleep } from '@flotilla/base';
 import { changesBelow } from '../cache/store-watch.ts';
-import { creationOf } from '../registry/own-writes.ts';
+import { buildCreateWrite } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 import type { Keeping } from '../registry/system-config-map.ts';
@@ -46,7 +46,7 @@ export async function keepSystemNamespaces(keeping: Keeping): Promise<void> {
         if (!(await reader.get(namespaces, name)))
           await createIfMissing(registry, namespaces, { metadata: { name } }, context);
     } catch (error) {
-      if (!signal.aborted) logger.warn('failed to create a system namespace', { error: messageOf(error) });
+      if (!signal.aborted) logger.warn('failed to create a system namespace', { error: errorMessageOf(error) });
     }
     await sleep(clock, resyncMs, AbortSignal.any([signal, changed]));
   }
@@ -63,7 +63,7 @@ export async function createIfMissing<T extends KubeObject>(
   const kind = registry.kinds.current.byType({ apiVersion, kind: type });
   if (!kind) return;
   try {
-    await registry.write(creationOf({ kind, namespace: '' }, { apiVersion, kind: type, ...object }), context);
+    await registry.write(buildCreateWrite({ kind, namespace: '' }, { apiVersion, kind: type, ...object }), context);
   } catch (error) {
     if (!isReason(error, 'AlreadyExists')) throw error;
   }

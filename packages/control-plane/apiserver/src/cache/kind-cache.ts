@@ -11,7 +11,7 @@
  * Invariants: `objects` is the store's state of the prefix at `revision`; the window holds every event after its start.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type Clock, InFlightMap, type Logger, markHandled, messageOf, unlessAborted } from '@flotilla/base';
+import { type Clock, InFlightMap, type Logger, markHandled, errorMessageOf, unlessAborted } from '@flotilla/base';
 import type { Resource } from '@flotilla/api';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import type { DecryptedKeyValue } from '../store/decrypted.ts';
@@ -21,7 +21,7 @@ import { type IndexedValues, IndexedWatchers, MultiMap, nodeNameField } from './
 import { createPacker } from './packed-version.ts';
 import { RecentEvents } from './recent-events.ts';
 import { SortedKeys } from './sorted-keys.ts';
-import { type StoreChange, type StoreWatch, type Subscriber, keyOf } from './store-watch.ts';
+import { type StoreChange, type StoreWatch, type Subscriber, decodeStoreKey } from './store-watch.ts';
 import { type Draft, type Version, storedVersion } from './version.ts';
 import { type Bookmark, type QueueLimits, Watcher } from './watcher.ts';
 
@@ -93,7 +93,7 @@ export class KindCache implements Subscriber {
       logger,
       limits: window,
       prefix: resource.storagePrefix,
-      decode: (kv) => this.#decode(kv, keyOf(kv)),
+      decode: (kv) => this.#decode(kv, decodeStoreKey(kv)),
       onAged: (event) => this.#packEvent(event),
     });
   }
@@ -237,7 +237,7 @@ export class KindCache implements Subscriber {
     this.ready().catch((error: unknown) => {
       this.#options.logger.warn('failed to sync a watch cache', {
         resource: this.#options.resource.plural,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       });
     });
   }
@@ -292,7 +292,7 @@ export class KindCache implements Subscriber {
     const { revision } = page.header;
     for (;;) {
       const last = page.more ? page.kvs.at(-1) : undefined;
-      const next = last && readPage(`${keyOf(last)}\0`, revision);
+      const next = last && readPage(`${decodeStoreKey(last)}\0`, revision);
       if (next) {
         // Let the request leave, so that the store reads the next page while this one is decoded.
         markHandled(next);
@@ -307,7 +307,7 @@ export class KindCache implements Subscriber {
     }
   }
 
-  #presentVersion(kv: KeyValue, key = keyOf(kv)): Version | undefined {
+  #presentVersion(kv: KeyValue, key = decodeStoreKey(kv)): Version | undefined {
     const version = this.#decode(kv, key);
     if (version) this.#unreadable.delete(key);
     else this.#unreadable.add(key);
@@ -322,7 +322,7 @@ export class KindCache implements Subscriber {
       return isOutdated === true ? { ...version, isOutdated } : version;
     } catch (error) {
       // Another writer stored this value in another format. Skip it, so that the other objects stay visible.
-      this.#options.logger.error('failed to decode a stored value', { key, revision, error: messageOf(error) });
+      this.#options.logger.error('failed to decode a stored value', { key, revision, error: errorMessageOf(error) });
       return undefined;
     }
   }

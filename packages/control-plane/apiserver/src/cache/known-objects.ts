@@ -4,7 +4,7 @@
  */
 import type { Kind, KubeObject } from '@flotilla/api';
 import type { KindCaches } from './kind-caches.ts';
-import { objectOf } from './version.ts';
+import { versionToObject } from './version.ts';
 import type { Freshness } from './freshness.ts';
 import { objectKey } from '../store/keys.ts';
 
@@ -27,7 +27,7 @@ export function knownObjects(caches: KindCaches, freshness: Freshness): KnownObj
     find(place) {
       const cache = caches.of(place.kind.resource);
       const version = cache.isReady ? cache.get(objectKey(place)) : undefined;
-      return version && objectOf(version);
+      return version && versionToObject(version);
     },
     async renew(kinds, signal) {
       await Promise.all(

@@ -3,7 +3,7 @@
  * begins before the window, older events are read from the store, as far as the store has them and the window has capacity.
  * So a server that has just started can continue the watches of its predecessor.
  */
-import { type Logger, OperatingError, messageOf, timeoutSignal } from '@flotilla/base';
+import { type Logger, OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { CompactedError, type EtcdClient, type KeyValue, type WatchEvent, allKeys } from '@flotilla/etcd-client';
 import { CacheEvent } from './cache-event.ts';
 import { type EventWindow, type WindowOptions, createEventWindow } from './event-window.ts';
@@ -97,7 +97,7 @@ export class RecentEvents {
       this.#reachable = isForgotten && error.compactRevision > after ? error.compactRevision : start;
       if (isForgotten) return;
       const { logger, prefix } = this.#options;
-      logger.warn("failed to read the store's history", { prefix, after, error: messageOf(error) });
+      logger.warn("failed to read the store's history", { prefix, after, error: errorMessageOf(error) });
     }
   }
 

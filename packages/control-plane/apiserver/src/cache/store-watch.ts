@@ -64,7 +64,7 @@ export function createStoreWatch(
     const bySubscriber = new Map<Subscriber, StoreChange[]>();
     let last = 0;
     for (const { type, kv } of batch.events) {
-      const change: StoreChange = { type, key: keyOf(kv), revision: kv.modRevision, kv };
+      const change: StoreChange = { type, key: decodeStoreKey(kv), revision: kv.modRevision, kv };
       last = Math.max(last, change.revision);
       for (const subscriber of subscribersOf(subscriptions, change.key)) {
         const changes = bySubscriber.get(subscriber);
@@ -141,7 +141,7 @@ export function createStoreWatch(
   };
 }
 
-export function keyOf({ key }: KeyValue): string {
+export function decodeStoreKey({ key }: KeyValue): string {
   return (Buffer.isBuffer(key) ? key : Buffer.from(key)).toString();
 }
 

@@ -44,7 +44,7 @@ const parsed = new WeakMap<Version, KubeObject>();
  * The object, parsed once for all users of this version. It stays in memory as long as the version, and nobody may
  * change it.
  */
-export function objectOf(version: Version): KubeObject {
+export function versionToObject(version: Version): KubeObject {
   const object = parsed.get(version) ?? parseVersion(version);
   parsed.set(version, object);
   return object;
@@ -55,14 +55,14 @@ export function withRevision<T extends KubeObject>(object: T, revision: number):
   return { ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } };
 }
 
-export function versionOf(resource: Resource, key: string, object: KubeObject, revision: number): Version {
+export function createObjectVersion(resource: Resource, key: string, object: KubeObject, revision: number): Version {
   return { key, revision, ...contentOf(resource, withRevision(object, revision)) };
 }
 
 /** The version that a value of the store is. @throws as `decodeStored`. */
 export function storedVersion(resource: Resource, key: string, value: Uint8Array, revision: number): Version {
   const object = currentObject(resource, value);
-  if (needsConversion(resource)) return versionOf(resource, key, object, revision);
+  if (needsConversion(resource)) return createObjectVersion(resource, key, object, revision);
   return versionOfValue(resource, key, { value, object }, revision);
 }
 
@@ -77,7 +77,7 @@ function versionOfValue(
   revision: number,
 ): Version {
   const bytes = bytesWithRevision(value, object, revision);
-  if (!bytes) return versionOf(resource, key, object, revision);
+  if (!bytes) return createObjectVersion(resource, key, object, revision);
   const { apiVersion, labels, fields } = selectedOf(resource, object);
   return { key, revision, apiVersion, labels, fields, bytes };
 }
@@ -90,7 +90,7 @@ export interface Draft {
   at(revision: number): Version;
 }
 
-export function draftOf(resource: Resource, key: string, written: KubeObject): Draft {
+export function createDraft(resource: Resource, key: string, written: KubeObject): Draft {
   const object = withoutRevision(written);
   const value = Buffer.from(objectJson(object));
   const versionAt = (revision: number): Version =>

@@ -1,7 +1,7 @@
 /** Reads the files that flags refer to. Configuration files are YAML or JSON, and are validated against a schema. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { type Problem, type Schema, pathText } from '@flotilla/base/schema';
 import { parse } from 'yaml';
 
@@ -13,9 +13,9 @@ export async function readConfiguration<T>(path: string, schema: Schema<T>): Pro
   } catch (error) {
     throw invalidConfiguration(
       path,
-      codeOf(error) === 'ENOENT'
+      errorCodeOf(error) === 'ENOENT'
         ? `there is no file ${resolve(path)}: write it, or take its flag away`
-        : messageOf(error),
+        : errorMessageOf(error),
     );
   }
   return checkedConfiguration(path, document, schema);
@@ -49,7 +49,7 @@ export function flagFiles(): FlagFiles {
       try {
         return await readFile(path, 'utf8');
       } catch (error) {
-        problems.push(`--${flag}: ${messageOf(error)}`);
+        problems.push(`--${flag}: ${errorMessageOf(error)}`);
         return undefined;
       }
     },

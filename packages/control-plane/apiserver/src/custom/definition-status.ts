@@ -3,7 +3,7 @@
  * Every API server does so. They see the same definitions in the same order, and each waits for the outcome of one
  * decision before the next: so all give a name to the same definition.
  */
-import { type Clock, type Logger, type TaskGroup, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import { type Metrics, workQueueMetrics } from '@flotilla/base/metrics';
 import {
   type ConversionOf,
@@ -16,7 +16,7 @@ import {
   isTerminating,
   nextStatus,
   timestamp,
-  versionsOf,
+  buildVersionKinds,
   withoutCleanup,
 } from '@flotilla/api';
 import { parseVersion } from '../cache/version.ts';
@@ -81,7 +81,10 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
         await judge(name);
       } catch (error) {
         if (signal.aborted) break;
-        logger.warn('failed to update the status of a CustomResourceDefinition', { name, error: messageOf(error) });
+        logger.warn('failed to update the status of a CustomResourceDefinition', {
+          name,
+          error: errorMessageOf(error),
+        });
         await retry(name);
       }
       observer.done(clock.monotonicMs() - takenMs);
@@ -120,7 +123,7 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
         if (signal.aborted) return;
         logger.warn('failed to finalize a CustomResourceDefinition', {
           name: definition.metadata.name,
-          error: messageOf(error),
+          error: errorMessageOf(error),
         });
         await retry(definition.metadata.name);
       } finally {
@@ -179,7 +182,10 @@ async function endDefinition(options: StatusOptions, definition: CustomResourceD
   const { registry, definitions, clock, conversionOf } = options;
   const now = (): string => timestamp(clock.wallMs());
   const { name } = definition.metadata;
-  const [kind] = versionsOf(definitions.known.get(name) ?? { definition, schemaOf: () => undefined }, conversionOf);
+  const [kind] = buildVersionKinds(
+    definitions.known.get(name) ?? { definition, schemaOf: () => undefined },
+    conversionOf,
+  );
   const hasServed =
     isServed(definition) && kind !== undefined && !overlapsBuiltIn(definition, registry.kinds.current.kinds);
   if (hasServed) {

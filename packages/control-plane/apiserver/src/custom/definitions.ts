@@ -2,7 +2,7 @@
  * Keeps the registry of kinds up to date with the definitions of custom resources. Each API server watches them in the store, so all
  * servers serve the same resources within moments. Paths, discovery, OpenAPI, REST and gRPC all read this registry.
  */
-import { type Clock, type Logger, messageOf, sleep, unlessAborted } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
 import {
   type ConversionOf,
   type CustomResourceDefinition,
@@ -165,7 +165,7 @@ export function followDefinitions({
           await follow(context);
         } catch (error) {
           if (context.signal.aborted) return;
-          logger.warn('failed to sync CustomResourceDefinitions', { error: messageOf(error) });
+          logger.warn('failed to sync CustomResourceDefinitions', { error: errorMessageOf(error) });
           await sleep(clock, retryMs, context.signal);
         }
       }

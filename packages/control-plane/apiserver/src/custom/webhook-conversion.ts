@@ -3,7 +3,7 @@
  * and may change anything but what identifies an object: in the metadata, it may change only labels and annotations.
  */
 import { randomUUID } from 'node:crypto';
-import { isRecord, messageOf } from '@flotilla/base';
+import { isRecord, errorMessageOf } from '@flotilla/base';
 import {
   type Conversion,
   type CustomResourceConversion,
@@ -50,7 +50,7 @@ export function webhookConversion(
     try {
       answers = convertedObjects(await ask(webhook.clientConfig, review), { uid, version });
     } catch (error) {
-      throw statusWithoutReason(`${who} failed: ${messageOf(error)}`, error);
+      throw statusWithoutReason(`${who} failed: ${errorMessageOf(error)}`, error);
     }
     if (answers.length !== wrong.length) {
       throw statusWithoutReason(`${who} returned ${answers.length} objects, expected ${wrong.length}`);

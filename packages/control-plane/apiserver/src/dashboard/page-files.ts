@@ -1,8 +1,8 @@
 /** The files of the dashboard, below `/dashboard/`. They hold nothing of the cluster: the page asks the API, with its user's rights. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { codeOf } from '@flotilla/base';
-import { documentAnswer, documentOf } from '../discovery/document.ts';
+import { errorCodeOf } from '@flotilla/base';
+import { documentAnswer, createDocument } from '../discovery/document.ts';
 import type { Answer, Exchange } from '../http/exchange.ts';
 
 export const pageRoot = '/dashboard/';
@@ -33,13 +33,13 @@ export async function pageFile({ directory, whyDisabled }: Dashboard, exchange: 
   const mediaType = mediaTypes.get(/^[\w-]{1,100}\.(\w+)$/.exec(name)?.[1] ?? '');
   if (mediaType === undefined) return undefined;
   try {
-    const answer = documentAnswer(documentOf(await readFile(join(directory, name))), exchange, mediaType);
+    const answer = documentAnswer(createDocument(await readFile(join(directory, name))), exchange, mediaType);
     return {
       ...answer,
       headers: { ...answer.headers, 'content-security-policy': policy, 'cache-control': 'no-cache' },
     };
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (errorCodeOf(error) === 'ENOENT') return undefined;
     throw error;
   }
 }

@@ -1,6 +1,6 @@
 /** Asks each member of the store how it is doing. */
 import type { StoreMember, StoreMembers } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { EtcdClient, MemberStatus } from '@flotilla/etcd-client';
 
 /** A member that takes longer counts as down. */
@@ -19,7 +19,7 @@ export async function storeMembers(client: EtcdClient, signal: AbortSignal): Pro
     const endpoint = client.endpoints[index] ?? '';
     if (answer.status === 'rejected') {
       const name = known.find(({ clientUrls }) => clientUrls.some((url) => url.endsWith(endpoint)))?.name ?? '';
-      return { name, endpoint, role: 'down', problem: messageOf(answer.reason) };
+      return { name, endpoint, role: 'down', problem: errorMessageOf(answer.reason) };
     }
     const { header, raftTerm, raftAppliedIndex, errors } = answer.value;
     return {

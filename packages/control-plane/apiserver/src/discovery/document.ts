@@ -9,12 +9,12 @@ export interface Document {
   readonly etag: string;
 }
 
-export function documentOf(body: Buffer | string): Document {
+export function createDocument(body: Buffer | string): Document {
   return { body, etag: `"${createHash('sha256').update(body).digest('hex').toUpperCase()}"` };
 }
 
 export function jsonDocument(value: unknown): Document {
-  return documentOf(JSON.stringify(value));
+  return createDocument(JSON.stringify(value));
 }
 
 export function documentAnswer({ body, etag }: Document, { request }: Exchange, contentType = jsonType): Answer {

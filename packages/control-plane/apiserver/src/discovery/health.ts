@@ -1,5 +1,5 @@
 /** `/healthz`, `/livez`, `/readyz`: `ok`, a list with `?verbose`, or one check by its own path. */
-import { messageOf, timeoutSignal } from '@flotilla/base';
+import { errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { type CheckResult, createHealthMetrics } from '@flotilla/base/metrics';
 import { type Answer, type Exchange, textAnswer } from '../http/exchange.ts';
 
@@ -61,7 +61,7 @@ export function runChecks(checks: Readonly<Record<string, HealthCheck>>, signal:
         await check(limited);
         return { name, problem: undefined };
       } catch (error) {
-        return { name, problem: messageOf(error) };
+        return { name, problem: errorMessageOf(error) };
       }
     }),
   );

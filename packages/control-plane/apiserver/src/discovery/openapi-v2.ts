@@ -5,7 +5,7 @@
 import { type Kind, type OpenApiV2Document, loadDescriptions, notAcceptable, openApiV2Document } from '@flotilla/api';
 import { type Answer, type Exchange, jsonType } from '../http/exchange.ts';
 import { type MediaType, isJson, parseAccept } from '../http/negotiate.ts';
-import { type Document, documentAnswer, documentOf, jsonDocument } from './document.ts';
+import { type Document, documentAnswer, createDocument, jsonDocument } from './document.ts';
 import { type PublishedElsewhere, mergedOpenApiV2 } from '../aggregation/merged-openapi-v2.ts';
 
 /** Clients ask with `@`, which is not valid in a media type, or with a dot; kube-apiserver answers both with a dot. */
@@ -30,7 +30,7 @@ export function createOpenApiV2(kinds: readonly Kind[]): OpenApiV2 {
   const makeJson = async (): Promise<Document> => jsonDocument(await makeContent());
   const makeProtobuf = async (): Promise<Document> => {
     const { encodeOpenApiV2 } = await import('./openapi-v2-protobuf.ts');
-    return documentOf(encodeOpenApiV2(await makeContent()));
+    return createDocument(encodeOpenApiV2(await makeContent()));
   };
 
   return async (exchange, elsewhere) => {

@@ -7,9 +7,9 @@ import { connect as connectTls } from 'node:tls';
 import { parseJson } from '@flotilla/api';
 import {
   OperatingError,
-  codeOf,
+  errorCodeOf,
   dialTcp,
-  messageOf,
+  errorMessageOf,
   timeoutSignal,
   underHttps,
   limitInterimResponses,
@@ -82,7 +82,7 @@ export async function askJson(question: JsonQuestion): Promise<unknown> {
     };
     return await Promise.race([answer(), ended]);
   } catch (error) {
-    const cause = late.aborted ? 'context deadline exceeded' : messageOf(error);
+    const cause = late.aborted ? 'context deadline exceeded' : errorMessageOf(error);
     const verb = method === 'GET' ? 'Get' : 'Post';
     const code = isPassing(error) ? 'SERVER_IN_TROUBLE' : 'NO_ANSWER';
     throw new OperatingError(code, `${verb} ${JSON.stringify(url.href)}: ${cause}`, { cause: error });
@@ -93,7 +93,7 @@ export async function askJson(question: JsonQuestion): Promise<unknown> {
 
 function isPassing(error: unknown): boolean {
   if (error instanceof ErrorAnswer) return error.status === 500 || error.status === 429;
-  return codeOf(error) === 'ECONNRESET';
+  return errorCodeOf(error) === 'ECONNRESET';
 }
 
 function addressOf(url: URL): { readonly host: string; readonly port: number } {

@@ -1,6 +1,6 @@
 /** The file of `--egress-selector-config-file`: Kubernetes' EgressSelectorConfiguration, for the connections into the cluster's network. */
 import { readFile } from 'node:fs/promises';
-import { type OperatingError, messageOf } from '@flotilla/base';
+import { type OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Schema, list, oneOf, optional, record, text } from '@flotilla/base/schema';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { type ClusterDial, type ProxyAddress, dialDirect, dialThrough } from './dial.ts';
@@ -68,7 +68,7 @@ export async function readEgress(path: string): Promise<ClusterDial> {
   try {
     return dialThrough(await tcpProxy(tcp?.url ?? '', tcp?.tlsConfig));
   } catch (error) {
-    throw invalid(messageOf(error));
+    throw invalid(errorMessageOf(error));
   }
 }
 

@@ -1,5 +1,5 @@
 /** A webhook outside of the cluster that answers reviews. A kubeconfig names it. Temporary failures are retried. */
-import { type Clock, type Randomness, codeOf, createBackoff, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Randomness, errorCodeOf, createBackoff, errorMessageOf, sleep } from '@flotilla/base';
 import { type KubeconfigOptions, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { askJson } from './ask-json.ts';
 
@@ -51,7 +51,7 @@ export function reviewWebhook(
       try {
         return statusOf(await ask(spec), `${apiVersion}, Kind=${kind}`);
       } catch (error) {
-        if (attempt === attempts || codeOf(error) !== 'SERVER_IN_TROUBLE') throw error;
+        if (attempt === attempts || errorCodeOf(error) !== 'SERVER_IN_TROUBLE') throw error;
       }
       await sleep(clock, backoff.nextMs());
     }
@@ -92,7 +92,7 @@ export async function webhookSettings(
     if (!URL.canParse(server.server)) throw new Error(`kubeconfig ${file}: its server must be a URL`);
     return { server, version };
   } catch (error) {
-    problems.push(messageOf(error));
+    problems.push(errorMessageOf(error));
     return undefined;
   }
 }

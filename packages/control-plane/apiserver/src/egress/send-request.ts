@@ -1,7 +1,7 @@
 /** Sends a request over a connection pool. A server may close an idle connection just as it is reused. */
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { codeOf, limitInterimResponses } from '@flotilla/base';
+import { errorCodeOf, limitInterimResponses } from '@flotilla/base';
 
 export interface Answered {
   readonly response: IncomingMessage;
@@ -31,7 +31,7 @@ export async function sendRequest(
       writeBody(call);
     });
   } catch (error) {
-    const wasStale = call.reusedSocket && ['ECONNRESET', 'EPIPE'].includes(codeOf(error) ?? '');
+    const wasStale = call.reusedSocket && ['ECONNRESET', 'EPIPE'].includes(errorCodeOf(error) ?? '');
     if (wasStale && isReplayable(call)) return sendRequest(open);
     throw error;
   }

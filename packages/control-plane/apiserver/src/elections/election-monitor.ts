@@ -7,9 +7,9 @@
  * election and no fence depends on them.
  */
 import { type ElectionReport, type Lease, builtinElections, leases } from '@flotilla/api';
-import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
-import { type StoreChange, type StoreWatch, keyOf } from '../cache/store-watch.ts';
+import { type StoreChange, type StoreWatch, decodeStoreKey } from '../cache/store-watch.ts';
 import { storedObject } from '../cache/stored-object.ts';
 import {
   type Candidacy,
@@ -79,7 +79,7 @@ export class ElectionMonitor {
       if (!isBroken || [...this.#streams].some((other) => other.lease === lease)) return;
       // This fails if the holder has revoked its lease, and then there is nothing to mark.
       this.#options.client.kv.put({ key: disconnectedKey(lease), lease }).catch((error: unknown) => {
-        this.#options.logger.debug('failed to mark a lease as disconnected', { error: messageOf(error) });
+        this.#options.logger.debug('failed to mark a lease as disconnected', { error: errorMessageOf(error) });
       });
     };
   }
@@ -107,7 +107,7 @@ export class ElectionMonitor {
         await pruneLastWinners(this.#options.client, signal);
         if (!changed.aborted) await new Promise((resolve) => changed.addEventListener('abort', resolve));
       } catch (error) {
-        logger.debug('failed to read the elections', { error: messageOf(error) });
+        logger.debug('failed to read the elections', { error: errorMessageOf(error) });
         await sleep(clock, termCheckMs, changed);
       }
     }
@@ -133,7 +133,7 @@ export class ElectionMonitor {
     this.#termCheckedMs = clock.monotonicMs();
     client.kv.range({ key: electionsPrefix, countOnly: true, serializable: true }, { signal }).then(
       ({ header }) => header.raftTerm !== this.#storeLeader?.term && this.#changed.abort(),
-      (error: unknown) => logger.debug("failed to read the store's term", { error: messageOf(error) }),
+      (error: unknown) => logger.debug("failed to read the store's term", { error: errorMessageOf(error) }),
     );
   }
 
@@ -144,7 +144,7 @@ export class ElectionMonitor {
       client.kv.range({ ...prefixRange(disconnectedPrefix), keysOnly: true }, { signal }),
       ...leaseRanges.map((range) => client.kv.range(range, { signal })),
     ]);
-    this.#marks = await this.#unmarkConnected(new Set(marks.kvs.map(keyOf)), signal);
+    this.#marks = await this.#unmarkConnected(new Set(marks.kvs.map(decodeStoreKey)), signal);
     const leaseObjects = objects.flatMap(({ kvs }) => kvs).flatMap((kv) => this.#leaseObject(kv) ?? []);
     const candidacies = keys.kvs.flatMap((kv) => parseCandidacy(kv) ?? []);
     const fencedNames = new Set(candidacies.map(({ election }) => election));
@@ -177,7 +177,7 @@ export class ElectionMonitor {
       const lease = storedObject(leases.resource, kv).object as Lease;
       return isHeartbeatLease(lease) ? undefined : lease;
     } catch (error) {
-      this.#options.logger.debug('failed to decode a Lease', { key: keyOf(kv), error: messageOf(error) });
+      this.#options.logger.debug('failed to decode a Lease', { key: decodeStoreKey(kv), error: errorMessageOf(error) });
       return undefined;
     }
   }
@@ -186,7 +186,7 @@ export class ElectionMonitor {
     const { clock } = this.#options;
     const lease = this.#parseLease(kv);
     if (!lease) return undefined;
-    const seenMs = this.#renewedMs.get(keyOf(kv));
+    const seenMs = this.#renewedMs.get(decodeStoreKey(kv));
     const writtenMs = Date.parse(lease.spec?.renewTime ?? '') || 0;
     const ageMs = seenMs === undefined ? clock.wallMs() - writtenMs : clock.monotonicMs() - seenMs;
     return { lease, holder: leaseHolder(lease, ageMs / 1000) };
@@ -237,14 +237,14 @@ export class ElectionMonitor {
       const holder = members.find(({ id }) => id === leader)?.name ?? leader.toString(16);
       return (this.#storeLeader = { name: builtinElections.store, method: 'raft', holder, state: 'leading', term });
     } catch (error) {
-      logger.debug("failed to find the store's leader", { error: messageOf(error) });
+      logger.debug("failed to find the store's leader", { error: errorMessageOf(error) });
       return undefined;
     }
   }
 }
 
 function parseCandidacy(kv: KeyValue): Candidacy | undefined {
-  const parts = parseCandidateKey(keyOf(kv));
+  const parts = parseCandidateKey(decodeStoreKey(kv));
   if (!parts) return undefined;
   // A candidate's proposal may be empty, or any bytes.
   const identity = Buffer.from(kv.value.subarray(0, 253)).toString() || `lease ${parts.lease}`;

@@ -5,7 +5,7 @@
  */
 import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 import { RpcError, StatusCode } from '@flotilla/wire';
-import { keyOf } from '../cache/store-watch.ts';
+import { decodeStoreKey } from '../cache/store-watch.ts';
 import { electionPrefix, electionsPrefix, lastWinnersPrefix, parseCandidateKey } from './keys.ts';
 import { limitedName } from '../request/user.ts';
 
@@ -52,11 +52,11 @@ export async function pruneLastWinners({ kv }: EtcdClient, signal: AbortSignal):
   const { count } = await kv.range({ ...prefixRange(lastWinnersPrefix), countOnly: true }, { signal });
   if (count <= maxVacantRecords) return;
   const candidates = await kv.range({ ...prefixRange(electionsPrefix), keysOnly: true }, { signal });
-  const contested = new Set(candidates.kvs.map((candidate) => parseCandidateKey(keyOf(candidate))?.name));
+  const contested = new Set(candidates.kvs.map((candidate) => parseCandidateKey(decodeStoreKey(candidate))?.name));
   const { kvs } = await kv.range({ ...prefixRange(lastWinnersPrefix), keysOnly: true }, { signal });
   const excess = kvs
     .toSorted((a, b) => b.modRevision - a.modRevision)
-    .map((record) => keyOf(record).slice(lastWinnersPrefix.length))
+    .map((record) => decodeStoreKey(record).slice(lastWinnersPrefix.length))
     .filter((name) => !contested.has(name))
     .slice(maxVacantRecords);
   const deleteIfVacant = (name: string) =>

@@ -14,11 +14,11 @@ import {
   priorityLevelConfigurations,
   timestamp,
 } from '@flotilla/api';
-import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import type { KindCaches } from '../cache/kind-caches.ts';
 import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
 import { parseVersion } from '../cache/version.ts';
-import { creationOf, patchOf } from '../registry/own-writes.ts';
+import { buildCreateWrite, buildMergePatchWrite } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { Write, WriteContext } from '../registry/request.ts';
 import { autoUpdateAnnotation, defaultLevels, defaultSchemas, isMandatory } from './defaults.ts';
@@ -57,7 +57,7 @@ export async function followFlowConfiguration(options: FlowConfigurationOptions)
       ]);
     } catch (error) {
       if (signal.aborted) break;
-      logger.warn('failed to sync the flow control configuration', { error: messageOf(error) });
+      logger.warn('failed to sync the flow control configuration', { error: errorMessageOf(error) });
       await sleep(clock, retryMs, signal);
       continue;
     }
@@ -99,11 +99,11 @@ function repairs<T extends Configured>(kind: Kind<T>, wanted: readonly T[], stor
   return wanted.flatMap((object) => {
     const { name } = object.metadata;
     const known = byName.get(name);
-    if (!known) return [creationOf({ kind: plain, namespace: '' }, object)];
+    if (!known) return [buildCreateWrite({ kind: plain, namespace: '' }, object)];
     const isKept = isMandatory(known) || known.metadata.annotations?.[autoUpdateAnnotation] === 'true';
     const { spec } = kind.resource.defaults(object);
     if (!isKept || deepEqual(known.spec, spec)) return [];
-    return [patchOf({ kind: plain, namespace: '', name }, { spec })];
+    return [buildMergePatchWrite({ kind: plain, namespace: '', name }, { spec })];
   });
 }
 
@@ -137,6 +137,6 @@ function danglingMarks(
       status: { conditions: [condition] },
     };
     const applied = { contentType: applyPatchType, fieldManager: danglingManager, force: true };
-    return [{ ...patchOf({ kind, namespace: '', name }, marked, 'status'), ...applied }];
+    return [{ ...buildMergePatchWrite({ kind, namespace: '', name }, marked, 'status'), ...applied }];
   });
 }

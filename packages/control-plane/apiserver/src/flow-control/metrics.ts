@@ -1,5 +1,5 @@
 /** The metrics of priority and fairness, under kube-apiserver's names. */
-import { type Metrics, gaugeOf } from '@flotilla/base/metrics';
+import { type Metrics, buildGauge } from '@flotilla/base/metrics';
 import type { PriorityLevel } from './priority-level.ts';
 
 export type RejectionReason = 'queue-full' | 'concurrency-limit' | 'time-out' | 'cancelled';
@@ -11,11 +11,11 @@ interface FlowState {
 
 export function flowMetrics(metrics: Metrics, { levels, inFlight }: FlowState) {
   metrics.collect(() => [
-    gaugeOf('apiserver_current_inflight_requests', 'Requests in flight by kind, excluding long-running requests.', [
+    buildGauge('apiserver_current_inflight_requests', 'Requests in flight by kind, excluding long-running requests.', [
       { labels: { request_kind: 'readOnly' }, value: inFlight.reading },
       { labels: { request_kind: 'mutating' }, value: inFlight.mutating },
     ]),
-    gaugeOf(
+    buildGauge(
       'apiserver_flowcontrol_nominal_limit_seats',
       'Nominal number of seats of the priority level.',
       [...levels.values()].map(({ name, nominal }) => ({ labels: { priority_level: name }, value: nominal })),

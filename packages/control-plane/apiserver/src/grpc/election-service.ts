@@ -28,7 +28,7 @@ import {
   lastWinnerKey,
   campaignsPrefix,
 } from '../elections/keys.ts';
-import { checkOwner, headerOf, limitsOf, storeCall } from './lease-service.ts';
+import { checkOwner, toWireHeader, storeCallLimits, storeCall } from './lease-service.ts';
 import { checkValue, maxPerUser, sharedPrefix, tooMany } from '../elections/limits.ts';
 
 interface Candidate {
@@ -67,7 +67,7 @@ export function electionHandlers(options: ElectionOptions): Handlers<typeof flot
           throw new RpcError(StatusCode.CANCELLED, 'context canceled');
         }
         return {
-          header: headerOf(elected.header),
+          header: toWireHeader(elected.header),
           previous_rev: elected.previousCreateRevision,
           leader: { name: request.name, key: Buffer.from(candidate.key), rev: createRevision, lease: request.lease },
         };
@@ -84,11 +84,11 @@ export function electionHandlers(options: ElectionOptions): Handlers<typeof flot
               compare: [{ key: candidate.key, target: 'createRevision', result: 'equal', operand: createRevision }],
               success: [{ type: 'put', key: candidate.key, value: request.value, lease: candidate.lease }],
             },
-            limitsOf(context),
+            storeCallLimits(context),
           ),
         );
         if (!succeeded) throw new RpcError(StatusCode.UNKNOWN, 'election: not leader');
-        return { header: headerOf(header) };
+        return { header: toWireHeader(header) };
       }),
 
     Leader: (request, context) =>
@@ -96,7 +96,7 @@ export function electionHandlers(options: ElectionOptions): Handlers<typeof flot
         const found = await storeCall(() => oldest(client, electionName(request.name), context));
         const leader = found.kvs[0];
         if (!leader) throw new RpcError(StatusCode.UNKNOWN, 'election: no leader');
-        return { header: headerOf(found.header), kv: wireKeyValue(leader) };
+        return { header: toWireHeader(found.header), kv: wireKeyValue(leader) };
       }),
 
     Observe: (request, context) =>
@@ -108,7 +108,7 @@ export function electionHandlers(options: ElectionOptions): Handlers<typeof flot
           const leader = found.kvs[0];
           if (!leader || leader.modRevision === sentRevision) continue;
           sentRevision = leader.modRevision;
-          yield { header: headerOf(found.header), kv: wireKeyValue(leader) };
+          yield { header: toWireHeader(found.header), kv: wireKeyValue(leader) };
         }
       }),
 
@@ -117,7 +117,7 @@ export function electionHandlers(options: ElectionOptions): Handlers<typeof flot
         const { candidate, createRevision } = leaderKeyOf(request.leader, electionIdentity(requester));
         await checkOwner(client, candidate.lease, candidate.identity, context);
         const header = await storeCall(() => withdraw(client, candidate, createRevision));
-        return { header: headerOf(header) };
+        return { header: toWireHeader(header) };
       }),
   };
 }
@@ -173,7 +173,7 @@ async function enter(
   const existing = responses[0]?.type === 'range' ? responses[0].kvs[0] : undefined;
   if (!existing) throw new RpcError(StatusCode.UNAVAILABLE, 'flotilla: the candidacy ended meanwhile; campaign again');
   if (!Buffer.from(existing.value).equals(value))
-    await storeCall(() => client.kv.put({ key, value, lease }, limitsOf(context)));
+    await storeCall(() => client.kv.put({ key, value, lease }, storeCallLimits(context)));
   return existing.createRevision;
 }
 
@@ -252,7 +252,7 @@ async function withdraw(
 function oldest(client: EtcdClient, name: string, context: CallContext): Promise<RangeResponse> {
   return client.kv.range(
     { ...prefixRange(electionPrefix(name)), sortTarget: 'create', sortOrder: 'ascend', limit: 1 },
-    limitsOf(context),
+    storeCallLimits(context),
   );
 }
 

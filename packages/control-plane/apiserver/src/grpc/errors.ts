@@ -1,7 +1,7 @@
 /** API errors over gRPC: the Status goes into a trailer as JSON, and the gRPC code is the closest match for its reason. */
 import { ApiError, type Status, type StatusReason } from '@flotilla/api';
 import { RpcError, StatusCode, type Trailers } from '@flotilla/wire';
-import { failureOf, plainFailure } from '../request/failure.ts';
+import { toFailure, plainFailure } from '../request/failure.ts';
 
 const statusTrailer = 'flotilla-status-bin';
 
@@ -28,9 +28,9 @@ const codeOfReason: Readonly<Record<StatusReason, StatusCode>> = {
 };
 
 /** The RpcError of a failed call. @param onBug called for errors that are bugs in this server. */
-export function rpcErrorOf(thrown: unknown, onBug: (error: unknown) => void): RpcError {
+export function toRpcError(thrown: unknown, onBug: (error: unknown) => void): RpcError {
   if (thrown instanceof RpcError) return thrown;
-  const { error, isBug } = failureOf(thrown);
+  const { error, isBug } = toFailure(thrown);
   if (isBug) onBug(thrown);
   const code = error.reason in codeOfReason ? codeOfReason[error.reason as StatusReason] : StatusCode.UNKNOWN;
   const trailers: Trailers = { [statusTrailer]: Buffer.from(JSON.stringify(error.status)) };
@@ -52,9 +52,9 @@ const httpStatusOfCode: Readonly<Partial<Record<StatusCode, number>>> = {
   [StatusCode.UNAVAILABLE]: 503,
 };
 
-/** The Status of anything that a handler throws. For an error from `rpcErrorOf` it is the one in the trailer. */
-export function statusOf(thrown: unknown): Status {
-  if (!(thrown instanceof RpcError)) return failureOf(thrown).error.status;
+/** The Status of anything that a handler throws. For an error from `toRpcError` it is the one in the trailer. */
+export function errorToStatus(thrown: unknown): Status {
+  if (!(thrown instanceof RpcError)) return toFailure(thrown).error.status;
   if (thrown.cause instanceof ApiError) return thrown.cause.status;
   return plainFailure(httpStatusOfCode[thrown.status] ?? 500, thrown.message).status;
 }

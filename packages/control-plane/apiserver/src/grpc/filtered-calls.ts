@@ -17,7 +17,7 @@ import { isImpersonationHeader } from '../filters/impersonation.ts';
 import { createPendingCalls } from '../flow-control/pending-calls.ts';
 import type { RequestInfo } from '../request/attributes.ts';
 import type { Requester } from '../request/user.ts';
-import { rpcErrorOf, statusOf } from './errors.ts';
+import { toRpcError, errorToStatus } from './errors.ts';
 
 type Admit = NonNullable<RpcServerOptions['admit']>;
 type Metadata = Parameters<Admit>[2];
@@ -93,15 +93,15 @@ export class FilteredCalls {
       return call;
     } catch (error) {
       // A bug was logged by `admit`.
-      throw rpcErrorOf(error, () => undefined);
+      throw toRpcError(error, () => undefined);
     }
   }
 
   /** Completes a request that has failed. @returns the error for the client. */
   fail(request: FilteredRequest<RequestInfo>, error: unknown): RpcError {
-    const status = statusOf(error);
+    const status = errorToStatus(error);
     request.complete(status.code ?? 500, status);
-    return rpcErrorOf(error, this.#onBug);
+    return toRpcError(error, this.#onBug);
   }
 
   /** Like `fail`, for a stream: cancellation is the usual way for a client to end one, and counts as success. */

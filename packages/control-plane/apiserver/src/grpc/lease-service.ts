@@ -39,8 +39,8 @@ export function leaseHandlers(
       calls.unary(context, permission, async (requester) => {
         const id = toId(request.ID);
         const header = await checkOwner(client, id, electionIdentity(requester), context);
-        await storeCall(() => client.lease.revoke(id, limitsOf(context)));
-        return { header: headerOf(header) };
+        await storeCall(() => client.lease.revoke(id, storeCallLimits(context)));
+        return { header: toWireHeader(header) };
       }),
 
     LeaseKeepAlive: (requests, context) =>
@@ -69,9 +69,11 @@ export function leaseHandlers(
       calls.unary(context, permission, async (requester) => {
         const id = toId(request.ID);
         await checkOwner(client, id, electionIdentity(requester), context);
-        const lease = await storeCall(() => client.lease.timeToLive(id, { ...limitsOf(context), keys: request.keys }));
+        const lease = await storeCall(() =>
+          client.lease.timeToLive(id, { ...storeCallLimits(context), keys: request.keys }),
+        );
         return {
-          header: headerOf(lease.header),
+          header: toWireHeader(lease.header),
           ID: request.ID,
           TTL: lease.ttlSeconds,
           grantedTTL: lease.grantedTtlSeconds,
@@ -106,7 +108,7 @@ async function grant(
     await client.lease.revoke(lease);
     throw tooMany('leases', identity);
   }
-  return { header: headerOf(header), ID: fromId(lease), TTL: ttlSeconds };
+  return { header: toWireHeader(header), ID: fromId(lease), TTL: ttlSeconds };
 }
 
 async function renew(
@@ -114,8 +116,8 @@ async function renew(
   id: bigint,
   context: CallContext,
 ): Promise<etcdserverpb.ILeaseKeepAliveResponse> {
-  const { header, ttlSeconds } = await storeCall(() => client.lease.keepAliveOnce(id, limitsOf(context)));
-  return { header: headerOf(header), ID: fromId(id), TTL: ttlSeconds };
+  const { header, ttlSeconds } = await storeCall(() => client.lease.keepAliveOnce(id, storeCallLimits(context)));
+  return { header: toWireHeader(header), ID: fromId(id), TTL: ttlSeconds };
 }
 
 /** False if there is no such lease. @throws RpcError PERMISSION_DENIED if another identity owns it. */
@@ -140,18 +142,18 @@ export async function checkOwner(
   context: CallContext,
 ): Promise<ResponseHeader> {
   const key = leaseOwnerKey(leaseHex(id));
-  const { header, kvs } = await storeCall(() => client.kv.range({ key }, limitsOf(context)));
+  const { header, kvs } = await storeCall(() => client.kv.range({ key }, storeCallLimits(context)));
   const owner = kvs[0];
   if (!owner) throw new RpcError(StatusCode.NOT_FOUND, 'etcdserver: requested lease not found');
   if (Buffer.from(owner.value).toString() === identity) return header;
   throw new RpcError(StatusCode.PERMISSION_DENIED, 'flotilla: the lease belongs to another identity');
 }
 
-export function limitsOf(context: CallContext): { readonly signal: AbortSignal } {
+export function storeCallLimits(context: CallContext): { readonly signal: AbortSignal } {
   return { signal: context.signal };
 }
 
-export function headerOf(header: ResponseHeader): etcdserverpb.IResponseHeader {
+export function toWireHeader(header: ResponseHeader): etcdserverpb.IResponseHeader {
   return {
     cluster_id: fromUnsignedId(header.clusterId),
     member_id: fromUnsignedId(header.memberId),

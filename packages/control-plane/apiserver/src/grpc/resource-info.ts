@@ -4,7 +4,7 @@ import {
   type Target,
   badRequest,
   methodNotAllowed,
-  resourceOf,
+  groupResourceOf,
   servesVerb,
   unknownResource,
 } from '@flotilla/api';
@@ -52,7 +52,7 @@ export function resourceResolver(
   return {
     resolve() {
       const { target, subresource } = locate(served, message.ref);
-      if (!servesVerb(target.kind, subresource, verb)) throw methodNotAllowed(resourceOf(target), verb);
+      if (!servesVerb(target.kind, subresource, verb)) throw methodNotAllowed(groupResourceOf(target), verb);
       const { field_selector: fieldSelector = '', label_selector: labelSelector = '' } = message;
       // These calls ignore the name in their reference. Access to the object of that name must not open the whole collection.
       const isCollection = verb === 'list' || verb === 'watch' || (verb === 'create' && subresource === '');

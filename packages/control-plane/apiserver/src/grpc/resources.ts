@@ -11,7 +11,7 @@ import {
   badRequest,
   groupDiscoveryList,
   methodNotAllowed,
-  resourceOf,
+  groupResourceOf,
   timeout,
 } from '@flotilla/api';
 import { sleep, startTimer, systemClock } from '@flotilla/base';
@@ -31,13 +31,13 @@ import { withoutManagedFields } from '../cache/without-managed-fields.ts';
 import type { Fence } from '../elections/fence.ts';
 import { type Authorized, type FilteredCall, FilteredRequest } from '../filters/chain.ts';
 import { type Seat, creationsWidth } from '../flow-control/seat.ts';
-import { fieldValidationOf } from '../http/query.ts';
+import { parseFieldValidation } from '../http/query.ts';
 import { bookmarkObject, bytesIn } from '../http/render.ts';
 import { listObject } from '../registry/list.ts';
 import { type Write, type WriteContext, givenOptions, parseDeleteOptions } from '../registry/request.ts';
 import type { RequestVerb } from '../request/attributes.ts';
 import type { Dispatch } from '../subresources/dispatch.ts';
-import { statusOf } from './errors.ts';
+import { errorToStatus } from './errors.ts';
 import type { FilteredCalls } from './filtered-calls.ts';
 import { type ResourceInfo, type ResourceMessage, type ServedResources, resourceResolver } from './resource-info.ts';
 
@@ -304,7 +304,7 @@ async function remove(
   call: ResourceCall,
 ): ObjectResult {
   const { target, subresource } = call.info;
-  if (subresource !== '' || target.name === '') throw methodNotAllowed(resourceOf(target), 'delete');
+  if (subresource !== '' || target.name === '') throw methodNotAllowed(groupResourceOf(target), 'delete');
   const options = parseDeleteOptions(decodeUtf8(message.options));
   return { response: objectResponse(await registry.delete(target, options, writeContext(message, call)), call) };
 }
@@ -340,7 +340,7 @@ async function writeMany<Message extends ResourceMessage>(
   // All start in the same turn, so their transactions reach the store together and share a record of its log.
   const outcomes = messages.map((message, index) =>
     serve(service, index === 0 ? first : requestOf(message), timed, (call) => handle(service, message, call)).catch(
-      (error: unknown) => ({ rejection: Buffer.from(JSON.stringify(statusOf(error))) }),
+      (error: unknown) => ({ rejection: Buffer.from(JSON.stringify(errorToStatus(error))) }),
     ),
   );
   return { outcomes: await Promise.all(outcomes) };
@@ -360,7 +360,7 @@ function discover({ registry, namedGroups }: ResourcesService): flotilla.v1.IDis
 }
 
 function writeContext(message: WriteMessage, { user, impersonator, signal, audited }: ResourceCall): WriteContext {
-  const fieldValidation = fieldValidationOf(message.field_validation ?? '');
+  const fieldValidation = parseFieldValidation(message.field_validation ?? '');
   return {
     user,
     impersonator,

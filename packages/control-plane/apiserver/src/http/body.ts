@@ -1,5 +1,5 @@
 /** Reads a request's body, bounded. */
-import { messageOf, ByteCollector } from '@flotilla/base';
+import { errorMessageOf, ByteCollector } from '@flotilla/base';
 import {
   type Codec,
   applyPatchType,
@@ -86,6 +86,6 @@ function protobufText(body: Buffer): string {
   try {
     return JSON.stringify(decodeProtobuf(body));
   } catch (error) {
-    throw badRequest(`cannot decode the protobuf body: ${messageOf(error)}`, error);
+    throw badRequest(`cannot decode the protobuf body: ${errorMessageOf(error)}`, error);
   }
 }

@@ -23,7 +23,7 @@ function integer(query: URLSearchParams, name: string): number | undefined {
 }
 
 /** The time that the client allows its request, milliseconds; Infinity when it names none. @throws ApiError BadRequest. */
-export function timeoutMsOf(query: URLSearchParams): number {
+export function parseTimeoutMs(query: URLSearchParams): number {
   const text = query.get('timeout') ?? '';
   const timeoutMs = text === '' ? 0 : durationMs(text);
   if (timeoutMs === undefined)
@@ -35,7 +35,7 @@ export function isWatch(query: URLSearchParams): boolean {
   return queryFlag(query, 'watch') === true;
 }
 
-export function listOptionsOf(query: URLSearchParams): ListOptions {
+export function parseListOptions(query: URLSearchParams): ListOptions {
   return {
     resourceVersion: query.get('resourceVersion') ?? '',
     resourceVersionMatch: query.get('resourceVersionMatch') ?? '',
@@ -48,8 +48,8 @@ export function listOptionsOf(query: URLSearchParams): ListOptions {
 }
 
 /** @param name of an object that is watched by its own path. */
-export function watchOptionsOf(query: URLSearchParams, name: string): WatchOptions {
-  const { limit: _, continue: __, ...options } = listOptionsOf(query);
+export function parseWatchOptions(query: URLSearchParams, name: string): WatchOptions {
+  const { limit: _, continue: __, ...options } = parseListOptions(query);
   const selectors = [options.fieldSelector, name === '' ? '' : `metadata.name=${name.replaceAll(/[\\,=]/gu, '\\$&')}`];
   return {
     ...options,
@@ -59,12 +59,12 @@ export function watchOptionsOf(query: URLSearchParams, name: string): WatchOptio
   };
 }
 
-export function includeObjectOf(query: URLSearchParams): IncludeObject {
+export function parseIncludeObject(query: URLSearchParams): IncludeObject {
   const text = query.get('includeObject');
   return text === 'None' || text === 'Object' ? text : 'Metadata';
 }
 
-export function fieldValidationOf(text: string | null): FieldValidation {
+export function parseFieldValidation(text: string | null): FieldValidation {
   switch (text ?? '') {
     // Kubernetes' default since 1.27.
     case '':
@@ -88,7 +88,7 @@ const fieldManagerMaxLength = 128;
  * it in the query.
  * @throws ApiError Invalid.
  */
-export function fieldManagementOf({ request, url }: Pick<Exchange, 'request' | 'url'>): {
+export function parseFieldManagement({ request, url }: Pick<Exchange, 'request' | 'url'>): {
   readonly fieldManager: string;
   readonly force: boolean;
 } {
@@ -107,7 +107,7 @@ export function fieldManagementOf({ request, url }: Pick<Exchange, 'request' | '
 }
 
 /** @throws ApiError Invalid for anything but `All`. */
-export function dryRunOf(query: URLSearchParams): boolean {
+export function parseDryRun(query: URLSearchParams): boolean {
   const values = query.getAll('dryRun');
   for (const value of values) {
     if (value === 'All') continue;
@@ -118,7 +118,7 @@ export function dryRunOf(query: URLSearchParams): boolean {
 }
 
 /** Reads the options in the query of a DELETE; the body wins. */
-export function deleteOptionsOf(query: URLSearchParams, body: DeleteOptions): DeleteOptions {
+export function parseDeleteQuery(query: URLSearchParams, body: DeleteOptions): DeleteOptions {
   const gracePeriodSeconds = integer(query, 'gracePeriodSeconds');
   const propagationPolicy = query.get('propagationPolicy') ?? undefined;
   const orphanDependents = queryFlag(query, 'orphanDependents');

@@ -1,5 +1,12 @@
 /** Objects, lists and watch events as bytes, in the shape and the encoding that were negotiated. */
-import { type IncludeObject, type Kind, type KubeObject, type ListMeta, servedColumns, tableOf } from '@flotilla/api';
+import {
+  type IncludeObject,
+  type Kind,
+  type KubeObject,
+  type ListMeta,
+  servedColumns,
+  buildTable,
+} from '@flotilla/api';
 import type { WatchItem } from '../cache/cache-event.ts';
 import { sizeOfVersion } from '../cache/packed-version.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
@@ -149,5 +156,5 @@ function table(
   withDefinitions: boolean,
 ): Typed {
   const columns = servedColumns(kind, subresource);
-  return tableOf({ columns }, objects, { metadata, includeObject, nowMs: nowMs(), withDefinitions });
+  return buildTable({ columns }, objects, { metadata, includeObject, nowMs: nowMs(), withDefinitions });
 }

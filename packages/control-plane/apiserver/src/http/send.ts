@@ -23,7 +23,7 @@ export async function sendWhole(
   clock: Clock,
 ): Promise<void> {
   const head = headOf(headers);
-  if (code !== 304) head['content-length'] = String(sizeOf(body));
+  if (code !== 304) head['content-length'] = String(bodyByteLength(body));
   // A body that was not read to its end leaves the connection unusable.
   if (!request.complete) head['connection'] = 'close';
   response.writeHead(code, head);
@@ -69,14 +69,14 @@ function writeTogether(response: HttpResponse, pieces: readonly Buffer[]): boole
 
 /** Bytes that are kept for this answer alone, until it has left. */
 export function ownBytes(body: Body): number {
-  return isWhole(body) ? sizeOf(body) : 0;
+  return isWhole(body) ? bodyByteLength(body) : 0;
 }
 
 function isWhole(body: Body): body is Buffer | string {
   return typeof body === 'string' || Buffer.isBuffer(body);
 }
 
-export function sizeOf(body: Body): number {
+export function bodyByteLength(body: Body): number {
   return isWhole(body) ? Buffer.byteLength(body) : body.size;
 }
 
@@ -138,7 +138,7 @@ const minBytes = 128 * 1024;
 
 /** Compresses large answers for clients that accept it, as kube-apiserver does. */
 export function compressed({ headers }: HttpRequest, answer: Answer): Answer | Promise<Answer> {
-  if (answer.code !== 200 || sizeOf(answer.body) < minBytes) return answer;
+  if (answer.code !== 200 || bodyByteLength(answer.body) < minBytes) return answer;
   return /(?:^|,)\s*gzip\s*(?:,|$)/.test(headers['accept-encoding']?.toString() ?? '') ? gzipped(answer) : answer;
 }
 

@@ -2,7 +2,7 @@
  * Bodies that are YAML, as JSON. `js-yaml` reads them in one pass, whatever they hold. What it makes of aliases is checked here: a few bytes of
  * them can stand for gigabytes, or for a value within itself.
  */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { badRequest, jsonMaxDepth } from '@flotilla/api';
 import type * as Yaml from 'js-yaml';
 
@@ -19,7 +19,7 @@ export async function jsonOfYaml(text: string, maxLength: number): Promise<strin
     checkWritten(value, { left: maxLength }, jsonMaxDepth);
     return JSON.stringify(value) ?? 'null';
   } catch (error) {
-    const problem = error instanceof library.YAMLException ? describeSyntaxError(error) : messageOf(error);
+    const problem = error instanceof library.YAMLException ? describeSyntaxError(error) : errorMessageOf(error);
     throw badRequest(`error decoding YAML: ${problem}`);
   }
 }

@@ -10,12 +10,12 @@ import {
   forbidden,
   isTerminating,
   notFound,
-  resourceOf,
+  groupResourceOf,
   unknownResource,
 } from '@flotilla/api';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { KindCache } from '../cache/kind-cache.ts';
-import { objectOf } from '../cache/version.ts';
+import { versionToObject } from '../cache/version.ts';
 import type { Guard } from '../store/guard.ts';
 import { type StoredObject, readStored, storedObject } from '../cache/stored-object.ts';
 
@@ -36,11 +36,11 @@ export interface Holder {
 /** Holders are few, and every creation asks for one: each version is parsed once. */
 function cachedHolder(cache: KindCache, key: string): StoredObject | undefined {
   const version = cache.get(key);
-  return version && { object: objectOf(version), revision: version.revision, isOutdated: version.isOutdated };
+  return version && { object: versionToObject(version), revision: version.revision, isOutdated: version.isOutdated };
 }
 
 /** One for each request: it remembers what a failed attempt has found. */
-export function lifeOf({ client, resource, cache, key, check }: Holder): Life {
+export function createLifeGuard({ client, resource, cache, key, check }: Holder): Life {
   let known: StoredObject | undefined;
   return {
     async guard(target, signal) {
@@ -68,14 +68,14 @@ export function lifeOf({ client, resource, cache, key, check }: Holder): Life {
  */
 export function definitionLife(definitions: Omit<Holder, 'key' | 'check'>, { kind }: Target): Life {
   const { group, plural } = kind.resource;
-  return lifeOf({
+  return createLifeGuard({
     ...definitions,
     key: `${definitions.resource.storagePrefix}${plural}.${group}`,
     check(stored, target) {
       if (!stored) throw unknownResource();
       if (!isTerminating(stored.object)) return stored;
       const detail = 'create not allowed while custom resource definition is terminating';
-      throw forbidden(resourceOf(target), target.name, detail);
+      throw forbidden(groupResourceOf(target), target.name, detail);
     },
   });
 }
@@ -85,7 +85,7 @@ const namespaceResource = { group: '', resource: 'namespaces' };
 /** Rejects to create objects in a namespace that is absent or terminating. */
 export function namespaceLife(namespaces: Omit<Holder, 'key' | 'check'>, namespace: string): Life {
   const { client, resource, cache } = namespaces;
-  return lifeOf({
+  return createLifeGuard({
     client,
     resource,
     cache,
@@ -98,7 +98,7 @@ function checkAlive(stored: StoredObject | undefined, namespace: string, target:
   if (!stored) throw notFound(namespaceResource, namespace);
   if (!isTerminating(stored.object)) return stored;
   const detail = `unable to create new content in namespace ${namespace} because it is being terminated`;
-  throw forbidden(resourceOf(target), target.name, detail, terminatingCauses(stored.object));
+  throw forbidden(groupResourceOf(target), target.name, detail, terminatingCauses(stored.object));
 }
 
 function terminatingCauses({ metadata }: KubeObject): StatusDetails['causes'] {

@@ -13,7 +13,7 @@
  * A first page that the cache cuts off goes on in the store: the cache at revision N is the store at N.
  */
 import { ApiError, type Target, badRequest, expired, resourceVersionTooLarge } from '@flotilla/api';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { CompactedError, type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 import type { Selects } from '../cache/cache-event.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
@@ -181,7 +181,7 @@ async function readPage<T>(read: () => Promise<T>, revisions: { requested: numbe
     return await read();
   } catch (error) {
     if (error instanceof CompactedError) throw expired('The resourceVersion for the provided list is too old.');
-    if (codeOf(error) === 'ETCD_FUTURE_REVISION') throw resourceVersionTooLarge(revisions);
+    if (errorCodeOf(error) === 'ETCD_FUTURE_REVISION') throw resourceVersionTooLarge(revisions);
     throw error;
   }
 }

@@ -4,7 +4,7 @@ import type { Write } from './request.ts';
 
 const own = { subresource: '', fieldManager: 'kube-apiserver', force: false } as const;
 
-export function creationOf(target: Pick<Target, 'kind' | 'namespace'>, object: unknown): Write {
+export function buildCreateWrite(target: Pick<Target, 'kind' | 'namespace'>, object: unknown): Write {
   return {
     ...own,
     operation: 'create',
@@ -15,7 +15,7 @@ export function creationOf(target: Pick<Target, 'kind' | 'namespace'>, object: u
 }
 
 /** A merge patch. */
-export function patchOf(target: Target, patch: unknown, subresource = ''): Write {
+export function buildMergePatchWrite(target: Target, patch: unknown, subresource = ''): Write {
   return {
     ...own,
     operation: 'patch',

@@ -16,7 +16,7 @@ import {
   isReason,
   methodNotAllowed,
   notFound,
-  resourceOf,
+  groupResourceOf,
   servedPart,
   servesVerb,
 } from '@flotilla/api';
@@ -129,7 +129,7 @@ export function createRegistry(options: RegistryOptions): Registry {
 
     async get(target, subresource, resourceVersion, context) {
       const part = servedPart(target.kind, subresource);
-      if (!part) throw methodNotAllowed(resourceOf(target), 'get');
+      if (!part) throw methodNotAllowed(groupResourceOf(target), 'get');
       const version = await registry.version(target, resourceVersion, context);
       return part.view(await servedObject(target.kind, parseVersion(version)));
     },
@@ -146,7 +146,7 @@ export function createRegistry(options: RegistryOptions): Registry {
       if (version) return version;
       // Reading an unreadable value from the store tells what is wrong with it.
       const [kv] = isCached && !cache.isUnreadable(key) ? [] : (await client.kv.range({ key }, { signal })).kvs;
-      if (!kv) throw notFound(resourceOf(target), target.name);
+      if (!kv) throw notFound(groupResourceOf(target), target.name);
       return storedVersion(cachedResource(target.kind.resource), key, kv.value, kv.modRevision);
     },
 
@@ -180,7 +180,7 @@ export function createRegistry(options: RegistryOptions): Registry {
       const { type, object } = await remove(target, deleteOptions, context, request);
       if (type !== 'delete' || target.kind.resource.strategy.deleteAnswer === 'object')
         return target.kind.fromStored(object);
-      return deleted(resourceOf(target), target.name, object.metadata.uid ?? '');
+      return deleted(groupResourceOf(target), target.name, object.metadata.uid ?? '');
     },
 
     async deleteCollection(target, selector, deleteOptions, context) {
@@ -218,7 +218,7 @@ function objectRemover(
       cache,
       known: readCached(cache, objectKey(target)),
       async compute(stored) {
-        if (!stored) throw notFound(resourceOf(target), target.name);
+        if (!stored) throw notFound(groupResourceOf(target), target.name);
         checkPreconditions(deleteOptions.preconditions ?? {}, stored, target);
         const ended = deletion(resource, stored, deleteOptions, clock.wallMs());
         const attributes = admissionAttributes(request, { target, object: ended.object, current: stored }, write);

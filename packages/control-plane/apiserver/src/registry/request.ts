@@ -7,7 +7,7 @@ import {
   decode,
   deleteOptionsModel,
 } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type Requester, authenticated } from '../request/user.ts';
 import type { Fence } from '../elections/fence.ts';
 
@@ -68,6 +68,6 @@ export function parseDeleteOptions(body: string): DeleteOptions {
   try {
     return decode(deleteOptionsModel, JSON.parse(body)).object;
   } catch (error) {
-    throw badRequest(`the body of a delete must be DeleteOptions: ${messageOf(error)}`, error);
+    throw badRequest(`the body of a delete must be DeleteOptions: ${errorMessageOf(error)}`, error);
   }
 }

@@ -1,9 +1,9 @@
 /** Keeps a ConfigMap in `kube-system` that the API servers write themselves. Several servers may keep the same ConfigMap at once. */
 import { type ConfigMap, type Kind, configMaps, deepEqual, isReason } from '@flotilla/api';
-import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import type { ClusterReader } from '../admission/plugin.ts';
 import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
-import { creationOf, patchOf } from './own-writes.ts';
+import { buildCreateWrite, buildMergePatchWrite } from './own-writes.ts';
 import type { Registry } from './registry.ts';
 import type { WriteContext } from './request.ts';
 
@@ -42,16 +42,17 @@ export async function keepSystemConfigMap(
       const present = await reader.get<ConfigMap>(configMaps, name, namespace);
       const data = wanted(present?.data ?? {});
       const { apiVersion, kind } = configMaps;
-      if (!present) await registry.write(creationOf(target, { apiVersion, kind, metadata: { name }, data }), context);
+      if (!present)
+        await registry.write(buildCreateWrite(target, { apiVersion, kind, metadata: { name }, data }), context);
       else if (!deepEqual(present.data ?? {}, data)) {
         const { resourceVersion } = present.metadata;
-        await registry.write(patchOf(target, { metadata: { resourceVersion }, data }), context);
+        await registry.write(buildMergePatchWrite(target, { metadata: { resourceVersion }, data }), context);
       }
     } catch (error) {
       if (signal.aborted) break;
       // Another server was faster: its change ends the pause.
       if (!isReason(error, 'AlreadyExists') && !isReason(error, 'Conflict')) {
-        logger.warn('failed to reconcile a ConfigMap', { name, error: messageOf(error) });
+        logger.warn('failed to reconcile a ConfigMap', { name, error: errorMessageOf(error) });
       }
       waitMs = retryMs;
     }

@@ -3,10 +3,10 @@
  * the newest. Otherwise compute again from the version that the store returned. The first version may come from the
  * cache. A rejection that was computed from the cache is checked against the store before it is returned.
  */
-import { type KubeObject, type Target, conflict, deepEqual, objectModified, resourceOf } from '@flotilla/api';
+import { type KubeObject, type Target, conflict, deepEqual, objectModified, groupResourceOf } from '@flotilla/api';
 import type { EtcdClient, Operation } from '@flotilla/etcd-client';
 import type { KindCache } from '../cache/kind-cache.ts';
-import { type Draft, draftOf, withRevision } from '../cache/version.ts';
+import { type Draft, createDraft, withRevision } from '../cache/version.ts';
 import { fenceGuards } from '../elections/fence.ts';
 import { commit } from '../store/commit.ts';
 import type { Guard } from '../store/guard.ts';
@@ -88,7 +88,7 @@ export async function transact(target: Target, context: WriteContext, attempt: A
       const key = collectionPrefix(target) + stored.object.metadata.name;
       // A dry run is the same transaction without its effects.
       const hasEffect = isChange && !context.dryRun;
-      draft = hasEffect && stored.type === 'put' ? draftOf(resource, key, stored.object) : undefined;
+      draft = hasEffect && stored.type === 'put' ? createDraft(resource, key, stored.object) : undefined;
       if (draft) cache.expect(draft);
       const operations = hasEffect ? operationsOf(key, change, draft) : [];
       const write = { key, expected: current?.revision ?? 0, guards: guardsOf(target, change, context), operations };
@@ -108,7 +108,7 @@ export async function transact(target: Target, context: WriteContext, attempt: A
     }
     isNewest = true;
   }
-  throw conflict(resourceOf(target), target.name, objectModified);
+  throw conflict(groupResourceOf(target), target.name, objectModified);
 }
 
 function changes({ type, object }: Change, current: StoredObject | undefined): boolean {
@@ -118,7 +118,7 @@ function changes({ type, object }: Change, current: StoredObject | undefined): b
 
 function guardsOf(target: Target, { object, guards = [] }: Change, context: WriteContext): readonly Guard[] {
   return [
-    ...fenceGuards(context, context.fence, { resource: resourceOf(target), name: object.metadata.name }),
+    ...fenceGuards(context, context.fence, { resource: groupResourceOf(target), name: object.metadata.name }),
     ...guards,
   ];
 }

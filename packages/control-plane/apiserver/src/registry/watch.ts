@@ -1,6 +1,6 @@
 /** Watches: where one starts, its bookmarks, and its end. */
 import { type Clock } from '@flotilla/base';
-import { type Target, expired, resourceOf } from '@flotilla/api';
+import { type Target, expired, groupResourceOf } from '@flotilla/api';
 import type { KindCache } from '../cache/kind-cache.ts';
 import type { WatchOutput, Watcher } from '../cache/watcher.ts';
 import type { Freshness } from '../cache/freshness.ts';
@@ -50,7 +50,7 @@ export async function watchObjects(
   const fromPresent = revision === undefined || revision === 0 || options.sendInitialEvents === true;
 
   if (!fromPresent) await cache.ready();
-  else if (revision === undefined) await freshness.mustBeNewest(cache, resourceOf(target), context.signal);
+  else if (revision === undefined) await freshness.mustBeNewest(cache, groupResourceOf(target), context.signal);
   else if (revision > 0) await freshness.notOlderThan(cache, revision, context.signal);
   else await cache.ready();
 

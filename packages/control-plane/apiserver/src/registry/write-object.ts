@@ -10,7 +10,7 @@ import {
   generateNameConflict,
   isReason,
   objectWrite,
-  resourceOf,
+  groupResourceOf,
   storedIfUnchanged,
 } from '@flotilla/api';
 import type { EtcdClient } from '@flotilla/etcd-client';
@@ -68,7 +68,7 @@ export async function writeObject(sources: WriteSources, write: Write, context: 
     } catch (error) {
       if (!rules.drawsName || !isReason(error, 'AlreadyExists')) throw error;
       if (tries === drawnNamesMax) {
-        throw generateNameConflict(resourceOf(write.target), error.status.details?.name ?? '');
+        throw generateNameConflict(groupResourceOf(write.target), error.status.details?.name ?? '');
       }
     }
   }
@@ -195,7 +195,7 @@ export function admissionAttributes(
     isCreatedByUpdate,
     options,
     kind: target.kind,
-    resource: resourceOf(target),
+    resource: groupResourceOf(target),
     subresource,
     namespace: target.namespace,
     name: object.metadata.name,

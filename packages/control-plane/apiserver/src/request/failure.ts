@@ -19,7 +19,7 @@ export interface Failure {
   readonly isBug: boolean;
 }
 
-export function failureOf(thrown: unknown): Failure {
+export function toFailure(thrown: unknown): Failure {
   if (thrown instanceof ApiError) return { error: thrown, isBug: false };
   if (!(thrown instanceof OperatingError)) return { error: internalError(thrown), isBug: true };
   const known = storeErrors[thrown.code];

@@ -1,5 +1,5 @@
 /** Serves a REST request: checks its host, runs the filter chain and the route, and sends the response. Any error becomes a Status. */
-import { type Clock, InFlightMap, type Logger, messageOf } from '@flotilla/base';
+import { type Clock, InFlightMap, type Logger, errorMessageOf } from '@flotilla/base';
 import { ApiError, type Status, timeout } from '@flotilla/api';
 import type { FrontProxies, HttpHandler, HttpRequest, HttpResponse } from '@flotilla/wire';
 import { requestCredentials } from '../authentication/credentials.ts';
@@ -15,10 +15,10 @@ import { isImpersonationHeader } from '../filters/impersonation.ts';
 import { readBody } from '../http/body.ts';
 import type { Answer, Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
 import { failureFormat } from '../http/negotiate.ts';
-import { timeoutMsOf } from '../http/query.ts';
-import { compressed, ownBytes, sendStream, sendWhole, sizeOf } from '../http/send.ts';
+import { parseTimeoutMs } from '../http/query.ts';
+import { compressed, ownBytes, sendStream, sendWhole, bodyByteLength } from '../http/send.ts';
 import { isTakenOver } from '../http/upgrade.ts';
-import { failureOf, plainFailure } from '../request/failure.ts';
+import { toFailure, plainFailure } from '../request/failure.ts';
 import type { KnownHosts } from './known-hosts.ts';
 import type { RouteRequest, Route } from './router.ts';
 
@@ -43,7 +43,7 @@ export function createListener(options: ListenerOptions): HttpHandler {
   return (request, response) => {
     serve(options, { request, response, running }).catch((error: unknown) => {
       // The response has already begun, so the only way to report the error is to abort it.
-      logger.debug('response aborted', { path: request.url, error: messageOf(error) });
+      logger.debug('response aborted', { path: request.url, error: errorMessageOf(error) });
       response.destroy();
     });
   };
@@ -93,7 +93,7 @@ async function serve(options: ListenerOptions, { request, response, running }: S
       audited?.started(answer.code);
       await sendStream(response, answer, { signal: controller.signal, clock });
     } else {
-      filtered.responseBytes = sizeOf(answer.body);
+      filtered.responseBytes = bodyByteLength(answer.body);
       await sendWhole(request, response, answer, clock);
     }
   } finally {
@@ -158,7 +158,7 @@ async function handle(
       return readBody(request);
     },
   };
-  const limitMs = route.isLongRunning ? undefined : Math.min(requestTimeoutMs, timeoutMsOf(url.searchParams));
+  const limitMs = route.isLongRunning ? undefined : Math.min(requestTimeoutMs, parseTimeoutMs(url.searchParams));
   const work = route.answer(exchange);
   const answer = await (limitMs === undefined ? work : withTimeout(work, { clock, limitMs, controller }));
   return 'body' in answer ? compressed(request, answer) : answer;
@@ -199,7 +199,7 @@ function failureAnswer(
   request: HttpRequest,
   thrown: unknown,
 ): { readonly answer: Answer; readonly failure: Status } {
-  const { error, isBug } = failureOf(thrown);
+  const { error, isBug } = toFailure(thrown);
   if (isBug) logger.error('a request failed unexpectedly', { method: request.method, path: request.url, err: thrown });
   const retryAfter = error.status.details?.retryAfterSeconds;
   const headers: Headers = retryAfter === undefined ? {} : { 'retry-after': String(retryAfter) };

@@ -10,7 +10,7 @@ import {
   badRequest,
   isReason,
   methodNotAllowed,
-  resourceOf,
+  groupResourceOf,
   servesVerb,
 } from '@flotilla/api';
 import type { WatchOutput } from '../cache/watcher.ts';
@@ -23,14 +23,14 @@ import { readObject, readPatch } from '../http/body.ts';
 import type { Answer, Body, Exchange, StreamAnswer } from '../http/exchange.ts';
 import { negotiate } from '../http/negotiate.ts';
 import {
-  deleteOptionsOf,
-  dryRunOf,
-  fieldManagementOf,
-  fieldValidationOf,
-  includeObjectOf,
+  parseDeleteQuery,
+  parseDryRun,
+  parseFieldManagement,
+  parseFieldValidation,
+  parseIncludeObject,
   isWatch,
-  listOptionsOf,
-  watchOptionsOf,
+  parseListOptions,
+  parseWatchOptions,
 } from '../http/query.ts';
 import { type Rendering, renderList, renderObject, renderObjects, renderWatchOutput } from '../http/render.ts';
 import type { ResourcePath } from '../http/resource-path.ts';
@@ -59,7 +59,7 @@ const doneByAsking: ReadonlySet<string> = new Set(['attach', 'exec', 'portforwar
 function verbOf(path: ResourcePath, method: string, query: URLSearchParams): RequestVerb {
   const { name, subresource, isOldWatch } = path;
   if (doneByAsking.has(subresource)) return 'create';
-  if (isOldWatch && method !== 'GET') throw methodNotAllowed(resourceOf(path), method);
+  if (isOldWatch && method !== 'GET') throw methodNotAllowed(groupResourceOf(path), method);
   switch (method) {
     case 'GET':
     case 'HEAD':
@@ -74,7 +74,7 @@ function verbOf(path: ResourcePath, method: string, query: URLSearchParams): Req
     case 'DELETE':
       return name === '' ? 'deletecollection' : 'delete';
     default:
-      throw methodNotAllowed(resourceOf(path), method);
+      throw methodNotAllowed(groupResourceOf(path), method);
   }
 }
 
@@ -98,7 +98,7 @@ export function createResources(options: ResourcesOptions): {
   return {
     answer(path, { verb }, exchange) {
       const { kind, subresource } = path;
-      if (!isServed(path, verb)) throw methodNotAllowed(resourceOf(path), verb);
+      if (!isServed(path, verb)) throw methodNotAllowed(groupResourceOf(path), verb);
       const connection = options.dispatch.connection(path, subresource);
       if (connection) return connection({ kind, namespace: path.namespace, name: path.name }, exchange);
       const request = new ResourceRequest(options, path, exchange);
@@ -143,7 +143,7 @@ class ResourceRequest {
       subresource,
       format,
       shape,
-      includeObject: includeObjectOf(this.#query),
+      includeObject: parseIncludeObject(this.#query),
       nowMs: () => options.clock.wallMs(),
     };
     if (kind.deprecation !== undefined) this.#warnings.push(kind.deprecation);
@@ -157,7 +157,7 @@ class ResourceRequest {
   }
 
   async list(): Promise<Answer> {
-    const list = await this.#options.dispatch.list(this.target, listOptionsOf(this.#query), this.#exchange);
+    const list = await this.#options.dispatch.list(this.target, parseListOptions(this.#query), this.#exchange);
     const unreadable = this.#options.registry.countUnreadable(this.target);
     if (unreadable > 0) {
       const why = "they cannot be decoded, for example because an encryption key is missing; see the API server's log";
@@ -168,7 +168,7 @@ class ResourceRequest {
   }
 
   async watch(): Promise<StreamAnswer> {
-    const options = watchOptionsOf(this.#query, this.target.name);
+    const options = parseWatchOptions(this.#query, this.target.name);
     const outputs = await this.#options.registry
       .watch({ ...this.target, name: '' }, options, this.#exchange)
       .catch(expiryInStream);
@@ -184,7 +184,7 @@ class ResourceRequest {
         : await this.#objectBody(this.target.kind.codec);
     this.#exchange.audited?.sent(body);
     const { target } = this;
-    const { fieldManager, force } = fieldManagementOf(this.#exchange);
+    const { fieldManager, force } = parseFieldManagement(this.#exchange);
     const write = { operation, target, subresource: this.#subresource, body, contentType, fieldManager, force };
     try {
       const { answer, json, isNew } = await this.#options.dispatch.write(write, this.#write());
@@ -199,7 +199,7 @@ class ResourceRequest {
 
   async delete(): Promise<Answer> {
     const body = parseDeleteOptions(await this.#objectBody());
-    const left = await this.#options.registry.delete(this.target, deleteOptionsOf(this.#query, body), this.#write());
+    const left = await this.#options.registry.delete(this.target, parseDeleteQuery(this.#query, body), this.#write());
     return isStatus(left) ? this.#status(200, left) : this.#object(200, () => left);
   }
 
@@ -207,8 +207,8 @@ class ResourceRequest {
     const body = parseDeleteOptions(await this.#objectBody());
     const items = await this.#options.registry.deleteCollection(
       this.target,
-      listOptionsOf(this.#query),
-      deleteOptionsOf(this.#query, body),
+      parseListOptions(this.#query),
+      parseDeleteQuery(this.#query, body),
       this.#write(),
     );
     const { listKind, apiVersion } = this.target.kind;
@@ -227,8 +227,8 @@ class ResourceRequest {
       impersonator,
       signal,
       fence: fenceOf(request.headers),
-      dryRun: dryRunOf(this.#query),
-      fieldValidation: fieldValidationOf(this.#query.get('fieldValidation')),
+      dryRun: parseDryRun(this.#query),
+      fieldValidation: parseFieldValidation(this.#query.get('fieldValidation')),
       options: givenOptions({
         fieldManager: this.#query.get('fieldManager'),
         fieldValidation: this.#query.get('fieldValidation'),

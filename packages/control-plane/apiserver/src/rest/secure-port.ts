@@ -8,7 +8,7 @@ import {
   OperatingError,
   apiListenBacklog,
   limitConnections,
-  messageOf,
+  errorMessageOf,
   tlsHandshakeTimeoutMs,
 } from '@flotilla/base';
 import {
@@ -88,7 +88,7 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
     if (socket.authorized) connections.trust(socket);
     // A failed verification leaves an error in OpenSSL's queue, which would fail the next read. This call clears the queue.
     else socket.getPeerCertificate();
-    socket.on('error', (error) => options.logger.debug('a connection failed', { error: messageOf(error) }));
+    socket.on('error', (error) => options.logger.debug('a connection failed', { error: errorMessageOf(error) }));
     if (socket.alpnProtocol !== 'h2') for (const listener of http1) listener.call(server, socket);
     else options.http2.accept(socket, socket.authorized ? undefined : limitsWithoutCertificate);
   });
@@ -103,7 +103,9 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
   });
   // `100 Continue` is sent only when the body is read, so a rejection comes first.
   server.on('checkContinue', options.listener);
-  server.on('tlsClientError', (error) => options.logger.debug('a TLS handshake failed', { error: messageOf(error) }));
+  server.on('tlsClientError', (error) =>
+    options.logger.debug('a TLS handshake failed', { error: errorMessageOf(error) }),
+  );
   server.requestTimeout = 60_000;
   server.headersTimeout = 30_000;
   server.keepAliveTimeout = 75_000;

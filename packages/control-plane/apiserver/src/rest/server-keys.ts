@@ -16,15 +16,15 @@ import {
   nodes,
   secrets,
   serverTokenHash,
-  serverTokenOf,
+  parseServerToken,
   serverTokens,
   unauthorized,
 } from '@flotilla/api';
-import { codeOf, isRecord } from '@flotilla/base';
+import { errorCodeOf, isRecord } from '@flotilla/base';
 import { type ServerKeyFiles, findServerToken } from '../authentication/server-tokens.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
 import { type Answer, type Exchange, jsonAnswer } from '../http/exchange.ts';
-import { patchOf } from '../registry/own-writes.ts';
+import { buildMergePatchWrite } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import { systemContext } from '../registry/request.ts';
 import { plainFailure } from '../request/failure.ts';
@@ -49,7 +49,7 @@ export function serverKeysHandler(
     const token = exchange.request.headers.authorization?.replace(/^Bearer +/i, '') ?? '';
     const [, id] = serverTokens.form.exec(token) ?? [];
     const secret = id === undefined ? undefined : findServerToken(dependencies.objects, id);
-    const known = secret && serverTokenOf(secret);
+    const known = secret && parseServerToken(secret);
     if (
       !secret ||
       known?.hash !== serverTokenHash(token) ||
@@ -99,7 +99,10 @@ async function bindToken(
   const { namespace = '', name, resourceVersion } = secret.metadata;
   const patch = { metadata: { resourceVersion }, stringData: { 'used-by': node, 'claim-hash': claimHash } };
   try {
-    await registry.write(patchOf({ kind: secrets as unknown as Kind, namespace, name }, patch), systemContext(signal));
+    await registry.write(
+      buildMergePatchWrite({ kind: secrets as unknown as Kind, namespace, name }, patch),
+      systemContext(signal),
+    );
   } catch (error) {
     throw isReason(error, 'Conflict') ? alreadyUsed('another machine') : error;
   }
@@ -111,7 +114,7 @@ async function readKeys({ directory, names }: ServerKeyFiles): Promise<Record<st
     try {
       keys[name] = await readFile(join(directory, name), 'utf8');
     } catch (error) {
-      if (codeOf(error) !== 'ENOENT') throw error;
+      if (errorCodeOf(error) !== 'ENOENT') throw error;
     }
   }
   return keys;

@@ -1,7 +1,7 @@
 /** The API server's own writes: the objects that must exist before it is ready, and its background controllers. */
 import { setMaxListeners } from 'node:events';
 import { pods } from '@flotilla/api';
-import { createBackoff, messageOf, sleep, unlessAborted } from '@flotilla/base';
+import { createBackoff, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
 import { keepAuthenticationSettings } from '../aggregation/authentication-settings.ts';
 import { keepOwnApiServices } from '../aggregation/own-api-services.ts';
 import { advertiseServer } from '../bootstrap/kubernetes-service.ts';
@@ -9,7 +9,7 @@ import { keepBootstrapRoles } from '../bootstrap/reconcile-roles.ts';
 import { createSystemObjects, keepSystemNamespaces } from '../bootstrap/system-objects.ts';
 import { followFlowConfiguration } from '../flow-control/configuration.ts';
 import { type WriteContext, systemContext } from '../registry/request.ts';
-import { failureOf } from '../request/failure.ts';
+import { toFailure } from '../request/failure.ts';
 import { runCompactor } from '../store/compactor.ts';
 import type { Core } from './core.ts';
 import type { ApiServerOptions } from './options.ts';
@@ -30,8 +30,8 @@ export async function bootstrap(core: Core, abort: AbortSignal | undefined): Pro
       await unlessAborted(ensureSystemObjects(core, context), signal);
       break;
     } catch (error) {
-      if (signal.aborted || failureOf(error).isBug) throw error;
-      logger.warn('waiting for the store', { error: messageOf(error) });
+      if (signal.aborted || toFailure(error).isBug) throw error;
+      logger.warn('waiting for the store', { error: errorMessageOf(error) });
     }
     await sleep(clock, backoff.nextMs(), signal);
   }
@@ -53,7 +53,7 @@ async function warmPodCache({ caches, logger }: Core, signal: AbortSignal): Prom
   try {
     await caches.of(pods.resource).loaded(signal);
   } catch (error) {
-    logger.warn('failed to sync a watch cache', { resource: pods.plural, error: messageOf(error) });
+    logger.warn('failed to sync a watch cache', { resource: pods.plural, error: errorMessageOf(error) });
   }
 }
 

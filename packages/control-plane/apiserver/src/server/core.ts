@@ -31,7 +31,7 @@ import type { Authorizer } from '../authorization/authorizer.ts';
 import { type Freshness, createFreshRevision, createFreshness } from '../cache/freshness.ts';
 import { type KindCaches, createKindCaches } from '../cache/kind-caches.ts';
 import { createStoreWatch } from '../cache/store-watch.ts';
-import { objectOf } from '../cache/version.ts';
+import { versionToObject } from '../cache/version.ts';
 import { type CustomResources, serveCustomResources } from '../custom/custom-resources.ts';
 import { conversionAnswerMaxBytes } from '../custom/webhook-conversion.ts';
 import { type ClusterDial, dialDirect } from '../egress/dial.ts';
@@ -218,7 +218,7 @@ function createResources(
     const all = caches
       .of(serviceKind.resource)
       .list('', () => true)
-      .map((version) => objectOf(version) as Service);
+      .map((version) => versionToObject(version) as Service);
     return all.filter(({ spec }) => spec.type === 'LoadBalancer' || spec.externalIPs !== undefined);
   };
   const services = serviceAllocator({

@@ -2,7 +2,7 @@
  * The one transaction of a write: if the object is still at the version that the write was computed from, and every
  * guard holds, then change it; else read what is there and why.
  */
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import type {
   CallLimits,
   Compare,
@@ -54,7 +54,7 @@ export async function commit(client: EtcdClient, write: Write, limits: CallLimit
       return { type: 'stale', current };
     } catch (error) {
       if (
-        codeOf(error) !== 'ETCD_UNKNOWN_OUTCOME' ||
+        errorCodeOf(error) !== 'ETCD_UNKNOWN_OUTCOME' ||
         ++unknownOutcomes === attemptsMax ||
         limits.signal?.aborted === true
       )

@@ -6,7 +6,7 @@
  * Unlike kube-apiserver, it also compacts when the store has grown fast: one large object that is updated in a loop
  * would otherwise fill the quota within the five minutes, and stop all writes.
  */
-import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 
 const compactKey = 'compact_rev_key';
@@ -45,7 +45,7 @@ export async function runCompactor(options: CompactorOptions, signal: AbortSigna
       last = await compactRound(client, { ...last, revision }, signal);
     } catch (error) {
       const level = isDue ? 'warn' : 'debug';
-      if (!signal.aborted) logger[level]('failed to compact the store', { error: messageOf(error) });
+      if (!signal.aborted) logger[level]('failed to compact the store', { error: errorMessageOf(error) });
     }
   }
 }

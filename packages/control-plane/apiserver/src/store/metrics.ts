@@ -1,7 +1,7 @@
 /** The number of stored objects and the size of the store. Both are read for a scrape, at most once a minute. */
 import { type LiveKinds, type Resource, servesVerb } from '@flotilla/api';
 import { type Clock, createTtlCache } from '@flotilla/base';
-import { type Metric, gaugeOf } from '@flotilla/base/metrics';
+import { type Metric, buildGauge } from '@flotilla/base/metrics';
 import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 
 interface Dependencies {
@@ -39,7 +39,7 @@ async function objectCounts(client: EtcdClient, stored: readonly Resource[]): Pr
   );
   const help = 'Number of stored objects at the last check; -1 if it failed.';
   return [
-    gaugeOf(
+    buildGauge(
       'apiserver_storage_objects',
       help,
       counts.map(({ group, plural, value }) => ({
@@ -47,7 +47,7 @@ async function objectCounts(client: EtcdClient, stored: readonly Resource[]): Pr
         value,
       })),
     ),
-    gaugeOf(
+    buildGauge(
       'apiserver_resource_objects',
       help,
       counts.map(({ group, plural, value }) => ({ labels: { group, resource: plural }, value })),
@@ -62,5 +62,5 @@ async function storeSize(client: EtcdClient): Promise<Metric> {
     ({ dbSizeBytes }) => [{ labels: { storage_cluster_id: 'etcd-0' }, value: dbSizeBytes }],
     () => [],
   );
-  return gaugeOf('apiserver_storage_size_bytes', "Size of the store's database in bytes.", samples);
+  return buildGauge('apiserver_storage_size_bytes', "Size of the store's database in bytes.", samples);
 }

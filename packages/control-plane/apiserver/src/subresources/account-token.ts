@@ -20,7 +20,7 @@ import {
   timestamp,
   tokenRequestModel,
 } from '@flotilla/api';
-import { type AccountClaims, claimOf } from '../authentication/service-accounts/claims.ts';
+import { type AccountClaims, toObjectClaim } from '../authentication/service-accounts/claims.ts';
 import { issueToken } from '../authentication/service-accounts/issue-token.ts';
 import type { AccountKeys, ServiceAccountSettings } from '../authentication/service-accounts/settings.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -147,12 +147,12 @@ async function boundObject(
         const text = `cannot bind token for serviceaccount ${JSON.stringify(account)} to pod running with different serviceaccount name.`;
         throw badRequest(text);
       }
-      return { pod: claimOf(pod), ...(await nodeOf(registry, pod, context)) };
+      return { pod: toObjectClaim(pod), ...(await nodeOf(registry, pod, context)) };
     }
     case 'v1 Node':
-      return { node: claimOf(await read({ kind: nodes, namespace: '', name })) };
+      return { node: toObjectClaim(await read({ kind: nodes, namespace: '', name })) };
     case 'v1 Secret':
-      return { secret: claimOf(await read({ kind: secrets, namespace, name })) };
+      return { secret: toObjectClaim(await read({ kind: secrets, namespace, name })) };
     default: {
       const [group = '', version = ''] = apiVersion.includes('/') ? apiVersion.split('/') : ['', apiVersion];
       throw badRequest(`cannot bind token to object of type ${group}/${version}, Kind=${kind}`);
@@ -169,7 +169,7 @@ async function nodeOf(
   const { nodeName: name = '' } = spec;
   if (name === '') return {};
   try {
-    return { node: claimOf(await registry.get({ kind: nodes, namespace: '', name }, '', '', context)) };
+    return { node: toObjectClaim(await registry.get({ kind: nodes, namespace: '', name }, '', '', context)) };
   } catch (error) {
     if (!isReason(error, 'NotFound')) throw error;
     return { node: { name, uid: '' } };

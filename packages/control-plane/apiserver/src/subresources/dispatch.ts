@@ -2,7 +2,7 @@
  * Calls on single objects and their subresources, dispatched once for REST and gRPC. The object itself and its parts
  * (status, scale, …) are the registry's; for what is more than a part of the object there is a handler in the table.
  */
-import { type KubeObject, type Status, type Target, methodNotAllowed, notFound, resourceOf } from '@flotilla/api';
+import { type KubeObject, type Status, type Target, methodNotAllowed, notFound, groupResourceOf } from '@flotilla/api';
 import { answeredVersion } from '../cache/version.ts';
 import type { Answer, Exchange, StreamAnswer } from '../http/exchange.ts';
 import { bytesIn, objectIn } from '../http/render.ts';
@@ -71,7 +71,7 @@ export function createDispatch(registry: Registry, handlers: SubresourceHandlers
         ? (await handler.list(target, context)).find(({ metadata }) => metadata.name === name)
         : await registry.get(target, subresource, resourceVersion, context);
       if (found) return { object: () => found };
-      throw notFound(resourceOf(target), target.name);
+      throw notFound(groupResourceOf(target), target.name);
     },
 
     async list(target, options, context) {
@@ -93,10 +93,10 @@ export function createDispatch(registry: Registry, handlers: SubresourceHandlers
         if (operation === 'create' && handler.create) {
           return { answer: await handler.create(target, body, context, write.fieldManager), isNew: true };
         }
-        throw methodNotAllowed(resourceOf(target), operation);
+        throw methodNotAllowed(groupResourceOf(target), operation);
       }
       const isCollection = operation === 'create' && subresource === '';
-      if (isCollection !== (target.name === '')) throw methodNotAllowed(resourceOf(target), operation);
+      if (isCollection !== (target.name === '')) throw methodNotAllowed(groupResourceOf(target), operation);
       const { object, json, isNew } = await registry.write(write, context);
       return { answer: object, json, isNew };
     },

@@ -22,8 +22,8 @@ import {
   isTerminating,
   matchesLabels,
   podDisruptionBudgets,
-  requirementsOf,
-  resourceOf,
+  compileLabelSelector,
+  groupResourceOf,
   timestamp,
   tooManyRequests,
 } from '@flotilla/api';
@@ -119,7 +119,7 @@ function budgetGuard(registry: Registry, clock: Clock) {
     const collection = { kind: podDisruptionBudgets, namespace: target.namespace, name: '' };
     const { versions } = await registry.list(collection, everything, context);
     const budgets = versions.map((version) => parseVersion(version) as PodDisruptionBudget);
-    return budgets.filter(({ spec }) => matchesLabels(requirementsOf(spec.selector), pod.metadata.labels));
+    return budgets.filter(({ spec }) => matchesLabels(compileLabelSelector(spec.selector), pod.metadata.labels));
   };
 
   const take = async (target: Target, budget: PodDisruptionBudget, context: WriteContext): Promise<void> => {
@@ -177,7 +177,7 @@ function check({ metadata, status }: PodDisruptionBudget, target: Target): void 
   const { disruptionsAllowed = 0, currentHealthy = 0, desiredHealthy = 0, disruptedPods = {} } = status ?? {};
   if (Object.keys(disruptedPods).length > maxUnconfirmed) {
     const message = 'DisruptedPods map too big - too many evictions not confirmed by PDB controller';
-    throw forbidden(resourceOf(target), metadata.name, message);
+    throw forbidden(groupResourceOf(target), metadata.name, message);
   }
   if (disruptionsAllowed <= 0) {
     const needs = `needs ${desiredHealthy} healthy pods and has ${currentHealthy} currently`;

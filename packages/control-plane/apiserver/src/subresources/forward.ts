@@ -4,7 +4,7 @@ import { request as httpsRequest } from 'node:https';
 import { type Duplex, Readable } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
 import { serviceUnavailable } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { sendRequest } from '../egress/send-request.ts';
 import type { Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
 import { isTakenOver } from '../http/upgrade.ts';
@@ -102,7 +102,7 @@ export async function upgradedConnection({ scheme, headers, ...options }: Destin
 }
 
 function unreachable(error: unknown): never {
-  throw serviceUnavailable(`error trying to reach service: ${messageOf(error)}`);
+  throw serviceUnavailable(`error trying to reach service: ${errorMessageOf(error)}`);
 }
 
 function passedOn(headers: IncomingHttpHeaders, isBelieved?: Destination['isBelieved']): Headers {

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { type Agent, request as httpsRequest } from 'node:https';
 import { type Node, type Pod, badRequest, internalError, notFound, serviceUnavailable } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { ClusterDial } from '../egress/dial.ts';
 import { type AgentTls, secureAgent } from '../egress/secure-agent.ts';
 import { sendRequest } from '../egress/send-request.ts';
@@ -77,7 +77,7 @@ export function createKubeletAccess(
         connection?.destroy();
         return response;
       } catch (error) {
-        throw serviceUnavailable(`the kubelet at ${host}:${port} is unreachable: ${messageOf(error)}`);
+        throw serviceUnavailable(`the kubelet at ${host}:${port} is unreachable: ${errorMessageOf(error)}`);
       }
     },
     prepare({ host, port }) {
@@ -104,7 +104,7 @@ function listeningAt({ metadata, status }: Node, preferred: readonly string[]): 
 }
 
 /** The container that a request names. @throws ApiError BadRequest, in Kubernetes' words, when the choice is not clear. */
-export function containerOf({ metadata, spec }: Pod, asked: string): string {
+export function resolveContainerName({ metadata, spec }: Pod, asked: string): string {
   const names = (list: readonly { readonly name: string }[] | undefined): string[] =>
     (list ?? []).map(({ name }) => name);
   const containers = names(spec.containers);

@@ -6,7 +6,7 @@ import type { Registry } from '../registry/registry.ts';
 import { admittedConnection } from './admitted-connection.ts';
 import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';
 import { type Destination, forward } from './forward.ts';
-import { type KubeletAccess, containerOf } from './kubelet-access.ts';
+import { type KubeletAccess, resolveContainerName } from './kubelet-access.ts';
 
 /** The parameter name of each stream: the client's, and the kubelet's. */
 const streams = [
@@ -85,7 +85,7 @@ function commandOptions(action: 'exec' | 'attach', query: URLSearchParams): Comm
 }
 
 function commandPath(action: string, pod: Pod, options: CommandOptions): string {
-  const container = containerOf(pod, options.container ?? '');
+  const container = resolveContainerName(pod, options.container ?? '');
   const query = new URLSearchParams();
   for (const port of options.command ?? []) query.append('command', port);
   for (const [name, passed] of streams) if (options[name] === true) query.set(passed, '1');

@@ -1,10 +1,10 @@
 /** `pods/log`: forwards to the kubelet of the pod's node. */
 import type { IncomingMessage } from 'node:http';
-import { type Pod, type Target, badRequest, internalError, notFound, queryFlag, resourceOf } from '@flotilla/api';
+import { type Pod, type Target, badRequest, internalError, notFound, queryFlag, groupResourceOf } from '@flotilla/api';
 import { textAnswer } from '../http/exchange.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { SubresourceHandler } from './dispatch.ts';
-import { type KubeletAccess, containerOf } from './kubelet-access.ts';
+import { type KubeletAccess, resolveContainerName } from './kubelet-access.ts';
 
 /** Options of a log that are passed on in the query; the kubelet checks their values. */
 const forwarded = [
@@ -25,7 +25,7 @@ export function podLogHandler(registry: Registry, kubelets: KubeletAccess): Subr
     async connect(target, exchange) {
       const pod = (await registry.get(target, '', '', exchange)) as Pod;
       const query = exchange.url.searchParams;
-      const container = containerOf(pod, query.get('container') ?? '');
+      const container = resolveContainerName(pod, query.get('container') ?? '');
       const nodeName = pod.spec.nodeName ?? '';
       // A pod without a node has written nothing yet.
       if (nodeName === '') return textAnswer(200, '');
@@ -56,7 +56,7 @@ async function rejectionOf(response: IncomingMessage, target: Target): Promise<E
     case 400:
       return badRequest(message);
     case 404:
-      return message === '' ? notFound(resourceOf(target), target.name) : badRequest(message);
+      return message === '' ? notFound(groupResourceOf(target), target.name) : badRequest(message);
     default:
       return internalError(`the kubelet answered ${response.statusCode}: ${message}`);
   }

@@ -23,7 +23,7 @@ import {
   serviceUnavailable,
   timestamp,
 } from '@flotilla/api';
-import { type Clock, type Logger, createTtlCache, messageOf, timeoutSignal, readBytes } from '@flotilla/base';
+import { type Clock, type Logger, createTtlCache, errorMessageOf, timeoutSignal, readBytes } from '@flotilla/base';
 import { parseVersion } from '../cache/version.ts';
 import { everything } from '../registry/read-options.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -83,7 +83,7 @@ function summaries({ kubelets, clock, logger }: Sources): Summaries {
         reason: body.slice(0, 200),
       });
     } catch (error) {
-      logger.warn('failed to fetch resource metrics from a kubelet', { node: nodeName, reason: messageOf(error) });
+      logger.warn('failed to fetch resource metrics from a kubelet', { node: nodeName, reason: errorMessageOf(error) });
     }
     return undefined;
   };

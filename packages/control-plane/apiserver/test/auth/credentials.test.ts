@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import type { OutgoingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
-import { messageOf, parseOptions } from '@flotilla/base';
+import { errorMessageOf, parseOptions } from '@flotilla/base';
 import { SignJWT, exportJWK, generateKeyPair } from 'jose';
 import { X509Certificate } from 'node:crypto';
 import t from 'tap';
@@ -324,7 +324,10 @@ t.test('a file names several webhooks, and what each is asked about', async (t) 
   t.equal(await codeFor('strict-and-broken', [], '/version'), 200, 'this has nothing to do with the webhook');
   t.equal(await codeFor('strict-and-broken', [], configMaps), 500);
   const wrong = authorizersOf([{ type: 'Webhook', name: 'x', webhook: webhook('Deny', 'request.nothing') }]);
-  t.match(await wrong.catch(messageOf), /authorizers\[0\].webhook.matchConditions\[1\].expression compilation failed/);
+  t.match(
+    await wrong.catch(errorMessageOf),
+    /authorizers\[0\].webhook.matchConditions\[1\].expression compilation failed/,
+  );
 });
 
 t.test('a file names providers, and by expressions whom their tokens describe', async (t) => {
@@ -389,7 +392,7 @@ t.test('a file names providers, and by expressions whom their tokens describe', 
   t.equal((await client.get('/livez')).code, 200);
   t.equal((await client.get('/version')).code, 401, 'the file opens one path');
   client.close();
-  const problemOf = (configuration: object) => optionsWith(configuration).catch(messageOf);
+  const problemOf = (configuration: object) => optionsWith(configuration).catch(errorMessageOf);
   const mapped = (username: object) => problemOf({ jwt: [{ issuer, claimMappings: { username } }] });
   t.match(await mapped({ claim: 'sub' }), 'jwt[0].claimMappings.username.prefix: required when claim is set');
   t.match(await mapped({ expression: 'claims.email' }), 'claims.email_verified must be used');
@@ -413,5 +416,5 @@ t.test('flags that do not fit each other are refused', async (t) => {
       'unsupported signing alg: "HS256"',
     ],
   ];
-  for (const [flags, problem] of cases) t.match(await optionsOf(flags).catch(messageOf), problem);
+  for (const [flags, problem] of cases) t.match(await optionsOf(flags).catch(errorMessageOf), problem);
 });

@@ -13,7 +13,7 @@ import { rbacMode } from '../../dist/authorization/rbac.js';
 import { ruleAllows } from '../../dist/authorization/rules.js';
 import { type RoleIndex, createRoleIndex } from '../../dist/authorization/role-index.js';
 import type { KindCaches } from '../../dist/cache/kind-caches.js';
-import { type Version, versionOf } from '../../dist/cache/version.js';
+import { type Version, createObjectVersion } from '../../dist/cache/version.js';
 
 const apiGroup = 'rbac.authorization.k8s.io';
 const users = 10_000;
@@ -42,7 +42,7 @@ function cachesWith(objects: ReadonlyMap<Resource, readonly KubeObject[]>): Kind
       const versions = (objects.get(resource) ?? []).map((object) => {
         const { namespace, name } = object.metadata;
         const place = namespace === undefined ? name : `${namespace}/${name}`;
-        return versionOf(resource, resource.storagePrefix + place, object, 1);
+        return createObjectVersion(resource, resource.storagePrefix + place, object, 1);
       });
       onState(versions);
     },

@@ -117,7 +117,7 @@ t.test(
     ['node-1', 'node-2', 'node-3'].forEach(first.connect);
     while (second.begun.length === 0) await turn();
     t.strictSame(second.begun, ['node-0']);
-  t.notOk(first.begun.includes('node-1'), 'on a shared stack, the oldest handshake would have been the last');
+    t.notOk(first.begun.includes('node-1'), 'on a shared stack, the oldest handshake would have been the last');
     await Promise.all(wave);
   },
 );

@@ -8,7 +8,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import { type ClusterDial, apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
-import { messageOf, parseOptions } from '@flotilla/base';
+import { errorMessageOf, parseOptions } from '@flotilla/base';
 import { createAuthority } from '../support/certificates.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-egress-'));
@@ -67,7 +67,7 @@ t.test('connections into the cluster go through the proxy that the configuration
   for (const transport of [`uds: { udsName: ${socketPath} }`, `tcp: { url: http://127.0.0.1:${overTcp.port} }`]) {
     const dial = await dialOf(configured(transport));
     t.equal(await text((await dial?.({ host: 'node-1', port })) ?? Readable.from([])), 'hello');
-    t.match(await dial?.({ host: 'nobody', port }).catch(messageOf), /the egress proxy responded with 502/);
+    t.match(await dial?.({ host: 'nobody', port }).catch(errorMessageOf), /the egress proxy responded with 502/);
   }
   t.same(asked, [`node-1:${port}`, `nobody:${port}`, `node-1:${port}`, `nobody:${port}`]);
 });
@@ -82,5 +82,5 @@ t.test('a configuration that can not be followed is refused, with what is wrong'
       /proxyProtocol must be one of Direct, HTTPConnect/,
     ],
   ];
-  for (const [configuration, message] of refusals) t.match(await dialOf(configuration).catch(messageOf), message);
+  for (const [configuration, message] of refusals) t.match(await dialOf(configuration).catch(errorMessageOf), message);
 });

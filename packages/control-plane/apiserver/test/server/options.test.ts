@@ -1,4 +1,4 @@
-import { messageOf, parseOptions } from '@flotilla/base';
+import { errorMessageOf, parseOptions } from '@flotilla/base';
 import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
 import t from 'tap';
 
@@ -16,7 +16,7 @@ t.test("the flags are kube-apiserver's own", async (t) => {
 
 t.test('all that is missing is reported at once', async (t) => {
   const flags = parse('--client-ca-file=/nowhere/ca.crt', '--token-auth-file=/nowhere/tokens');
-  const problems = await apiServerOptions(flags).catch(messageOf);
+  const problems = await apiServerOptions(flags).catch(errorMessageOf);
   for (const flag of [
     '--client-ca-file: ',
     '--tls-cert-file is required',

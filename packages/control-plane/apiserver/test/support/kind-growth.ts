@@ -6,7 +6,7 @@ import {
   decodeBody,
   invalidObject,
   patchObject,
-  tableOf,
+  buildTable,
 } from '@flotilla/api';
 import type { SkipOption } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -71,7 +71,7 @@ function write(kind: Kind, text: string): void {
   ];
   JSON.stringify(invalidObject(kind, 'v0', errors).status);
   JSON.stringify(
-    tableOf(kind, [kind.fromStored(created)], {
+    buildTable(kind, [kind.fromStored(created)], {
       metadata: {},
       nowMs: 0,
       includeObject: 'Object',

@@ -89,7 +89,7 @@ function callerOf(): string {
 }
 
 /** Counts the work of `run`. Nothing else of this process may run meanwhile. */
-export async function workOf(run: () => unknown): Promise<Work> {
+export async function countWork(run: () => unknown): Promise<Work> {
   const work = new Map<string, number>();
   const add = (key: string, count: number): void => void work.set(key, (work.get(key) ?? 0) + count);
   // Taking the counts sets them back to zero.

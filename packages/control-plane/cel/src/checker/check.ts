@@ -10,7 +10,7 @@ import {
   type Select,
 } from '../syntax/expression.ts';
 import type { Issue } from '../syntax/issue.ts';
-import { kindOf, shortText, type Value, type ValueKind } from '../values/value.ts';
+import { valueKindOf, shortText, type Value, type ValueKind } from '../values/value.ts';
 import type { Functions, Overload } from '../functions/declaration.ts';
 import {
   bool,
@@ -70,7 +70,7 @@ const literalTypes: Readonly<Partial<Record<ValueKind, CelType>>> = {
   string,
   bytes,
 };
-const typeOfLiteral = (value: Value): CelType => literalTypes[kindOf(value)] ?? dyn;
+const typeOfLiteral = (value: Value): CelType => literalTypes[valueKindOf(value)] ?? dyn;
 
 /** The variables of the enclosing comprehensions, innermost last. */
 type Locals = readonly (readonly [name: string, type: CelType])[];

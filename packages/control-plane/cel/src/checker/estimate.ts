@@ -5,7 +5,7 @@
 import { accumulatorName, type Expression, type Fold, type MapLiteral, operators } from '../syntax/expression.ts';
 import type { Checked, CheckedCall } from './check.ts';
 import { type CelType, dyn, optionalValue } from '../types/type.ts';
-import { sizeOf } from '../values/value.ts';
+import { costSizeOf } from '../values/value.ts';
 import { type Estimate, listCost, mapCost, objectCost, type Sized } from '../cost/model.ts';
 import { either, exactly, nothing, product, type Range, sum, unbounded, unknown } from '../cost/range.ts';
 
@@ -107,7 +107,7 @@ class Estimator {
   #sizeOf(node: Expression, locals: Locals): Range | undefined {
     const known = this.#sizes.get(node);
     if (known) return known;
-    if (node.kind === 'literal') return exactly(sizeOf(node.value));
+    if (node.kind === 'literal') return exactly(costSizeOf(node.value));
     if (node.kind === 'list') return exactly(node.elements.length);
     if (node.kind === 'map') return exactly(node.entries.length);
     const declared = this.#declared(this.#pathOf(node, locals));
@@ -239,7 +239,7 @@ class Estimator {
     const turn = sum(this.cost(condition, inner), this.cost(step, inner));
     const end = this.cost(result, outer);
     const turns = this.#sizeOf(range, locals) ?? unknown;
-    if (initial.kind === 'literal') this.#sizes.set(node, exactly(sizeOf(initial.value)));
+    if (initial.kind === 'literal') this.#sizes.set(node, exactly(costSizeOf(initial.value)));
     else {
       this.#sizes.set(node, turns);
       const entries = this.#entriesOf(step, inner);

@@ -1,7 +1,7 @@
 /** Validates literals beyond their types: durations, regular expressions, format strings and heterogeneous lists. */
-import { piecesOf, wrongType } from '../functions/format-clauses.ts';
+import { splitFormatString, wrongType } from '../functions/format-clauses.ts';
 import { compilePattern } from '../functions/pattern.ts';
-import { type Expression, type ListLiteral, type MapLiteral, partsOf } from '../syntax/expression.ts';
+import { type Expression, type ListLiteral, type MapLiteral, childExpressions } from '../syntax/expression.ts';
 import type { Issue } from '../syntax/issue.ts';
 import { parseDuration, parseTimestamp } from '../values/time.ts';
 import { is } from '../values/value.ts';
@@ -60,7 +60,7 @@ function unwritable(letter: string, node: Expression, types: Checked['types']): 
   const { kind } = types.get(node) ?? dyn;
   if (kind !== 'dyn' && !writable[letter]?.includes(kind)) return node;
   if (letter !== 's' || (node.kind !== 'list' && node.kind !== 'map')) return undefined;
-  return partsOf(node).find((part) => unwritable(letter, part, types) !== undefined);
+  return childExpressions(node).find((part) => unwritable(letter, part, types) !== undefined);
 }
 
 /** Validates a call of `format` whose string and list are both literals. */
@@ -70,7 +70,7 @@ function formatIssues(node: Expression, checked: Checked): readonly Issue[] {
   const text = node.target?.kind === 'literal' ? node.target.value : undefined;
   if (typeof text !== 'string' || args?.kind !== 'list') return [];
   let next = 0;
-  for (const piece of piecesOf(text)) {
+  for (const piece of splitFormatString(text)) {
     if (typeof piece === 'string') continue;
     const arg = args.elements[next];
     if (!arg) return [{ at: node.at, message: `index ${next} out of range` }];
@@ -93,7 +93,7 @@ export function literalIssues(checked: Checked): readonly Issue[] {
     if (!isFormatted && (node.kind === 'list' || node.kind === 'map')) issues.push(...mixtureIssues(node, checked));
     // The arguments of `format` may have different types.
     const isFormat = isFormatted || checked.calls.get(node)?.name === 'format';
-    for (const part of partsOf(node)) visit(part, isFormat);
+    for (const part of childExpressions(node)) visit(part, isFormat);
   };
   visit(checked.expression, false);
   return issues;

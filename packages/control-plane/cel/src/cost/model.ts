@@ -3,7 +3,7 @@
  * because a rule that is accepted for its low estimate must also have a low actual cost. The figures are Kubernetes'.
  */
 import { type CelType, sameType, typeText } from '../types/type.ts';
-import { elementsOf, is, sizeOf, type Value } from '../values/value.ts';
+import { listElements, is, costSizeOf, type Value } from '../values/value.ts';
 import { exactly, product, type Range, scaled, sum, unbounded } from './range.ts';
 
 /** The cost of reading one character. */
@@ -38,7 +38,7 @@ export interface CostModel {
 }
 
 const sizeAt = (args: readonly Sized[], index: number): Range => args[index]?.size ?? exactly(1);
-const valueSize = (args: readonly Value[], index: number): number => sizeOf(args[index] ?? null);
+const valueSize = (args: readonly Value[], index: number): number => costSizeOf(args[index] ?? null);
 const charactersCost = (size: number): number => Math.ceil(size * perCharacter);
 
 export function constant(cost: number): CostModel {
@@ -142,7 +142,7 @@ function wholeCost(value: Value): number {
   if (typeof value === 'string') return Math.trunc(Buffer.byteLength(value) * perCharacter);
   if (value instanceof Uint8Array) return Math.trunc(value.length * perCharacter);
   let cost = 0;
-  if (is(value, 'list')) for (const element of elementsOf(value)) cost += wholeCost(element);
+  if (is(value, 'list')) for (const element of listElements(value)) cost += wholeCost(element);
   else if (is(value, 'map')) for (const key of value.keys()) cost += wholeCost(key) + wholeCost(value.get(key) ?? null);
   else cost = 1;
   return cost;
@@ -180,7 +180,7 @@ export function filling(size: (args: readonly Sized[]) => Range): CostModel {
   return {
     estimate: (args) => newList(size(args), 1),
     actual: () => 1 + listCost,
-    ofResult: sizeOf,
+    ofResult: costSizeOf,
   };
 }
 

@@ -6,18 +6,18 @@ import { type Functions, member, type Overload, plain } from './declaration.ts';
 import * as types from '../types/type.ts';
 import { cut } from '../values/code-points.ts';
 import {
-  elementsOf,
+  listElements,
   failure,
   type Failure,
   type List,
-  listOf,
+  createList,
   shortText,
-  sizeOf,
+  costSizeOf,
   textSize,
   type Value,
 } from '../values/value.ts';
 import { formatText } from './format-text.ts';
-import { dyn, int, listOf as listOfType, string } from './parameters.ts';
+import { dyn, int, listParameter as listOfType, string } from './parameters.ts';
 
 const outOfRange = (index: bigint): Failure => failure(`index out of range: ${index}`);
 
@@ -78,12 +78,12 @@ const joining: CostModel = {
     return { cost: scaled(all, perCharacter), size: all };
   },
   actual: () => 0,
-  ofResult: (result) => Math.ceil(sizeOf(result) * 2 * perCharacter),
+  ofResult: (result) => Math.ceil(costSizeOf(result) * 2 * perCharacter),
 };
 
 function join(list: List, separator: string, meter: Meter): Value {
   const parts: string[] = [];
-  for (const element of elementsOf(list)) {
+  for (const element of listElements(list)) {
     if (typeof element !== 'string') return failure(`join: invalid input: ${shortText(element)}`);
     meter.touchText(element.length + separator.length);
     parts.push(element);
@@ -146,13 +146,13 @@ export const changeFunctions: Functions = new Map([
         takes: [string, string],
         gives: texts,
         cost: splitting,
-        run: ([text, by]) => listOf(split(text, by, -1n)),
+        run: ([text, by]) => createList(split(text, by, -1n)),
       }),
       member({
         takes: [string, string, int],
         gives: texts,
         cost: splitting,
-        run: ([text, by, limit]) => listOf(split(text, by, limit)),
+        run: ([text, by, limit]) => createList(split(text, by, limit)),
       }),
     ],
   ],

@@ -4,7 +4,14 @@ import { scaled } from '../cost/range.ts';
 import { type Functions, type Overload, type Parameter, plain } from './declaration.ts';
 import * as types from '../types/type.ts';
 import { doubleText, inInt64, int as inRange, uint as inUnsignedRange } from '../values/number.ts';
-import { durationText, parseDuration, parseTimestamp, secondsOf, timestampOf, timestampText } from '../values/time.ts';
+import {
+  durationText,
+  parseDuration,
+  parseTimestamp,
+  toWholeSeconds,
+  createTimestamp,
+  timestampText,
+} from '../values/time.ts';
 import { failure, type Failure, typeNameOf, type Value } from '../values/value.ts';
 import { any, bool, bytes, double, duration, int, string, timestamp, uint } from './parameters.ts';
 
@@ -95,7 +102,7 @@ export const conversions: Functions = new Map([
         const value = parseWhole(text, /^[+-]?\d+$/u);
         return value !== undefined && inInt64(value) ? value : noConversion('int');
       }),
-      from(timestamp, types.int, ({ nanos }) => secondsOf(nanos)),
+      from(timestamp, types.int, ({ nanos }) => toWholeSeconds(nanos)),
       from(uint, types.int, ({ value }) => inRange(value)),
     ],
   ],
@@ -116,7 +123,7 @@ export const conversions: Functions = new Map([
     'timestamp',
     [
       same(timestamp),
-      from(int, types.timestamp, (seconds) => timestampOf(seconds * 1_000_000_000n)),
+      from(int, types.timestamp, (seconds) => createTimestamp(seconds * 1_000_000_000n)),
       from(string, types.timestamp, (text) => parseTimestamp(text) ?? noConversion('google.protobuf.Timestamp')),
     ],
   ],

@@ -4,7 +4,7 @@ import { isRecord } from '@flotilla/base';
 import type { Meter } from '../cost/meter.ts';
 import { compareNumbers, numeric, type Sign, signOf } from '../values/number.ts';
 import {
-  elementsOf,
+  listElements,
   type Failure,
   failure,
   is,
@@ -17,7 +17,7 @@ import {
 } from '../values/value.ts';
 
 /** The identity of a list item: its value in a list of type `set`, its key fields in a list of type `map`. */
-export function identityOf(item: unknown, identity: JsonList['identity']): string {
+export function listItemIdentity(item: unknown, identity: JsonList['identity']): string {
   if (typeof identity === 'string') return JSON.stringify(item);
   return JSON.stringify(identity.map((name) => (isRecord(item) ? item[name] : null) ?? null));
 }
@@ -26,14 +26,14 @@ const itemsOf = (list: List): readonly unknown[] => list.json?.items ?? [];
 
 /** Lists of type `set` and `map` are equal regardless of order. */
 function equalInAnyOrder({ items, read, identity }: JsonList, other: List, meter: Meter): boolean {
-  const own = new Map(items.map((item) => [identityOf(item, identity), item]));
+  const own = new Map(items.map((item) => [listItemIdentity(item, identity), item]));
   if (!other.json) {
     const known = Array.from(own.values(), read);
-    return Array.from(elementsOf(other)).every((value) => known.some((item) => equal(item, value, meter)));
+    return Array.from(listElements(other)).every((value) => known.some((item) => equal(item, value, meter)));
   }
   const { read: readOther } = other.json;
   return itemsOf(other).every((item) => {
-    const key = identityOf(item, identity);
+    const key = listItemIdentity(item, identity);
     return own.has(key) && (identity === 'set' || equal(read(own.get(key)), readOther(item), meter));
   });
 }

@@ -24,7 +24,7 @@ const defaultPrecision = 6;
 /** Literal text, a clause, or a syntax error. */
 export type Piece = string | Clause | { readonly problem: string };
 
-export function* piecesOf(text: string): Generator<Piece> {
+export function* splitFormatString(text: string): Generator<Piece> {
   let index = 0;
   for (const match of text.matchAll(/%(?:%|(?:\.(\d*))?(.?))/gsu)) {
     const [whole, precision, letter = ''] = match;

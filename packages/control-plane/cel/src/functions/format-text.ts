@@ -6,8 +6,17 @@ import type { Meter } from '../cost/meter.ts';
 import { compare } from './equality.ts';
 import { doubleText, fixedText, plainText } from '../values/number.ts';
 import { durationText, timestampText } from '../values/time.ts';
-import { elementsOf, failure, type Failure, is, kindOf, type List, typeNameOf, type Value } from '../values/value.ts';
-import { type Clause, piecesOf, wrongType } from './format-clauses.ts';
+import {
+  listElements,
+  failure,
+  type Failure,
+  is,
+  valueKindOf,
+  type List,
+  typeNameOf,
+  type Value,
+} from '../values/value.ts';
+import { type Clause, splitFormatString, wrongType } from './format-clauses.ts';
 
 function bytesText(value: Uint8Array): string | undefined {
   const text = Buffer.from(value).toString();
@@ -38,7 +47,7 @@ function joined(texts: readonly (string | Failure)[]): string | Failure {
 const keyKinds = new Set(['string', 'bool', 'int', 'uint']);
 
 function mapText(value: Extract<Value, { kind: 'map' }>, meter: Meter): string | Failure {
-  const odd = value.keys().find((key) => !keyKinds.has(kindOf(key)));
+  const odd = value.keys().find((key) => !keyKinds.has(valueKindOf(key)));
   if (odd !== undefined) {
     return failure(`error during formatting: no formatting function for map key of type ${typeNameOf(odd)}`);
   }
@@ -61,7 +70,7 @@ function stringText(value: Value, meter: Meter): string | Failure {
   }
   switch (value.kind) {
     case 'list': {
-      const text = joined(Array.from(elementsOf(value), (item) => innerText(item, meter)));
+      const text = joined(Array.from(listElements(value), (item) => innerText(item, meter)));
       return typeof text === 'string' ? `[${text}]` : text;
     }
     case 'map':
@@ -154,7 +163,7 @@ function clauseText({ letter, precision }: Clause, value: Value, meter: Meter): 
 export function formatText(text: string, args: List, meter: Meter): string | Failure {
   let next = 0;
   let written = '';
-  for (const piece of piecesOf(text)) {
+  for (const piece of splitFormatString(text)) {
     if (typeof piece === 'string') {
       written += piece;
       continue;

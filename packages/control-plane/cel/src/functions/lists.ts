@@ -18,14 +18,14 @@ import * as types from '../types/type.ts';
 import { compare, equal } from './equality.ts';
 import { growingMap, isGrowingMap } from '../values/map.ts';
 import { int as inRange, uint as inUnsignedRange } from '../values/number.ts';
-import { durationOf } from '../values/time.ts';
+import { createDuration } from '../values/time.ts';
 import {
-  elementsOf,
+  listElements,
   failure,
   type Failure,
   is,
   type List,
-  listOf,
+  createList,
   noOverload,
   typeNameOf,
   type Value,
@@ -38,7 +38,7 @@ import {
   dyn,
   int,
   list,
-  listOf as listOfType,
+  listParameter as listOfType,
   map,
   ordered,
   other,
@@ -48,7 +48,7 @@ import {
 /** The minimum or maximum element. */
 function extreme(name: 'min' | 'max', elements: List): Value {
   let found: Value | undefined;
-  for (const element of elementsOf(elements)) {
+  for (const element of listElements(elements)) {
     const sign = found === undefined ? 0 : compare(found, element);
     if (typeof sign !== 'number') return sign;
     if (found === undefined || sign === (name === 'min' ? 1 : -1)) found = element;
@@ -72,7 +72,7 @@ function summing<T extends Value>(item: Parameter<T>, zero: T, add: (a: T, b: T)
     cost: reading,
     run([elements]) {
       let total = zero;
-      for (const element of elementsOf(elements)) {
+      for (const element of listElements(elements)) {
         if (!item.accepts(element)) return noOverload;
         const next = add(total, element);
         if (!item.accepts(next)) return next;
@@ -122,13 +122,13 @@ function slice(elements: List, start: bigint, end: bigint): List | Failure {
   if (start < 0n || end < 0n) return wrong('negative indexes not supported');
   if (start > end) return wrong('start index must be less than or equal to end index');
   if (end > BigInt(elements.size)) return wrong(`list is length ${elements.size}`);
-  return listOf(Array.from({ length: Number(end - start) }, (_, index) => elements.at(Number(start) + index)));
+  return createList(Array.from({ length: Number(end - start) }, (_, index) => elements.at(Number(start) + index)));
 }
 
 function flatten(elements: List, depth: bigint, meter: Meter): Value[] {
   meter.touch(elements.size);
   const flat: Value[] = [];
-  for (const element of elementsOf(elements)) {
+  for (const element of listElements(elements)) {
     if (depth === 0n || !is(element, 'list')) flat.push(element);
     else for (const inner of flatten(element, depth - 1n, meter)) flat.push(inner);
   }
@@ -138,19 +138,19 @@ function flatten(elements: List, depth: bigint, meter: Meter): Value[] {
 /** Sorts the elements by their keys. */
 function sortBy(elements: List, keys: List): Value {
   if (elements.size !== keys.size) return failure('lists of elements and keys differ in size');
-  const names = new Set(Array.from(elementsOf(keys), typeNameOf));
+  const names = new Set(Array.from(listElements(keys), typeNameOf));
   if (names.size > 1) return failure('list elements must have the same type');
-  const pairs = Array.from(elementsOf(elements), (element, index) => [keys.at(index), element] as const);
-  return listOf(pairs.toSorted(([a], [b]) => Number(compare(a, b))).map(([, element]) => element));
+  const pairs = Array.from(listElements(elements), (element, index) => [keys.at(index), element] as const);
+  return createList(pairs.toSorted(([a], [b]) => Number(compare(a, b))).map(([, element]) => element));
 }
 
 function distinct(elements: List, meter: Meter): List {
   const kept: Value[] = [];
-  for (const element of elementsOf(elements)) {
+  for (const element of listElements(elements)) {
     meter.touch(kept.length);
     if (!kept.some((known) => equal(element, known, meter))) kept.push(element);
   }
-  return listOf(kept);
+  return createList(kept);
 }
 
 /** Longer ranges are rejected. */
@@ -160,13 +160,13 @@ function range(size: bigint, meter: Meter): Value {
   if (size < 0n) return failure(`lists.range: size must be non-negative, got ${size}`);
   if (size > maxRange) return failure(`lists.range: size ${size} exceeds maximum allowed (${maxRange})`);
   meter.touch(Number(size));
-  return listOf(Array.from({ length: Number(size) }, (_, index) => BigInt(index)));
+  return createList(Array.from({ length: Number(size) }, (_, index) => BigInt(index)));
 }
 
 function containsAll(elements: List, wanted: List, meter: Meter): boolean {
   meter.touch(elements.size * wanted.size);
-  const known = Array.from(elementsOf(elements));
-  return Array.from(elementsOf(wanted)).every((item) => known.some((element) => equal(element, item, meter)));
+  const known = Array.from(listElements(elements));
+  return Array.from(listElements(wanted)).every((item) => known.some((element) => equal(element, item, meter)));
 }
 
 function setFunction(cost: CostModel, run: (a: List, b: List, meter: Meter) => boolean): readonly Overload[] {
@@ -207,7 +207,7 @@ export const listFunctions: Functions = new Map([
       summing(int, 0n, (a, b) => inRange(a + b)),
       summing(uint, { kind: 'uint', value: 0n }, (a, b) => inUnsignedRange(a.value + b.value)),
       summing(double, 0, (a, b) => a + b),
-      summing(duration, { kind: 'duration', nanos: 0n }, (a, b) => durationOf(a.nanos + b.nanos)),
+      summing(duration, { kind: 'duration', nanos: 0n }, (a, b) => createDuration(a.nanos + b.nanos)),
     ],
   ],
   ['min', extremes('min')],
@@ -232,14 +232,14 @@ export const listFunctions: Functions = new Map([
         takes: [nested],
         gives: list.type,
         cost: flattening,
-        run: ([elements], meter) => listOf(flatten(elements, 1n, meter)),
+        run: ([elements], meter) => createList(flatten(elements, 1n, meter)),
       }),
       member({
         takes: [listOfType(dyn), int],
         gives: types.list(types.dyn),
         cost: flattening,
         run: ([elements, depth], meter) =>
-          depth < 0n ? failure('level must be non-negative') : listOf(flatten(elements, depth, meter)),
+          depth < 0n ? failure('level must be non-negative') : createList(flatten(elements, depth, meter)),
       }),
     ],
   ],
@@ -283,7 +283,7 @@ export const listFunctions: Functions = new Map([
         takes: [list],
         gives: list.type,
         cost: filling(sizeOfFirst),
-        run: ([elements]) => listOf(Array.from(elementsOf(elements)).toReversed()),
+        run: ([elements]) => createList(Array.from(listElements(elements)).toReversed()),
       }),
     ],
   ],
@@ -306,7 +306,7 @@ export const listFunctions: Functions = new Map([
   [
     'sets.intersects',
     setFunction(comparingSets(1), (a, b, meter) =>
-      Array.from(elementsOf(a)).some((item) => containsAll(b, listOf([item]), meter)),
+      Array.from(listElements(a)).some((item) => containsAll(b, createList([item]), meter)),
     ),
   ],
   [

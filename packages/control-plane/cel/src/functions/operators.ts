@@ -5,8 +5,8 @@ import { type Functions, member, type Overload, type Parameter, plain } from './
 import * as types from '../types/type.ts';
 import { compare, equal } from './equality.ts';
 import { int as inRange, type Sign, uint as inUnsignedRange } from '../values/number.ts';
-import { between, durationOf, timestampOf } from '../values/time.ts';
-import { elementsOf, failure, type Failure, sizeOf, type Value } from '../values/value.ts';
+import { between, createDuration, createTimestamp } from '../values/time.ts';
+import { listElements, failure, type Failure, costSizeOf, type Value } from '../values/value.ts';
 import { concatenate } from './concatenate.ts';
 import {
   any,
@@ -75,16 +75,16 @@ const arithmetic: Functions = new Map([
     [
       binary(bytes, (x, y) => Buffer.concat([x, y]), joining),
       binary(double, (x, y) => x + y),
-      binary(duration, (x, y) => durationOf(x.nanos + y.nanos)),
+      binary(duration, (x, y) => createDuration(x.nanos + y.nanos)),
       plain({
         takes: [duration, timestamp],
         gives: types.timestamp,
-        run: ([x, y]) => timestampOf(x.nanos + y.nanos, y.offsetMinutes),
+        run: ([x, y]) => createTimestamp(x.nanos + y.nanos, y.offsetMinutes),
       }),
       plain({
         takes: [timestamp, duration],
         gives: types.timestamp,
-        run: ([x, y]) => timestampOf(x.nanos + y.nanos, x.offsetMinutes),
+        run: ([x, y]) => createTimestamp(x.nanos + y.nanos, x.offsetMinutes),
       }),
       binary(int, (x, y) => inRange(x + y)),
       plain({
@@ -101,12 +101,12 @@ const arithmetic: Functions = new Map([
     operators.subtract,
     [
       binary(double, (x, y) => x - y),
-      binary(duration, (x, y) => durationOf(x.nanos - y.nanos)),
+      binary(duration, (x, y) => createDuration(x.nanos - y.nanos)),
       binary(int, (x, y) => inRange(x - y)),
       plain({
         takes: [timestamp, duration],
         gives: types.timestamp,
-        run: ([x, y]) => timestampOf(x.nanos - y.nanos, x.offsetMinutes),
+        run: ([x, y]) => createTimestamp(x.nanos - y.nanos, x.offsetMinutes),
       }),
       plain({ takes: [timestamp, timestamp], gives: types.duration, run: ([x, y]) => between(x, y) }),
       binary(uint, (x, y) => inUnsignedRange(x.value - y.value)),
@@ -187,7 +187,7 @@ const relations: Functions = new Map([
         cost: lookingUp,
         run([item, items], meter) {
           meter.touch(items.size);
-          for (const element of elementsOf(items)) if (equal(element, item, meter)) return true;
+          for (const element of listElements(items)) if (equal(element, item, meter)) return true;
           return false;
         },
       }),
@@ -200,7 +200,7 @@ const size: Functions = new Map([
   [
     'size',
     [bytes, list, map, string].flatMap((of: Parameter) =>
-      [plain, member].map((declare) => declare({ takes: [of], gives: types.int, run: ([x]) => BigInt(sizeOf(x)) })),
+      [plain, member].map((declare) => declare({ takes: [of], gives: types.int, run: ([x]) => BigInt(costSizeOf(x)) })),
     ),
   ],
 ]);

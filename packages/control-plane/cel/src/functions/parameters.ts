@@ -4,7 +4,7 @@ import * as types from '../types/type.ts';
 import {
   type Duration,
   is,
-  kindOf,
+  valueKindOf,
   type List,
   type Opaque,
   type Optional,
@@ -39,7 +39,7 @@ export const optional: Parameter<Optional> = {
 };
 
 /** Only the first element is checked, as in cel-go. Functions check the others themselves. */
-export function listOf(item: Parameter): Parameter<List> {
+export function listParameter(item: Parameter): Parameter<List> {
   return {
     type: types.list(item.type),
     accepts: (value): value is List => is(value, 'list') && (value.size === 0 || item.accepts(value.at(0))),
@@ -71,7 +71,7 @@ export function opaqueType<T>(name: string): OpaqueType<T> {
     },
     contentOf(value) {
       const content = contents.get(value);
-      if (content === undefined) throw new TypeError(`not a ${name}: ${kindOf(value)}`);
+      if (content === undefined) throw new TypeError(`not a ${name}: ${valueKindOf(value)}`);
       return content;
     },
   };

@@ -4,8 +4,8 @@ import type { Meter } from '../cost/meter.ts';
 import { type CostModel, finding, matching, reading, scan, searching } from '../cost/model.ts';
 import { type Functions, member, type Overload, plain } from './declaration.ts';
 import * as types from '../types/type.ts';
-import { pointOf, unitOf } from '../values/code-points.ts';
-import { failure, type Failure, is, type List, listOf, textSize, type Value } from '../values/value.ts';
+import { toCodePointIndex, toCodeUnitIndex } from '../values/code-points.ts';
+import { failure, type Failure, is, type List, createList, textSize, type Value } from '../values/value.ts';
 import { int, string } from './parameters.ts';
 import { patternFor } from './pattern.ts';
 
@@ -18,7 +18,7 @@ function indexFrom(find: Find, [text, part, offset]: readonly [string, string, b
   if (offset < 0n) return failure(`index out of range: ${offset}`);
   const size = BigInt(textSize(text));
   if (part === '') return offset > size ? size : offset;
-  return offset >= size ? -1n : pointOf(text, find(text, part, unitOf(text, offset)));
+  return offset >= size ? -1n : toCodePointIndex(text, find(text, part, toCodeUnitIndex(text, offset)));
 }
 
 const indexFunction = (find: Find, whole: (text: string, part: string) => number): readonly Overload[] => [
@@ -26,7 +26,7 @@ const indexFunction = (find: Find, whole: (text: string, part: string) => number
     takes: [string, string],
     gives: types.int,
     cost: reading,
-    run: ([text, part]) => pointOf(text, whole(text, part)),
+    run: ([text, part]) => toCodePointIndex(text, whole(text, part)),
   }),
   member({ takes: [string, string, int], gives: types.int, cost: reading, run: (args) => indexFrom(find, args) }),
 ];
@@ -58,7 +58,7 @@ function findAll([text, pattern, limit]: readonly [string, string, bigint], mete
     if (matcher.end() !== lastEnd) found.push(matcher.group() ?? '');
     lastEnd = matcher.end();
   }
-  return listOf(found);
+  return createList(found);
 }
 
 const texts = types.list(types.string);

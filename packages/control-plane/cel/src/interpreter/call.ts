@@ -6,7 +6,7 @@ import { patternFunctions } from '../syntax/literal-patterns.ts';
 import type { CheckedCall } from '../checker/check.ts';
 import type { Overload } from '../functions/declaration.ts';
 import { equal } from '../functions/equality.ts';
-import { elementsOf, failure, type Failure, is, noOverload, typeNameOf, type Value } from '../values/value.ts';
+import { listElements, failure, type Failure, is, noOverload, typeNameOf, type Value } from '../values/value.ts';
 import { planIndex } from './path.ts';
 import {
   constantStep,
@@ -15,7 +15,7 @@ import {
   pathStep,
   type Planner,
   PlanProblem,
-  resolveOf,
+  stepResolver,
   type Run,
   type Step,
 } from './step.ts';
@@ -40,7 +40,7 @@ function planLogic(ending: boolean, [left, right]: readonly Run[]): Step {
 
 function planConditional([condition, isTrue, isFalse]: readonly Step[]): Step {
   if (!condition || !isTrue || !isFalse) return constantStep(noOverload);
-  const [first, second] = [resolveOf(isTrue), resolveOf(isFalse)];
+  const [first, second] = [stepResolver(isTrue), stepResolver(isFalse)];
   return pathStep((frame) => {
     const value = condition.run(frame);
     if (typeof value !== 'boolean') return is(value, 'failure') ? value : noOverload;
@@ -152,7 +152,7 @@ export function planCall(node: Call, planner: Planner, locals: Locals): Step {
   }
   const items = call?.name === operators.in ? second?.constant : undefined;
   if (first && is(items, 'list')) {
-    const known = Array.from(elementsOf(items));
+    const known = Array.from(listElements(items));
     if (known.every(isPrimitive)) return planMembership(first.run, known);
   }
   return call ? planFunction(call, steps) : constantStep(noOverload);

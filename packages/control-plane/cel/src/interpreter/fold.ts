@@ -2,7 +2,7 @@
 import { growingList, settledList } from '../functions/concatenate.ts';
 import { accumulatorName, type Fold } from '../syntax/expression.ts';
 import { growingMap } from '../values/map.ts';
-import { elementsOf, failure, is, type List, typeNameOf, type Value, type ValueMap } from '../values/value.ts';
+import { listElements, failure, is, type List, typeNameOf, type Value, type ValueMap } from '../values/value.ts';
 import type { Locals, Planner, Run, Step } from './step.ts';
 
 /** The values of the two iteration variables, one pair per iteration. */
@@ -12,7 +12,7 @@ function* turnsOf(range: List | ValueMap, isPair: boolean): Generator<readonly [
     return;
   }
   let index = 0n;
-  for (const element of elementsOf(range)) yield isPair ? [index++, element] : [element, null];
+  for (const element of listElements(range)) yield isPair ? [index++, element] : [element, null];
 }
 
 /** Lets the accumulator grow in place: nothing else reads it until it is complete. */

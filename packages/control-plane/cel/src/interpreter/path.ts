@@ -1,7 +1,7 @@
 /** Field selection and indexing: `a.b`, `a[b]`, `a.?b`, `a[?b]` and `has(a.b)`. Each step of a path costs one unit. */
-import { failure, type Failure, is, none, optionalOf, shortText, typeNameOf, type Value } from '../values/value.ts';
+import { failure, type Failure, is, none, createOptional, shortText, typeNameOf, type Value } from '../values/value.ts';
 import type { Select } from '../syntax/expression.ts';
-import { type Frame, pathStep, resolveOf, type Run, type Step } from './step.ts';
+import { type Frame, pathStep, stepResolver, type Run, type Step } from './step.ts';
 
 function indexOf(key: Value): number | Failure {
   if (typeof key === 'bigint') return Number(key);
@@ -38,11 +38,11 @@ function step(
   const mayMiss = isOptional || is(container, 'optional');
   if (found !== undefined || !mayMiss) frame.meter.charge(1);
   if (found === undefined) return mayMiss ? none : missing(inner, key);
-  return mayMiss && !is(found, 'failure') ? optionalOf(found) : found;
+  return mayMiss && !is(found, 'failure') ? createOptional(found) : found;
 }
 
 export function planSelect({ field, isTest }: Select, operand: Step): Step {
-  const container = resolveOf(operand);
+  const container = stepResolver(operand);
   if (!isTest) return pathStep((frame) => step(container(frame), field, { isOptional: false, frame }));
   return pathStep((frame) => {
     const value = container(frame);
@@ -55,7 +55,7 @@ export function planSelect({ field, isTest }: Select, operand: Step): Step {
 }
 
 export function planIndex(operand: Step, key: Step, isOptional: boolean): Step {
-  const [container, index]: readonly Run[] = [resolveOf(operand), resolveOf(key)];
+  const [container, index]: readonly Run[] = [stepResolver(operand), stepResolver(key)];
   if (!container || !index) return operand;
   return pathStep((frame) => step(container(frame), index(frame), { isOptional, frame }));
 }

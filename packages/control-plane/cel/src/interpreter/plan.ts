@@ -13,8 +13,8 @@ import type {
   Select,
 } from '../syntax/expression.ts';
 import type { Checked } from '../checker/check.ts';
-import { mapOf } from '../values/map.ts';
-import { failure, is, listOf, type Value } from '../values/value.ts';
+import { createMap } from '../values/map.ts';
+import { failure, is, createList, type Value } from '../values/value.ts';
 import { planCall } from './call.ts';
 import { planFold } from './fold.ts';
 import { planSelect } from './path.ts';
@@ -36,12 +36,12 @@ function planList({ elements }: ListLiteral, plan: (node: Expression) => Step): 
       if (is(value, 'failure')) return value;
       if (value !== undefined) values.push(value);
     }
-    return listOf(values);
+    return createList(values);
   };
   const constants = steps.flatMap(({ element, step }) =>
     step.constant !== undefined && !element.isOptional ? [step.constant] : [],
   );
-  return constants.length === elements.length ? constantStep(listOf(constants)) : charged(build, listCost);
+  return constants.length === elements.length ? constantStep(createList(constants)) : charged(build, listCost);
 }
 
 function charged(run: Run, cost: number): Step {
@@ -61,7 +61,7 @@ function planMap({ entries }: MapLiteral, plan: (node: Expression) => Step): Ste
       ? [[key.constant, value.constant] as const]
       : [],
   );
-  if (constants.length === entries.length) return constantStep(mapOf(constants));
+  if (constants.length === entries.length) return constantStep(createMap(constants));
   return charged((frame) => {
     const pairs: (readonly [Value, Value])[] = [];
     for (const step of steps) {
@@ -71,7 +71,7 @@ function planMap({ entries }: MapLiteral, plan: (node: Expression) => Step): Ste
       if (is(value, 'failure')) return value;
       if (value !== undefined) pairs.push([key, value]);
     }
-    return mapOf(pairs);
+    return createMap(pairs);
   }, mapCost);
 }
 

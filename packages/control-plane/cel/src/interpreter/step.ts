@@ -59,4 +59,4 @@ export function pathStep(resolve: Run, cost = 1): Step {
   };
 }
 
-export const resolveOf = ({ resolve, run }: Step): Run => resolve ?? run;
+export const stepResolver = ({ resolve, run }: Step): Run => resolve ?? run;

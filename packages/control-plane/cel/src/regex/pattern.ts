@@ -2,7 +2,7 @@
  * Regular expressions from untrusted users. They run on a linear-time engine: JavaScript's backtracking engine would
  * let one bad pattern block the event loop. Syntax and semantics are those of Go's `regexp`.
  */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { RE2JS } from 're2js';
 import { patternWeight } from './weight.ts';
 
@@ -24,7 +24,7 @@ function compile(source: string): Compiled {
   try {
     return { pattern: RE2JS.compile(source) };
   } catch (error) {
-    return { problem: messageOf(error) };
+    return { problem: errorMessageOf(error) };
   }
 }
 

@@ -44,7 +44,7 @@ function readerOfText({ format = '' }: SchemaKeywords): Read {
 }
 
 function readerOfList(schema: SchemaKeywords): Read {
-  const read = schema.items ? readerOf(schema.items) : () => unlike('Items with a non-empty Schema');
+  const read = schema.items ? schemaReader(schema.items) : () => unlike('Items with a non-empty Schema');
   const keys = schema['x-kubernetes-list-map-keys'];
   const identities: Readonly<Record<string, JsonList['identity']>> = { set: 'set', map: keys ?? [] };
   const identity = identities[schema['x-kubernetes-list-type'] ?? ''] ?? 'order';
@@ -54,11 +54,11 @@ function readerOfList(schema: SchemaKeywords): Read {
 function readerOfObject(schema: SchemaKeywords): Read {
   const values = mapValueSchema(schema);
   if (values && !schema.properties) {
-    const read = readerOf(values);
+    const read = schemaReader(values);
     return (json) => (isRecord(json) ? jsonMap(json, read) : unlike('a map'));
   }
   const { properties = {} } = isObjectOfItsOwn(schema) ? withObjectFields(schema) : schema;
-  const fields = new Map(Object.entries(properties).map(([name, field]) => [name, readerOf(field)] as const));
+  const fields = new Map(Object.entries(properties).map(([name, field]) => [name, schemaReader(field)] as const));
   return (json) => (isRecord(json) ? jsonObject(json, fields) : unlike('a map'));
 }
 
@@ -93,7 +93,7 @@ function readerOfType(schema: SchemaKeywords): Read {
 }
 
 /** Returns the converter for a schema. For a whole resource, pass its schema through `withObjectFields` first. */
-export function readerOf(schema: SchemaKeywords): Read {
+export function schemaReader(schema: SchemaKeywords): Read {
   const read = readerOfType(schema);
   const ofNull = schema.nullable === true ? null : failure('invalid data, got null for schema with nullable=false');
   return (json) => (json === null || json === undefined ? ofNull : read(json));

@@ -118,7 +118,7 @@ export const operators = {
 export const accumulatorName = '@result';
 
 /** The children of a node, in source order. */
-export function partsOf(expression: Expression): readonly Expression[] {
+export function childExpressions(expression: Expression): readonly Expression[] {
   switch (expression.kind) {
     case 'literal':
     case 'identifier':
@@ -143,7 +143,7 @@ export function partsOf(expression: Expression): readonly Expression[] {
 /** The node and all its descendants. */
 export function* walk(expression: Expression): Generator<Expression> {
   yield expression;
-  for (const part of partsOf(expression)) yield* walk(part);
+  for (const part of childExpressions(expression)) yield* walk(part);
 }
 
 /** `a.b.c` for a chain of selections, which may be one qualified name. */

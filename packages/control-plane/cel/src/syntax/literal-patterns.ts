@@ -1,5 +1,5 @@
 /** Finds the regular expressions that are compiled with an expression, so that their cost can be checked first. */
-import { type Expression, partsOf } from './expression.ts';
+import { type Expression, childExpressions } from './expression.ts';
 import { parseExpression } from './parser.ts';
 
 /** The functions that take a pattern. */
@@ -17,7 +17,7 @@ export function literalPatterns(source: string): readonly string[] {
       if (typeof value === 'string' || value instanceof Uint8Array) found.push(Buffer.from(value).toString());
     }
     const takesPattern = node.kind === 'call' && patternFunctions.includes(node.name);
-    for (const part of partsOf(node)) visit(part, isInArgument || (takesPattern && part !== node.target));
+    for (const part of childExpressions(node)) visit(part, isInArgument || (takesPattern && part !== node.target));
   };
   const { expression } = parseExpression(source);
   if (expression) visit(expression, false);

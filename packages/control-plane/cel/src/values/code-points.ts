@@ -13,12 +13,12 @@ export function cut(text: string, start: bigint, end?: bigint): string | undefin
 }
 
 /** Converts a code unit index to a code point index. -1 is kept. */
-export function pointOf(text: string, unit: number): bigint {
+export function toCodePointIndex(text: string, unit: number): bigint {
   if (unit < 0 || isPlain(text)) return BigInt(unit);
   return BigInt(Array.from(text.slice(0, unit)).length);
 }
 
 /** Converts a code point index to a code unit index. */
-export function unitOf(text: string, point: bigint): number {
+export function toCodeUnitIndex(text: string, point: bigint): number {
   return isPlain(text) ? Number(point) : Array.from(text).slice(0, Number(point)).join('').length;
 }

@@ -39,7 +39,7 @@ export function growingMap(): GrowingMap {
 export const isGrowingMap = (map: ValueMap): map is GrowingMap => 'insert' in map;
 
 /** Builds a map from entries. Of two equal keys, the later one wins. */
-export function mapOf(pairs: Iterable<readonly [key: Value, value: Value]>): ValueMap {
+export function createMap(pairs: Iterable<readonly [key: Value, value: Value]>): ValueMap {
   const entries: Entries = new Map();
   for (const [key, value] of pairs) entries.set(keyText(key) ?? '', [key, value]);
   return {

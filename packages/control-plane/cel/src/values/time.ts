@@ -18,13 +18,13 @@ const units: Readonly<Record<string, bigint>> = {
   h: 3600n * nanosPerSecond,
 };
 
-export function timestampOf(nanos: bigint, offsetMinutes = 0): Timestamp | Failure {
-  const seconds = secondsOf(nanos);
+export function createTimestamp(nanos: bigint, offsetMinutes = 0): Timestamp | Failure {
+  const seconds = toWholeSeconds(nanos);
   if (seconds < minSeconds || seconds > maxSeconds) return failure('timestamp overflow');
   return { kind: 'timestamp', nanos, offsetMinutes };
 }
 
-export function durationOf(nanos: bigint): Duration | Failure {
+export function createDuration(nanos: bigint): Duration | Failure {
   return inInt64(nanos) ? { kind: 'duration', nanos } : failure('duration overflow');
 }
 
@@ -35,7 +35,7 @@ export function between(a: Timestamp, b: Timestamp): Duration | Failure {
 }
 
 /** Whole seconds, rounded down. */
-export function secondsOf(nanos: bigint): bigint {
+export function toWholeSeconds(nanos: bigint): bigint {
   const seconds = nanos / nanosPerSecond;
   return nanos % nanosPerSecond < 0n ? seconds - 1n : seconds;
 }
@@ -54,7 +54,7 @@ export function parseTimestamp(text: string): Timestamp | Failure | undefined {
   if (!isDate || Number(hours) > 24 || Number(minutes) > 60) return undefined;
   const offsetMinutes = (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes));
   const nanos = BigInt(ms) * 1_000_000n + BigInt(fraction.slice(0, 9).padEnd(9, '0'));
-  return timestampOf(nanos - BigInt(offsetMinutes) * 60n * nanosPerSecond, offsetMinutes);
+  return createTimestamp(nanos - BigInt(offsetMinutes) * 60n * nanosPerSecond, offsetMinutes);
 }
 
 /** Local time in milliseconds since the epoch, at this UTC offset in minutes. */
@@ -74,7 +74,7 @@ function offsetText(offsetMinutes: number): string {
 export function timestampText(timestamp: Timestamp): string {
   const { nanos, offsetMinutes } = timestamp;
   const text = new Date(localMs(timestamp, offsetMinutes)).toISOString().slice(0, 19);
-  const fraction = String(nanos - secondsOf(nanos) * nanosPerSecond)
+  const fraction = String(nanos - toWholeSeconds(nanos) * nanosPerSecond)
     .padStart(9, '0')
     .replace(/0+$/u, '');
   return `${text}${fraction === '' ? '' : `.${fraction}`}${offsetText(offsetMinutes)}`;

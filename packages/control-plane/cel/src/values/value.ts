@@ -84,7 +84,7 @@ type Tagged = Uint | List | ValueMap | Timestamp | Duration | Optional | TypeVal
 export type Value = null | boolean | bigint | number | string | Uint8Array | Tagged;
 export type ValueKind = 'null' | 'bool' | 'int' | 'double' | 'string' | 'bytes' | Tagged['kind'];
 
-export function kindOf(value: Value): ValueKind {
+export function valueKindOf(value: Value): ValueKind {
   switch (typeof value) {
     case 'boolean':
       return 'bool';
@@ -115,7 +115,7 @@ const typeNames: Readonly<Partial<Record<ValueKind, string>>> = {
 /** The name of `type(value)`. */
 export function typeNameOf(value: Value): string {
   if (is(value, 'opaque') || is(value, 'made')) return value.typeName;
-  const kind = kindOf(value);
+  const kind = valueKindOf(value);
   return typeNames[kind] ?? kind;
 }
 
@@ -132,19 +132,19 @@ export function failure(message: string): Failure {
 /** The error for operands that match no overload. */
 export const noOverload = failure('no such overload');
 
-export function listOf(values: readonly Value[]): List {
+export function createList(values: readonly Value[]): List {
   return { kind: 'list', size: values.length, at: (index) => values[index] ?? null };
 }
 
-export function* elementsOf(list: List): Generator<Value> {
+export function* listElements(list: List): Generator<Value> {
   for (let index = 0; index < list.size; index++) yield list.at(index);
 }
 
-export function optionalOf(value: Value | undefined): Optional {
+export function createOptional(value: Value | undefined): Optional {
   return { kind: 'optional', value };
 }
 
-export const none = optionalOf(undefined);
+export const none = createOptional(undefined);
 
 /** The size of a string in CEL: its number of code points. */
 export function textSize(text: string): number {
@@ -157,10 +157,10 @@ export function textSize(text: string): number {
 }
 
 /** The size from which costs are computed: characters, bytes or elements; 1 for values of other types. */
-export function sizeOf(value: Value): number {
+export function costSizeOf(value: Value): number {
   if (typeof value === 'string') return textSize(value);
   if (value instanceof Uint8Array) return value.length;
   if (is(value, 'list') || is(value, 'map')) return value.size;
   if (is(value, 'opaque')) return value.size ?? 1;
-  return is(value, 'optional') && value.value !== undefined ? sizeOf(value.value) : 1;
+  return is(value, 'optional') && value.value !== undefined ? costSizeOf(value.value) : 1;
 }

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { type Compiled, type Program, type Scope, compileExpression, isProgram } from '@flotilla/cel';
 
-export const linesOf = (file: URL): readonly string[] =>
+export const readCaseLines = (file: URL): readonly string[] =>
   readFileSync(file, 'utf8')
     .split('\n')
     .filter((line) => line !== '' && !line.startsWith('# '));
@@ -12,7 +12,7 @@ export function program(compiled: Compiled): Program {
   return compiled;
 }
 
-export function valueOf(source: string, scope: Scope): unknown {
+export function evaluateCase(source: string, scope: Scope): unknown {
   return program(compileExpression(source, scope)).evaluate(() => undefined).value;
 }
 
@@ -24,9 +24,9 @@ function fails(source: string, scope: Scope): boolean {
 }
 
 export function failingCases(file: URL, scope: Scope): readonly string[] {
-  return linesOf(file).filter((line) => {
+  return readCaseLines(file).filter((line) => {
     const [source = '', expected = 'true'] = line.split(' => ');
     if (expected === '!') return !fails(source, scope);
-    return valueOf(`dyn(${source}) == dyn(${expected}) && type(${source}) == type(${expected})`, scope) !== true;
+    return evaluateCase(`dyn(${source}) == dyn(${expected}) && type(${source}) == type(${expected})`, scope) !== true;
   });
 }

@@ -26,10 +26,10 @@ import { createAttachmentWriter } from './attachment-writer.ts';
 import { detach } from './detach.ts';
 import { isManaged, writeListing } from './node-volumes.ts';
 import {
-  attachmentsOf,
+  findVolumeAttachments,
   nodesByVolume,
   sourcesByVolume,
-  usesOf,
+  findVolumeUses,
   volumesOfAttachment,
   volumesOfSource,
 } from './volume.ts';
@@ -58,8 +58,8 @@ export const attachDetachController: ControllerDefinition = {
 
     return async (volume, signal) => {
       if (!(await writer.settle(volume, signal))) return { requeueAfterMs: recheckMs };
-      const uses = usesOf(caches, volume);
-      const attachments = attachmentsOf(caches, volume);
+      const uses = findVolumeUses(caches, volume);
+      const attachments = findVolumeAttachments(caches, volume);
       for (const node of caches.of(nodes).find(nodesByVolume, volume).filter(isManaged)) {
         const attachment = attachments.find(({ spec }) => spec.nodeName === node.metadata.name);
         if (!isAttached(attachment)) await writeListing(client, { node, volume, isAttached: false }, signal);

@@ -86,7 +86,7 @@ export function attachmentFor(volume: string, { nodeName, source }: Use): Volume
 }
 
 /** An attachment with any other name than the usual one belongs to another program, and is left out. */
-export function attachmentsOf(caches: Caches, volume: string): readonly VolumeAttachment[] {
+export function findVolumeAttachments(caches: Caches, volume: string): readonly VolumeAttachment[] {
   const sources = caches.of(persistentVolumes).find(sourcesByVolume, volume);
   return [volume, ...sources.map(keyOf)]
     .flatMap((value) => caches.of(volumeAttachments).find(attachmentsByVolume, value))
@@ -94,7 +94,7 @@ export function attachmentsOf(caches: Caches, volume: string): readonly VolumeAt
 }
 
 /** The oldest pod comes first. A driver needs attachments unless its CSIDriver says otherwise. */
-export function usesOf(caches: Caches, volume: string): readonly Use[] {
+export function findVolumeUses(caches: Caches, volume: string): readonly Use[] {
   if (caches.of(csiDrivers).get(partsOf(volume).driver)?.spec.attachRequired === false) return [];
   const ageOf = ({ pod }: Use): string => `${pod.metadata.creationTimestamp} ${keyOf(pod)}`;
   return caches

@@ -6,7 +6,7 @@
 import {
   type BootstrapToken,
   type Secret,
-  bootstrapTokenOf,
+  parseBootstrapToken,
   clusterInfoSignature,
   configMaps,
   deepEqual,
@@ -20,7 +20,7 @@ const signaturePrefix = 'jws-kubeconfig-';
 
 function signingToken(secret: Secret, nowMs: number): BootstrapToken | undefined {
   const { name, namespace } = secret.metadata;
-  const token = namespace === 'kube-system' ? bootstrapTokenOf(secret) : undefined;
+  const token = namespace === 'kube-system' ? parseBootstrapToken(secret) : undefined;
   if (!token || !/^[a-z0-9]{6}$/.test(token.id) || name !== `bootstrap-token-${token.id}`) return undefined;
   return token.secret !== '' && token.maySign && token.endMs > nowMs ? token : undefined;
 }
@@ -33,7 +33,7 @@ export const bootstrapSigner: ControllerDefinition = {
   reads: [configMaps, secrets],
   register({ caches, client, clock, enqueueOn }) {
     enqueueOn(configMaps, (map) => (keyOf(map) === clusterInfo ? [clusterInfo] : []));
-    enqueueOn(secrets, (secret) => (bootstrapTokenOf(secret) ? [clusterInfo] : []));
+    enqueueOn(secrets, (secret) => (parseBootstrapToken(secret) ? [clusterInfo] : []));
     return async (key, signal) => {
       const map = caches.of(configMaps).get(key);
       const { kubeconfig } = map?.data ?? {};

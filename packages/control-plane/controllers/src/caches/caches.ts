@@ -67,12 +67,12 @@ export function createCaches(
   const factory = createInformerFactory(client, { ...options, hints: readHints });
   const informerOf = (type: ResourceType): Informer<KubeObject> => {
     const share = sharingParts();
-    switch (wordOf(type)) {
-      case wordOf(leases): {
+    switch (qualifiedResourceName(type)) {
+      case qualifiedResourceName(leases): {
         const hints = { ...readHints, coalesceMs: leasesCoalesceMs };
         return factory.informer(type, { transform: withoutManagedFields, hints });
       }
-      case wordOf(pods): {
+      case qualifiedResourceName(pods): {
         let listed = 0;
         const transform = (pod: KubeObject): KubeObject => {
           onPods(informer.hasSynced() ? informer.size : ++listed);
@@ -85,12 +85,12 @@ export function createCaches(
         return factory.informer(type, { transform: (object) => share(withoutManagedFields(object)) });
     }
   };
-  const caches = new Map([...types].map((type) => [wordOf(type), cacheOver(informerOf(type))]));
+  const caches = new Map([...types].map((type) => [qualifiedResourceName(type), cacheOver(informerOf(type))]));
 
   return {
     of<T extends KubeObject>(type: ResourceType<T>) {
-      const cache = caches.get(wordOf(type));
-      assert(cache !== undefined, `a controller reads ${wordOf(type)} and does not say so`);
+      const cache = caches.get(qualifiedResourceName(type));
+      assert(cache !== undefined, `a controller reads ${qualifiedResourceName(type)} and does not say so`);
       // Each key belongs to one resource, so its type `T` is always the same.
       return cache as unknown as Cache<T>;
     },
@@ -111,7 +111,7 @@ function leanPod(pod: Pod): Pod {
 }
 
 /** A unique name for a resource, such as `deployments.apps`. */
-export function wordOf({ group, plural }: Pick<ResourceType, 'group' | 'plural'>): string {
+export function qualifiedResourceName({ group, plural }: Pick<ResourceType, 'group' | 'plural'>): string {
   return group === '' ? plural : `${plural}.${group}`;
 }
 

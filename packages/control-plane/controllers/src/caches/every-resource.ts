@@ -15,8 +15,8 @@ import {
   isUnreachable,
   withoutManagedFields,
 } from '@flotilla/api-client';
-import { type Clock, type TaskGroup, createTaskGroup, messageOf, sleep, unlessAborted } from '@flotilla/base';
-import { type Cache, type CacheOptions, type Caches, cacheOver, readHints, wordOf } from './caches.ts';
+import { type Clock, type TaskGroup, createTaskGroup, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
+import { type Cache, type CacheOptions, type Caches, cacheOver, readHints, qualifiedResourceName } from './caches.ts';
 
 /** A resource together with its cache. */
 export interface CachedResource {
@@ -74,7 +74,7 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
   });
 
   const add = (type: ServedResource): void => {
-    const word = wordOf(type);
+    const word = qualifiedResourceName(type);
     const cache = shared.has(word) ? shared.caches.of(type) : own(type);
     all.set(word, { type, cache });
     if (definers.has(word)) cache.onChange({ added: wakeUp, updated: wakeUp, deleted: wakeUp });
@@ -95,13 +95,13 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
     const informer = createInformer<KubeObject>(client, type, { ...options, ...lean });
     const group = createTaskGroup();
     informer.start(group);
-    ends.set(wordOf(type), () => group.close());
-    waits.set(wordOf(type), (revision, signal) => informer.waitForRevision(revision, signal));
+    ends.set(qualifiedResourceName(type), () => group.close());
+    waits.set(qualifiedResourceName(type), (revision, signal) => informer.waitForRevision(revision, signal));
     return cacheOver(informer);
   };
   const refresh = async (signal: AbortSignal): Promise<void> => {
     const { resources, staleVersions } = await discoverResources(client, { signal });
-    const served = new Map(resources.filter(isKept).map((type) => [wordOf(type), type]));
+    const served = new Map(resources.filter(isKept).map((type) => [qualifiedResourceName(type), type]));
     for (const [word, { type }] of all) {
       const now = served.get(word);
       // The resources of a server that does not answer still exist. A version that is no longer preferred may soon be gone.
@@ -131,7 +131,7 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
             await refresh(signal);
           } catch (error) {
             if (signal.aborted) break;
-            if (!isUnreachable(error)) logger?.warn('discovery failed', { reason: messageOf(error) });
+            if (!isUnreachable(error)) logger?.warn('discovery failed', { reason: errorMessageOf(error) });
             waitMs = settleMs;
           }
           await sleep(clock, waitMs, AbortSignal.any([signal, next.signal]));
@@ -156,5 +156,5 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
 
 function isKept(type: ServedResource): boolean {
   const { verbs } = type;
-  return !leftOut.has(wordOf(type)) && ['list', 'watch', 'delete'].every((verb) => verbs.includes(verb));
+  return !leftOut.has(qualifiedResourceName(type)) && ['list', 'watch', 'delete'].every((verb) => verbs.includes(verb));
 }

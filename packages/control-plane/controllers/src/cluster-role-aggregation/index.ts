@@ -8,7 +8,7 @@ import {
   clusterRoles,
   deepEqual,
   matchesLabels,
-  requirementsOf,
+  compileLabelSelector,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
@@ -17,7 +17,7 @@ const selectorsOf = ({ aggregationRule }: ClusterRole) => aggregationRule?.clust
 
 /** The rules of the selected roles, in the order of the roles' names; a rule that several have comes once. */
 export function aggregatedRules(role: ClusterRole, all: readonly ClusterRole[]): readonly PolicyRule[] {
-  const selectors = selectorsOf(role).map(requirementsOf);
+  const selectors = selectorsOf(role).map(compileLabelSelector);
   const rules: PolicyRule[] = [];
   const sources = all
     .filter(({ metadata }) => metadata.name !== role.metadata.name)

@@ -2,7 +2,7 @@
 import { type CronJob, type CronJobStatus, type Job, type ObjectReference, jobs } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
-import { conditionOf, isOver } from '../job/outcome.ts';
+import { findJobCondition, isOver } from '../job/outcome.ts';
 
 export const scheduledAnnotation = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
 
@@ -15,7 +15,7 @@ export function statusFrom({ recorder }: ControllerContext, cronJob: CronJob, ch
   const active: ObjectReference[] = [];
   for (const child of children) {
     const { uid, name } = child.metadata;
-    const succeeded = conditionOf(child, 'Complete') && child.status?.completionTime;
+    const succeeded = findJobCondition(child, 'Complete') && child.status?.completionTime;
     if (succeeded && !(lastSuccessful && Date.parse(lastSuccessful) >= Date.parse(succeeded)))
       lastSuccessful = succeeded;
     if (!isOver(child)) {
@@ -25,7 +25,7 @@ export function statusFrom({ recorder }: ControllerContext, cronJob: CronJob, ch
         recorder.record(cronJob, { type: 'Warning', reason: 'UnexpectedJob', message });
       }
     } else if (listed.has(uid) && !expired.includes(child)) {
-      const condition = conditionOf(child, 'Complete') ? 'Complete' : 'Failed';
+      const condition = findJobCondition(child, 'Complete') ? 'Complete' : 'Failed';
       const message = `Saw completed job: ${name}, condition: ${condition}`;
       recorder.record(cronJob, { type: 'Normal', reason: 'SawCompletedJob', message });
     }
@@ -57,7 +57,7 @@ export function expiredJobs(cronJob: CronJob, children: readonly Job[]): readonl
   const begun = ({ status, metadata }: Job): string =>
     `${status?.startTime ?? metadata.creationTimestamp} ${metadata.name}`;
   const ofType = (type: string): readonly Job[] =>
-    children.filter((child) => conditionOf(child, type)).sort((a, b) => (begun(a) < begun(b) ? -1 : 1));
+    children.filter((child) => findJobCondition(child, type)).sort((a, b) => (begun(a) < begun(b) ? -1 : 1));
   const beyond = (all: readonly Job[], limit: number): readonly Job[] => all.slice(0, Math.max(0, all.length - limit));
   return [
     ...beyond(ofType('Complete'), successfulJobsHistoryLimit),

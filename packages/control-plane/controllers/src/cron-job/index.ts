@@ -15,15 +15,15 @@ import {
   timestamp,
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { isOver } from '../job/outcome.ts';
 import { byController } from '../ownership/indexes.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
-import { nothingSelected, ownersOf } from '../ownership/owner-kind.ts';
+import { nothingSelected, findOwners } from '../ownership/owner-kind.ts';
 
 import { expiredJobs, referenceTo, removeJob, scheduledAnnotation, statusFrom } from './history.ts';
-import { type Schedule, dueSince, manyMissed, scheduleOf } from './schedule.ts';
+import { type Schedule, dueSince, manyMissed, compileCronSchedule } from './schedule.ts';
 
 /** The reconcile is scheduled this much after the due time, so that it never runs too early. */
 const slackMs = 100;
@@ -38,7 +38,7 @@ export const cronJobController: ControllerDefinition = {
     const { caches, clock, enqueueOn } = context;
     const [statuses, creations] = [createOwnWrites(), createOwnWrites()];
     enqueueOn(cronJobs, (cronJob) => [keyOf(cronJob)]);
-    enqueueOn(jobs, ownersOf(caches, nothingSelected(cronJobs)));
+    enqueueOn(jobs, findOwners(caches, nothingSelected(cronJobs)));
 
     return async (key, signal) => {
       // While one cache lags behind a run, its job would look unexpected, and a replaced job missing.
@@ -90,9 +90,9 @@ function readSchedule({ context, cronJob }: State): Schedule | undefined {
   const { schedule, timeZone, suspend } = cronJob.spec;
   if (suspend === true) return undefined;
   try {
-    return scheduleOf(schedule, timeZone);
+    return compileCronSchedule(schedule, timeZone);
   } catch (error) {
-    const message = `unparseable schedule: ${JSON.stringify(schedule)} : ${messageOf(error)}`;
+    const message = `unparseable schedule: ${JSON.stringify(schedule)} : ${errorMessageOf(error)}`;
     context.recorder.record(cronJob, { type: 'Warning', reason: 'UnparseableSchedule', message });
     return undefined;
   }
@@ -177,7 +177,7 @@ async function createJob(
       const found = await client.resource(jobs).get(at, { signal }).catch(undefinedIfGone);
       return found && isControlledBy(found, cronJob) ? found : undefined;
     }
-    const message = `Error creating job: ${messageOf(error)}`;
+    const message = `Error creating job: ${errorMessageOf(error)}`;
     recorder.record(cronJob, { type: 'Warning', reason: 'FailedCreate', message });
     throw error;
   }

@@ -11,7 +11,7 @@ export interface Schedule {
 }
 
 /** @throws what is wrong with the pattern or the time zone */
-export function scheduleOf(pattern: string, timeZone: string | undefined): Schedule {
+export function compileCronSchedule(pattern: string, timeZone: string | undefined): Schedule {
   const parsed = parseSchedule(pattern);
   if ('problem' in parsed) throw new Error(parsed.problem);
   if ('everyMs' in parsed) return { after: (ms) => Math.floor(ms / 1000) * 1000 + parsed.everyMs };

@@ -65,7 +65,7 @@ export interface Eligibility {
   readonly mayStay: boolean;
 }
 
-export function eligibilityOf(set: DaemonSet): (node: Node) => Eligibility {
+export function compileNodeEligibility(set: DaemonSet): (node: Node) => Eligibility {
   const { spec } = set.spec.template;
   const matches = requiredNodeMatcher(spec);
   const tolerations = tolerationsOf(set);
@@ -81,7 +81,7 @@ export function eligibilityOf(set: DaemonSet): (node: Node) => Eligibility {
 }
 
 /** The node that a pod is on, or is meant for. */
-export function targetNodeOf({ spec }: Pod): string | undefined {
+export function targetNodeNameOf({ spec }: Pod): string | undefined {
   if (spec.nodeName !== undefined && spec.nodeName !== '') return spec.nodeName;
   const [only] = namedNodes(spec) ?? [];
   return only;

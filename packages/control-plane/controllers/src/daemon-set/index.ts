@@ -18,7 +18,7 @@ import {
 } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
+import { findDependents, findOwners, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
 import { availableInMs, gatheringMs, olderFirst } from '../pod/state.ts';
 import {
@@ -27,7 +27,7 @@ import {
   revisionLabel,
   truncateHistory,
 } from '../revisions/revision-history.ts';
-import { daemonPod, eligibilityOf, targetNodeOf } from './eligibility.ts';
+import { daemonPod, compileNodeEligibility, targetNodeNameOf } from './eligibility.ts';
 import { type NodePods, planNext } from './plan.ts';
 import { createRestartPause } from './restart-pause.ts';
 
@@ -47,7 +47,7 @@ export const daemonSetController: ControllerDefinition = {
     enqueueOn(daemonSets, (set) => [keyOf(set)]);
     const delayMsOf = (key: string): number =>
       gatheringMs(caches.of(daemonSets).get(key)?.status?.desiredNumberScheduled ?? 0);
-    enqueueOn(pods, ownersOf(caches, ownerKind), { delayMsOf });
+    enqueueOn(pods, findOwners(caches, ownerKind), { delayMsOf });
     enqueueOn(nodes, () => caches.of(daemonSets).list().map(keyOf), {
       // Ignore heartbeats: only changes that affect a node's eligibility matter.
       matters: (old, { metadata, spec }) =>
@@ -59,7 +59,7 @@ export const daemonSetController: ControllerDefinition = {
       const set = caches.of(daemonSets).get(key);
       if (!set) return undefined;
       if (!(await writer.settle(set, signal))) return { requeueAfterMs: recheckMs };
-      const owned = await dependentsOf(context, { owner: set, ownerKind, type: pods }, signal);
+      const owned = await findDependents(context, { owner: set, ownerKind, type: pods }, signal);
       const history = await revisionHistory(context, { owner: set, ownerKind, labelsOf }, signal);
       const hash = history.newest.metadata.labels?.[revisionLabel] ?? '';
       const state = { context, writer, set, owned, history, hash, nowMs: clock.wallMs() };
@@ -112,13 +112,13 @@ interface State {
 function placesOf({ context, writer, set, owned }: State): readonly NodePods[] {
   const byNode = new Map<string, Pod[]>();
   const alive = new Set(writer.alive(set, owned));
-  const vacating = new Set(owned.filter((pod) => !alive.has(pod) && !isFinished(pod)).map(targetNodeOf));
+  const vacating = new Set(owned.filter((pod) => !alive.has(pod) && !isFinished(pod)).map(targetNodeNameOf));
   const byAge = [...alive].sort(olderFirst);
   for (const pod of byAge) {
-    const node = targetNodeOf(pod) ?? '';
+    const node = targetNodeNameOf(pod) ?? '';
     byNode.set(node, [...(byNode.get(node) ?? []), pod]);
   }
-  const eligibilityOn = eligibilityOf(set);
+  const eligibilityOn = compileNodeEligibility(set);
   const known = context.caches
     .of(nodes)
     .list()
@@ -168,7 +168,7 @@ async function writeStatus(
   // Only the oldest pod of a node counts, even while it terminates. Else `kubectl rollout status` would end before a surge does.
   const present = owned.filter((pod) => !(isTerminating(pod) && isFinished(pod)));
   const newestFirst = present.sort((a, b) => olderFirst(b, a));
-  const oldest = new Map(newestFirst.map((pod) => [targetNodeOf(pod), pod]));
+  const oldest = new Map(newestFirst.map((pod) => [targetNodeNameOf(pod), pod]));
   const scheduled = wanted.flatMap(({ node }) => oldest.get(node) ?? []);
   const ready = scheduled.filter(isReady);
   const available = ready.filter((pod) => availableInMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0);

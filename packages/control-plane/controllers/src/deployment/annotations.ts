@@ -1,6 +1,6 @@
 /** The annotations that tell kubectl and later reconciles a ReplicaSet's revision, and the size of its rollout. */
 import type { Deployment, ReplicaSet } from '@flotilla/api';
-import { boundsOf, replicasOf } from './bounds.ts';
+import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 
 export const revisionAnnotation = 'deployment.kubernetes.io/revision';
 const revisionHistoryAnnotation = 'deployment.kubernetes.io/revision-history';
@@ -18,7 +18,7 @@ const notCopied = new Set([
 
 type Annotations = Readonly<Record<string, string>>;
 
-export function revisionOf({ metadata }: ReplicaSet | Deployment): number {
+export function revisionAnnotationOf({ metadata }: ReplicaSet | Deployment): number {
   // Users can write the annotation. No revision follows NaN, so the controller would try to write one for ever.
   const revision = Number(metadata.annotations?.[revisionAnnotation] ?? 0);
   return Number.isFinite(revision) ? revision : 0;
@@ -33,10 +33,10 @@ export function numberIn({ metadata }: ReplicaSet, annotation: string): number |
 
 /** Returns the annotations that every ReplicaSet of the rollout has about its size. */
 export function sizeAnnotations(deployment: Deployment): Annotations {
-  const replicas = replicasOf(deployment.spec);
+  const replicas = desiredReplicas(deployment.spec);
   return {
     [desiredReplicasAnnotation]: String(replicas),
-    [maxReplicasAnnotation]: String(replicas + boundsOf(deployment).maxSurge),
+    [maxReplicasAnnotation]: String(replicas + rollingUpdateBounds(deployment).maxSurge),
   };
 }
 
@@ -54,7 +54,7 @@ export function newestAnnotations(
   revision: number,
 ): Annotations {
   const known = newest?.metadata.annotations ?? {};
-  const old = newest ? revisionOf(newest) : 0;
+  const old = newest ? revisionAnnotationOf(newest) : 0;
   const annotations = { ...known, ...copiedAnnotations(deployment), ...(!newest && sizeAnnotations(deployment)) };
   if (old >= revision) return annotations;
   const history = [known[revisionHistoryAnnotation], old === 0 ? undefined : String(old)].filter(Boolean).join(',');

@@ -9,9 +9,9 @@ export interface Bounds {
 /**
  * Percentages of the wanted replicas: surge rounded up, unavailability down. If both are 0, one pod may be unavailable.
  */
-export function boundsOf({ spec }: Deployment): Bounds {
+export function rollingUpdateBounds({ spec }: Deployment): Bounds {
   if (spec.strategy.type === 'Recreate') return { maxSurge: 0, maxUnavailable: 0 };
-  const replicas = replicasOf(spec);
+  const replicas = desiredReplicas(spec);
   const { maxSurge = '25%', maxUnavailable = '25%' } = spec.strategy.rollingUpdate ?? {};
   const surge = amountOf(maxSurge, replicas, Math.ceil);
   const unavailable = amountOf(maxUnavailable, replicas, Math.floor);
@@ -24,6 +24,6 @@ function amountOf(value: number | string, total: number, round: (share: number) 
 }
 
 /** `spec.replicas`, whose absence means one. */
-export function replicasOf({ replicas }: { readonly replicas?: number | undefined }): number {
+export function desiredReplicas({ replicas }: { readonly replicas?: number | undefined }): number {
   return replicas ?? 1;
 }

@@ -3,18 +3,18 @@ import { type ReplicaSet, deployments, pods, replicaSets } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
-import { controllerAmong, dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
+import { controllerAmong, findDependents, findOwners, selectingOwner } from '../ownership/owner-kind.ts';
 import { createStatusWriter, isUnobserved } from '../ownership/status-writer.ts';
-import { revisionOf } from './annotations.ts';
-import { replicasOf } from './bounds.ts';
+import { revisionAnnotationOf } from './annotations.ts';
+import { desiredReplicas } from './bounds.ts';
 import { ensureNewest } from './newest-replica-set.ts';
 import { deadlineInMs, isComplete } from './progress.ts';
 import { isResized, resizeAll } from './proportional.ts';
 import { recreate } from './recreate.ts';
-import { rolloutOf } from './replica-sets.ts';
+import { groupReplicaSets } from './replica-sets.ts';
 import { rollOn } from './rolling.ts';
 import type { Step } from './sizing.ts';
-import { statusOf } from './status.ts';
+import { computeDeploymentStatus } from './status.ts';
 
 /** After a write, the key is reconciled again after this time, even if no event arrives. */
 const recheckMs = 1000;
@@ -31,7 +31,7 @@ export const deploymentController: ControllerDefinition = {
     const { caches, clock, enqueueOn } = context;
     const written = createOwnWrites();
     const statuses = createStatusWriter(context, deployments);
-    const concernedBy = ownersOf(caches, ownerKind);
+    const concernedBy = findOwners(caches, ownerKind);
     enqueueOn(deployments, (deployment) => [keyOf(deployment)], { isNewWork: isUnobserved });
     enqueueOn(replicaSets, concernedBy);
     // Recreate waits for the last old pod to end.
@@ -46,12 +46,12 @@ export const deploymentController: ControllerDefinition = {
       if (!deployment) return undefined;
       // Decisions compare the ReplicaSets with each other, so the cache must show our own last write.
       if (!written.areSeen(key, caches.of(replicaSets).revision)) return { requeueAfterMs: recheckMs };
-      const owned = await dependentsOf(context, { owner: deployment, ownerKind, type: replicaSets }, signal);
-      const rollout = rolloutOf(deployment, owned);
+      const owned = await findDependents(context, { owner: deployment, ownerKind, type: replicaSets }, signal);
+      const rollout = groupReplicaSets(deployment, owned);
       const step = { context, written, rollout, signal };
       if (deployment.metadata.deletionTimestamp === undefined) await advance(step);
       else if (rollout.newest) await ensureNewest(step);
-      const reported = { ...rollout.deployment, status: statusOf(rollout, clock.wallMs()) };
+      const reported = { ...rollout.deployment, status: computeDeploymentStatus(rollout, clock.wallMs()) };
       const current = await statuses.write({ stored: deployment, reported }, signal);
       const leftMs = deadlineInMs(current, clock.wallMs());
       return leftMs === undefined ? undefined : { requeueAfterMs: Math.max(leftMs, 0) + recheckMs };
@@ -80,7 +80,7 @@ async function advance(step: Step): Promise<void> {
 /** Deletes empty old ReplicaSets beyond `revisionHistoryLimit`, oldest revision first. */
 async function removeOldReplicaSets({ context, rollout, signal }: Step): Promise<void> {
   const limit = rollout.deployment.spec.revisionHistoryLimit ?? 10;
-  const removable = rollout.old.filter(isRemovable).sort((a, b) => revisionOf(a) - revisionOf(b));
+  const removable = rollout.old.filter(isRemovable).sort((a, b) => revisionAnnotationOf(a) - revisionAnnotationOf(b));
   const alive = rollout.old.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   for (const { metadata } of removable.slice(0, Math.max(0, alive.length - limit))) {
     const { name, namespace, uid = '' } = metadata;
@@ -95,6 +95,6 @@ async function removeOldReplicaSets({ context, rollout, signal }: Step): Promise
 
 function isRemovable({ metadata, spec, status }: ReplicaSet): boolean {
   const observed = (metadata.generation ?? 0) <= (status?.observedGeneration ?? 0);
-  const empty = replicasOf(spec) === 0 && (status?.replicas ?? 0) === 0;
+  const empty = desiredReplicas(spec) === 0 && (status?.replicas ?? 0) === 0;
   return empty && observed && metadata.deletionTimestamp === undefined;
 }

@@ -15,17 +15,17 @@ import {
   replicaSets,
 } from '@flotilla/api';
 import { isAlreadyExists, keyOf } from '@flotilla/api-client';
-import { newestAnnotations, revisionAnnotation, revisionOf } from './annotations.ts';
-import { boundsOf, replicasOf } from './bounds.ts';
-import { type Rollout, hasTemplateOf, podTemplateHashLabel, wantedBy } from './replica-sets.ts';
+import { newestAnnotations, revisionAnnotation, revisionAnnotationOf } from './annotations.ts';
+import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
+import { type Rollout, matchesDeploymentTemplate, podTemplateHashLabel, wantedBy } from './replica-sets.ts';
 import { type Step, tellScaled, updateReplicaSet } from './sizing.ts';
 
 /** The size that the newest ReplicaSet may have now, given what the others still hold. */
 export function newestSize({ deployment, newest, old }: Rollout): number {
-  const wanted = replicasOf(deployment.spec);
-  const current = newest ? replicasOf(newest.spec) : 0;
+  const wanted = desiredReplicas(deployment.spec);
+  const current = newest ? desiredReplicas(newest.spec) : 0;
   if (deployment.spec.strategy.type === 'Recreate') return wanted;
-  const headroom = wanted + boundsOf(deployment).maxSurge - wantedBy(old) - current;
+  const headroom = wanted + rollingUpdateBounds(deployment).maxSurge - wantedBy(old) - current;
   if (headroom <= 0) return current;
   return current + Math.min(headroom, wanted - current);
 }
@@ -33,7 +33,7 @@ export function newestSize({ deployment, newest, old }: Rollout): number {
 export async function ensureNewest(step: Step): Promise<void> {
   const { rollout } = step;
   const { newest } = rollout;
-  const revision = Math.max(0, ...rollout.old.map(revisionOf)) + 1;
+  const revision = Math.max(0, ...rollout.old.map(revisionAnnotationOf)) + 1;
   if (newest) await correct(step, newest, revision);
   else await make(step, revision);
   adoptRevision(rollout);
@@ -60,14 +60,14 @@ async function make(step: Step, revision: number): Promise<void> {
     if (!isAlreadyExists(error)) throw error;
     const { name, namespace } = wanted.metadata;
     const found = await resource.get({ name, namespace }, { signal });
-    if (!isControlledBy(found, deployment) || !hasTemplateOf(found, deployment)) {
+    if (!isControlledBy(found, deployment) || !matchesDeploymentTemplate(found, deployment)) {
       await countCollision(step, deployment);
       throw error;
     }
     rollout.newest = found;
   }
   written.wrote(keyOf(deployment), rollout.newest);
-  const to = replicasOf(rollout.newest.spec);
+  const to = desiredReplicas(rollout.newest.spec);
   if (to > 0) tellScaled(step, deployment, { name: wanted.metadata.name, from: 0, to });
 }
 
@@ -109,8 +109,8 @@ async function countCollision({ context, signal }: Step, deployment: Deployment)
 /** The deployment shows the revision of its newest ReplicaSet. The annotation is written with the status, which raises no generation. */
 function adoptRevision(rollout: Rollout): void {
   const { deployment, newest } = rollout;
-  const revision = newest ? revisionOf(newest) : 0;
-  if (revision === 0 || revisionOf(deployment) === revision) return;
+  const revision = newest ? revisionAnnotationOf(newest) : 0;
+  if (revision === 0 || revisionAnnotationOf(deployment) === revision) return;
   const annotations = { ...deployment.metadata.annotations, [revisionAnnotation]: String(revision) };
   rollout.deployment = { ...deployment, metadata: { ...deployment.metadata, annotations } };
 }

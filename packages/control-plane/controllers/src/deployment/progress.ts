@@ -1,6 +1,6 @@
 /** The Progressing condition: whether a rollout moves, is complete, is paused, or has exceeded its deadline. */
 import type { Deployment, DeploymentCondition, DeploymentStatus, ReplicaSet } from '@flotilla/api';
-import { replicasOf } from './bounds.ts';
+import { desiredReplicas } from './bounds.ts';
 
 export type Condition = Pick<DeploymentCondition, 'type' | 'status' | 'reason' | 'message'>;
 
@@ -10,12 +10,15 @@ const noDeadline = 2_147_483_647;
 export const available = 'NewReplicaSetAvailable';
 const deadlineExceeded = 'ProgressDeadlineExceeded';
 
-export function conditionOf(status: DeploymentStatus | undefined, type: string): DeploymentCondition | undefined {
+export function findDeploymentCondition(
+  status: DeploymentStatus | undefined,
+  type: string,
+): DeploymentCondition | undefined {
   return status?.conditions?.find((condition) => condition.type === type);
 }
 
 export function isComplete({ spec, metadata }: Deployment, status: DeploymentStatus): boolean {
-  const wanted = replicasOf(spec);
+  const wanted = desiredReplicas(spec);
   const { updatedReplicas = 0, replicas = 0, availableReplicas = 0, observedGeneration = 0 } = status;
   const allThere = updatedReplicas === wanted && replicas === wanted && availableReplicas === wanted;
   return allThere && observedGeneration >= (metadata.generation ?? 0);
@@ -33,7 +36,7 @@ function hasMoved(before: DeploymentStatus, now: DeploymentStatus): boolean {
 /** Milliseconds until the deadline passes, if one runs. */
 export function deadlineInMs({ spec, status }: Deployment, nowMs: number): number | undefined {
   const { progressDeadlineSeconds: seconds } = spec;
-  const progressing = conditionOf(status, 'Progressing');
+  const progressing = findDeploymentCondition(status, 'Progressing');
   if (seconds === undefined || seconds === noDeadline || spec.paused === true) return undefined;
   if (!progressing?.lastUpdateTime || progressing.reason === available) return undefined;
   if (progressing.reason === deadlineExceeded) return undefined;
@@ -48,12 +51,12 @@ export interface Observation {
 }
 
 /** The condition as it should be now, or undefined to leave it as it is. `touched` renews its time even if it stays. */
-export function progressOf(
+export function computeProgressCondition(
   observation: Observation,
 ): { readonly condition: Condition; readonly touched: boolean } | undefined {
   const { deployment, newest, status, nowMs } = observation;
   const { spec } = deployment;
-  const known = conditionOf(deployment.status, 'Progressing');
+  const known = findDeploymentCondition(deployment.status, 'Progressing');
   const subject = newest ? `ReplicaSet "${newest.metadata.name}"` : `Deployment "${deployment.metadata.name}"`;
   const progressing = (state: 'True' | 'False' | 'Unknown', reason: string, message: string): Condition => ({
     type: 'Progressing',

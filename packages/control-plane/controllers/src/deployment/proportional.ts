@@ -3,16 +3,16 @@
  * of the change, so that the risk of the rollout stays what it was.
  */
 import type { ReplicaSet } from '@flotilla/api';
-import { desiredReplicasAnnotation, maxReplicasAnnotation, numberIn, revisionOf } from './annotations.ts';
-import { boundsOf, replicasOf } from './bounds.ts';
-import { type Rollout, activeOf, allOf, olderFirst, wantedBy } from './replica-sets.ts';
+import { desiredReplicasAnnotation, maxReplicasAnnotation, numberIn, revisionAnnotationOf } from './annotations.ts';
+import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
+import { type Rollout, activeReplicaSets, allReplicaSets, olderFirst, wantedBy } from './replica-sets.ts';
 import { type Step, resize } from './sizing.ts';
 
 /** Whether the deployment's size changed since its ReplicaSets were last sized. */
 export function isResized(rollout: Rollout): boolean {
   const { spec } = rollout.deployment;
-  const wanted = replicasOf(spec);
-  const active = activeOf(allOf(rollout));
+  const wanted = desiredReplicas(spec);
+  const active = activeReplicaSets(allReplicaSets(rollout));
   // Recreate has one size at a time: its next step sets it.
   if (spec.strategy.type === 'Recreate' && active.length > 1) return false;
   return active.some((replicaSet) => {
@@ -24,41 +24,43 @@ export function isResized(rollout: Rollout): boolean {
 export async function resizeAll(step: Step): Promise<void> {
   const { rollout } = step;
   const { deployment, newest } = rollout;
-  const wanted = replicasOf(deployment.spec);
-  const active = activeOf(allOf(rollout));
+  const wanted = desiredReplicas(deployment.spec);
+  const active = activeReplicaSets(allReplicaSets(rollout));
   if (active.length <= 1) {
     const only = active[0] ?? newest ?? latestOf(rollout.old);
     if (only) await resize(step, only, wanted);
   } else if (newest && isSaturated(newest, wanted)) {
-    for (const replicaSet of activeOf(rollout.old)) await resize(step, replicaSet, 0);
+    for (const replicaSet of activeReplicaSets(rollout.old)) await resize(step, replicaSet, 0);
   } else if (deployment.spec.strategy.type !== 'Recreate') {
     for (const [replicaSet, size] of shares(rollout)) await resize(step, replicaSet, size);
   }
 }
 
 function latestOf(replicaSets: readonly ReplicaSet[]): ReplicaSet | undefined {
-  return [...replicaSets].sort((a, b) => revisionOf(b) - revisionOf(a))[0];
+  return [...replicaSets].sort((a, b) => revisionAnnotationOf(b) - revisionAnnotationOf(a))[0];
 }
 
 /** Whether the newest ReplicaSet is complete, so that only old pods remain to be removed. */
 function isSaturated(newest: ReplicaSet, wanted: number): boolean {
   const desired = numberIn(newest, desiredReplicasAnnotation);
-  return replicasOf(newest.spec) === wanted && desired === wanted && newest.status?.availableReplicas === wanted;
+  return desiredReplicas(newest.spec) === wanted && desired === wanted && newest.status?.availableReplicas === wanted;
 }
 
 /** The new size of each active ReplicaSet; what rounding leaves over goes to the largest. */
 export function shares(rollout: Rollout): ReadonlyMap<ReplicaSet, number> {
   const { deployment } = rollout;
-  const wanted = replicasOf(deployment.spec);
-  const maxReplicas = wanted > 0 ? wanted + boundsOf(deployment).maxSurge : 0;
-  const active = activeOf(allOf(rollout));
+  const wanted = desiredReplicas(deployment.spec);
+  const maxReplicas = wanted > 0 ? wanted + rollingUpdateBounds(deployment).maxSurge : 0;
+  const active = activeReplicaSets(allReplicaSets(rollout));
   const change = maxReplicas - wantedBy(active);
-  const bySize = [...active].sort((a, b) => replicasOf(b.spec) - replicasOf(a.spec) || tieBreak(change, a, b));
+  const bySize = [...active].sort(
+    (a, b) => desiredReplicas(b.spec) - desiredReplicas(a.spec) || tieBreak(change, a, b),
+  );
 
   const sizes = new Map<ReplicaSet, number>();
   let left = change;
   for (const replicaSet of bySize) {
-    const size = replicasOf(replicaSet.spec);
+    const size = desiredReplicas(replicaSet.spec);
     const before = numberIn(replicaSet, maxReplicasAnnotation) ?? deployment.status?.replicas ?? 0;
     const share = wanted === 0 ? -size : shareOf(size, before === 0 ? 1 : maxReplicas / before);
     const taken = change > 0 ? Math.min(share, left) : Math.max(share, left);

@@ -1,18 +1,18 @@
 /** Recreate: no pod of the new template begins before the last of the old ones has ended. */
 import { type Pod, isFinished, pods } from '@flotilla/api';
 import { byController } from '../ownership/indexes.ts';
-import { replicasOf } from './bounds.ts';
+import { desiredReplicas } from './bounds.ts';
 import { ensureNewest } from './newest-replica-set.ts';
-import { activeOf } from './replica-sets.ts';
+import { activeReplicaSets } from './replica-sets.ts';
 import { type Step, resize } from './sizing.ts';
 
 export async function recreate(step: Step): Promise<void> {
   const { rollout } = step;
-  const active = activeOf(rollout.old);
+  const active = activeReplicaSets(rollout.old);
   for (const replicaSet of active) await resize(step, replicaSet, 0);
   if (active.length > 0 || oldPodsRun(step)) return;
   await ensureNewest(step);
-  if (rollout.newest) await resize(step, rollout.newest, replicasOf(rollout.deployment.spec));
+  if (rollout.newest) await resize(step, rollout.newest, desiredReplicas(rollout.deployment.spec));
 }
 
 /** A pod that is being deleted still runs. */

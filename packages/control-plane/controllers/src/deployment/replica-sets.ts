@@ -3,7 +3,7 @@
  * the old ones. `Rollout` is changed in place as the reconcile writes, so that later steps count with what earlier ones did.
  */
 import { type Deployment, type PodTemplateSpec, type ReplicaSet, deepEqual } from '@flotilla/api';
-import { replicasOf } from './bounds.ts';
+import { desiredReplicas } from './bounds.ts';
 
 export interface Rollout {
   deployment: Deployment;
@@ -12,9 +12,9 @@ export interface Rollout {
   old: readonly ReplicaSet[];
 }
 
-export function rolloutOf(deployment: Deployment, replicaSets: readonly ReplicaSet[]): Rollout {
+export function groupReplicaSets(deployment: Deployment, replicaSets: readonly ReplicaSet[]): Rollout {
   const byAge = [...replicaSets].sort(olderFirst);
-  const newest = byAge.find((replicaSet) => hasTemplateOf(replicaSet, deployment));
+  const newest = byAge.find((replicaSet) => matchesDeploymentTemplate(replicaSet, deployment));
   return { deployment, newest, old: byAge.filter((replicaSet) => replicaSet !== newest) };
 }
 
@@ -24,7 +24,7 @@ export function olderFirst(a: ReplicaSet, b: ReplicaSet): number {
   return a.metadata.name < b.metadata.name ? -1 : 1;
 }
 
-export function allOf({ newest, old }: Rollout): readonly ReplicaSet[] {
+export function allReplicaSets({ newest, old }: Rollout): readonly ReplicaSet[] {
   return newest ? [...old, newest] : old;
 }
 
@@ -36,15 +36,15 @@ export function replace(rollout: Rollout, replicaSet: ReplicaSet): void {
 }
 
 /** The ReplicaSets that want at least one pod. */
-export function activeOf(replicaSets: readonly ReplicaSet[]): readonly ReplicaSet[] {
-  return replicaSets.filter(({ spec }) => replicasOf(spec) > 0);
+export function activeReplicaSets(replicaSets: readonly ReplicaSet[]): readonly ReplicaSet[] {
+  return replicaSets.filter(({ spec }) => desiredReplicas(spec) > 0);
 }
 
 export function wantedBy(replicaSets: readonly ReplicaSet[]): number {
-  return sum(replicaSets, ({ spec }) => replicasOf(spec));
+  return sum(replicaSets, ({ spec }) => desiredReplicas(spec));
 }
 
-export function availableOf(replicaSets: readonly ReplicaSet[]): number {
+export function countAvailableReplicas(replicaSets: readonly ReplicaSet[]): number {
   return sum(replicaSets, ({ status }) => status?.availableReplicas ?? 0);
 }
 
@@ -56,7 +56,7 @@ export function sum(replicaSets: readonly ReplicaSet[], measure: (replicaSet: Re
 export const podTemplateHashLabel = 'pod-template-hash';
 
 /** Whether the ReplicaSet was made from the deployment's template; the hash label itself does not count. */
-export function hasTemplateOf(replicaSet: ReplicaSet, deployment: Deployment): boolean {
+export function matchesDeploymentTemplate(replicaSet: ReplicaSet, deployment: Deployment): boolean {
   return deepEqual(withoutHash(replicaSet.spec.template), withoutHash(deployment.spec.template));
 }
 

@@ -4,9 +4,9 @@
  * does not lower availability.
  */
 import { type ReplicaSet } from '@flotilla/api';
-import { boundsOf, replicasOf } from './bounds.ts';
+import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 import { newestSize } from './newest-replica-set.ts';
-import { activeOf, allOf, availableOf, wantedBy } from './replica-sets.ts';
+import { activeReplicaSets, allReplicaSets, countAvailableReplicas, wantedBy } from './replica-sets.ts';
 import { type Step, resize } from './sizing.ts';
 
 /** @returns whether anything was resized. */
@@ -17,8 +17,8 @@ export async function rollOn(step: Step): Promise<boolean> {
 async function growNewest(step: Step): Promise<boolean> {
   const { newest, deployment } = step.rollout;
   if (!newest) return false;
-  const wanted = replicasOf(deployment.spec);
-  const size = replicasOf(newest.spec) > wanted ? wanted : newestSize(step.rollout);
+  const wanted = desiredReplicas(deployment.spec);
+  const size = desiredReplicas(newest.spec) > wanted ? wanted : newestSize(step.rollout);
   return await resize(step, newest, size);
 }
 
@@ -26,18 +26,18 @@ async function shrinkOld(step: Step): Promise<boolean> {
   const { rollout } = step;
   const { deployment, newest } = rollout;
   if (!newest || wantedBy(rollout.old) === 0) return false;
-  const minAvailable = replicasOf(deployment.spec) - boundsOf(deployment).maxUnavailable;
-  const newestUnavailable = replicasOf(newest.spec) - (newest.status?.availableReplicas ?? 0);
-  const spare = wantedBy(allOf(rollout)) - minAvailable - newestUnavailable;
+  const minAvailable = desiredReplicas(deployment.spec) - rollingUpdateBounds(deployment).maxUnavailable;
+  const newestUnavailable = desiredReplicas(newest.spec) - (newest.status?.availableReplicas ?? 0);
+  const spare = wantedBy(allReplicaSets(rollout)) - minAvailable - newestUnavailable;
   if (spare <= 0) return false;
   const unhealthy = await shrinkEach(step, { budget: spare, by: unavailableIn });
-  const free = availableOf(allOf(rollout)) - minAvailable;
-  const healthy = await shrinkEach(step, { budget: free, by: ({ spec }) => replicasOf(spec) });
+  const free = countAvailableReplicas(allReplicaSets(rollout)) - minAvailable;
+  const healthy = await shrinkEach(step, { budget: free, by: ({ spec }) => desiredReplicas(spec) });
   return unhealthy || healthy;
 }
 
 function unavailableIn({ spec, status }: ReplicaSet): number {
-  return replicasOf(spec) - (status?.availableReplicas ?? 0);
+  return desiredReplicas(spec) - (status?.availableReplicas ?? 0);
 }
 
 interface Shrinking {
@@ -49,11 +49,11 @@ interface Shrinking {
 
 async function shrinkEach(step: Step, { budget, by }: Shrinking): Promise<boolean> {
   let left = budget;
-  for (const replicaSet of activeOf(step.rollout.old)) {
+  for (const replicaSet of activeReplicaSets(step.rollout.old)) {
     const count = Math.min(left, by(replicaSet));
     if (count <= 0) continue;
     left -= count;
-    await resize(step, replicaSet, replicasOf(replicaSet.spec) - count);
+    await resize(step, replicaSet, desiredReplicas(replicaSet.spec) - count);
   }
   return left < budget;
 }

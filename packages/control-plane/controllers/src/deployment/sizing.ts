@@ -7,7 +7,7 @@ import { keyOf } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
 import type { OwnWrites } from '../ownership/own-writes.ts';
 import { sizeAnnotations } from './annotations.ts';
-import { replicasOf } from './bounds.ts';
+import { desiredReplicas } from './bounds.ts';
 import { type Rollout, replace } from './replica-sets.ts';
 
 /** The state that the steps of one reconcile share. */
@@ -32,7 +32,7 @@ export async function resize(step: Step, replicaSet: ReplicaSet, replicas: numbe
   const { deployment } = step.rollout;
   const { metadata, spec } = replicaSet;
   const annotations = { ...metadata.annotations, ...sizeAnnotations(deployment) };
-  const from = replicasOf(spec);
+  const from = desiredReplicas(spec);
   if (from === replicas && deepEqual(annotations, metadata.annotations)) return false;
   await updateReplicaSet(step, { ...replicaSet, metadata: { ...metadata, annotations }, spec: { ...spec, replicas } });
   if (from === replicas) return false;

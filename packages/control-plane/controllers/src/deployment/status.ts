@@ -1,16 +1,16 @@
 /** Computes the status of a Deployment's rollout: counts, and the conditions Available, Progressing and ReplicaFailure. */
 import { type Deployment, type DeploymentCondition, type DeploymentStatus, timestamp } from '@flotilla/api';
-import { boundsOf, replicasOf } from './bounds.ts';
-import { type Condition, conditionOf, progressOf } from './progress.ts';
-import { type Rollout, allOf, availableOf, sum, wantedBy } from './replica-sets.ts';
+import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
+import { type Condition, findDeploymentCondition, computeProgressCondition } from './progress.ts';
+import { type Rollout, allReplicaSets, countAvailableReplicas, sum, wantedBy } from './replica-sets.ts';
 
 /** Conditions of other types belong to other writers, and are kept. */
 const ownTypes = new Set(['Available', 'Progressing', 'ReplicaFailure']);
 
-export function statusOf(rollout: Rollout, nowMs: number): DeploymentStatus {
+export function computeDeploymentStatus(rollout: Rollout, nowMs: number): DeploymentStatus {
   const { deployment, newest } = rollout;
-  const all = allOf(rollout);
-  const availableReplicas = availableOf(all);
+  const all = allReplicaSets(rollout);
+  const availableReplicas = countAvailableReplicas(all);
   const counts: DeploymentStatus = {
     ...(deployment.status?.collisionCount !== undefined && { collisionCount: deployment.status.collisionCount }),
     observedGeneration: deployment.metadata.generation,
@@ -21,9 +21,9 @@ export function statusOf(rollout: Rollout, nowMs: number): DeploymentStatus {
     terminatingReplicas: sum(all, ({ status }) => status?.terminatingReplicas ?? 0),
     unavailableReplicas: Math.max(0, wantedBy(all) - availableReplicas),
   };
-  const minAvailable = replicasOf(deployment.spec) - boundsOf(deployment).maxUnavailable;
+  const minAvailable = desiredReplicas(deployment.spec) - rollingUpdateBounds(deployment).maxUnavailable;
   const now = timestamp(nowMs);
-  const progress = progressOf({ deployment, newest, status: counts, nowMs });
+  const progress = computeProgressCondition({ deployment, newest, status: counts, nowMs });
   const conditions = [
     settled(deployment, availability(availableReplicas >= minAvailable), { now, touched: false }),
     progress
@@ -52,7 +52,7 @@ function availability(enough: boolean): Condition {
 }
 
 function known({ status }: Deployment, type: string): DeploymentCondition | undefined {
-  return conditionOf(status, type);
+  return findDeploymentCondition(status, type);
 }
 
 interface Timing {

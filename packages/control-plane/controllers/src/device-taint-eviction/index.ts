@@ -15,7 +15,7 @@ import { keyOf } from '@flotilla/api-client';
 import type { Caches, Index } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { markPod, removePod } from '../pod/removal.ts';
-import { type ResourceClaim, byResourceClaim, resourceClaimsOf } from '../resource-claim/claims-of-pod.ts';
+import { type ResourceClaim, byResourceClaim, findResourceClaims } from '../resource-claim/claims-of-pod.ts';
 
 const condition = {
   type: 'DisruptionTarget',
@@ -54,7 +54,7 @@ export const deviceTaintEvictionController: ControllerDefinition = {
       if (!pod?.spec.nodeName || isTerminating(pod) || isFinished(pod)) return undefined;
       const uid = pod.metadata.uid ?? '';
       const nowMs = clock.wallMs();
-      const inMs = Math.min(...resourceClaimsOf(caches, pod).map((claim) => evictionTimeMs(caches, claim))) - nowMs;
+      const inMs = Math.min(...findResourceClaims(caches, pod).map((claim) => evictionTimeMs(caches, claim))) - nowMs;
       if (inMs === Infinity) {
         if (planned.delete(uid)) recorder.record(pod, { ...event, message: 'Cancelling deletion' });
         return undefined;

@@ -15,13 +15,13 @@ import {
   podDisruptionBudgets,
   pods,
   replicaSets,
-  requirementsOf,
+  compileLabelSelector,
   sameWhenStored,
   scaledValue,
   timestamp,
 } from '@flotilla/api';
 import { isNotFound, isUnreachable, keyOf } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { CachedResource } from '../caches/every-resource.ts';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
@@ -41,7 +41,7 @@ const anyLabelIn = (namespace = ''): string => namespace;
 const bySelector: Index<PodDisruptionBudget> = {
   name: 'selector',
   valuesOf: ({ metadata: { namespace }, spec }) => [
-    requiredLabels(namespace, requirementsOf(spec.selector)).at(-1) ?? anyLabelIn(namespace),
+    requiredLabels(namespace, compileLabelSelector(spec.selector)).at(-1) ?? anyLabelIn(namespace),
   ],
 };
 
@@ -61,7 +61,7 @@ export const disruptionController: ControllerDefinition = {
       if (budgets.size === 0) return [];
       return [anyLabelIn(namespace), ...labelValues(namespace, labels)]
         .flatMap((label) => budgets.find(bySelector, label))
-        .filter(({ spec }) => matchesLabels(requirementsOf(spec.selector), labels))
+        .filter(({ spec }) => matchesLabels(compileLabelSelector(spec.selector), labels))
         .map(keyOf);
     });
     // A budget's percentage depends on the size of the pods' owner, which can change without any pod changing. So watch
@@ -84,7 +84,7 @@ export const disruptionController: ControllerDefinition = {
     return async (key, signal) => {
       const budget = caches.of(podDisruptionBudgets).get(key);
       if (!budget) return undefined;
-      const selector = requirementsOf(budget.spec.selector);
+      const selector = compileLabelSelector(budget.spec.selector);
       const selected = selectedPods(caches, budget.metadata.namespace, selector);
       if (selected.length === 0) {
         context.recorder.record(budget, { type: 'Normal', reason: 'NoPods', message: 'No matching pods found' });
@@ -143,9 +143,9 @@ async function countsOf(
     return { currentHealthy, desiredHealthy: Math.max(0, desired), expectedPods: total };
   } catch (error) {
     if (isUnreachable(error) || signal.aborted) throw error;
-    const message = `Failed to calculate the number of expected pods: ${messageOf(error)}`;
+    const message = `Failed to calculate the number of expected pods: ${errorMessageOf(error)}`;
     context.recorder.record(budget, { type: 'Warning', reason: 'CalculateExpectedPodCountFailed', message });
-    return error instanceof Error ? error : new Error(messageOf(error));
+    return error instanceof Error ? error : new Error(errorMessageOf(error));
   }
 }
 

@@ -11,7 +11,7 @@ import {
   pods,
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, keyOf } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
 function needsClaims(pod: Pod): boolean {
@@ -54,7 +54,7 @@ export const ephemeralVolumeController: ControllerDefinition = {
           await client.resource(persistentVolumeClaims).create(claim, { signal });
         } catch (error) {
           if (isNamespaceTerminating(error)) return;
-          const message = `ephemeral volume ${name}: create PVC ${at.name}: ${messageOf(error)}`;
+          const message = `ephemeral volume ${name}: create PVC ${at.name}: ${errorMessageOf(error)}`;
           if (!isAlreadyExists(error)) recorder.record(pod, { type: 'Warning', reason: 'FailedBinding', message });
           throw error;
         }

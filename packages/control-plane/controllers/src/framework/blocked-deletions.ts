@@ -103,7 +103,7 @@ async function writeCondition<T extends KubeObject>(
 }
 
 /** `Pod a, Pod b, Pod c and 7 more` */
-export function someOf(objects: readonly Pick<KubeObject, 'kind' | 'metadata'>[]): string {
+export function formatObjectSample(objects: readonly Pick<KubeObject, 'kind' | 'metadata'>[]): string {
   const names = objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`).sort();
   const more = names.length > maxNamed ? ` and ${names.length - maxNamed} more` : '';
   return names.slice(0, maxNamed).join(', ') + more;

@@ -11,7 +11,7 @@ import {
   keyOf,
   nameKey,
 } from '@flotilla/api-client';
-import { type Index, wordOf } from '../caches/caches.ts';
+import { type Index, qualifiedResourceName } from '../caches/caches.ts';
 import { type EveryResource, resourceOfKind } from '../caches/every-resource.ts';
 
 const byOwner: Index<KubeObject> = {
@@ -27,7 +27,7 @@ export interface Placed {
 
 /** Key on the queue: `deployments.apps default/web`. */
 export function graphKey({ type, object }: Placed): string {
-  return `${wordOf(type)} ${keyOf(object)}`;
+  return `${qualifiedResourceName(type)} ${keyOf(object)}`;
 }
 
 export interface Graph {
@@ -125,5 +125,7 @@ function createOwnerReader(
 
 async function hasMoved(client: ApiClient, type: ServedResource, signal: AbortSignal): Promise<boolean> {
   const { resources } = await discoverResources(client, { signal });
-  return resources.some((one) => wordOf(one) === wordOf(type) && one.version !== type.version);
+  return resources.some(
+    (one) => qualifiedResourceName(one) === qualifiedResourceName(type) && one.version !== type.version,
+  );
 }

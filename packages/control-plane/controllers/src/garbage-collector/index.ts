@@ -5,8 +5,8 @@
  */
 import { type KubeObject, deepEqual, namespaces } from '@flotilla/api';
 import type { Requeue } from '@flotilla/api-client';
-import { type BlockedDeletions, blockedDeletions, someOf } from '../framework/blocked-deletions.ts';
-import { wordOf } from '../caches/caches.ts';
+import { type BlockedDeletions, blockedDeletions, formatObjectSample } from '../framework/blocked-deletions.ts';
+import { qualifiedResourceName } from '../caches/caches.ts';
 import type { CachedResource } from '../caches/every-resource.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { type Collector, createCollector, foregroundFinalizer, orphanFinalizer } from './deletion.ts';
@@ -119,7 +119,7 @@ async function deleteDependents(placed: Placed, means: Means): Promise<Requeue |
   for (const dependent of blocking) {
     if (!isDying(dependent.object)) await collectIfOwnerless(dependent, means);
   }
-  const message = `Waiting for dependents to be deleted: ${someOf(blocking.map(({ object }) => object))}`;
+  const message = `Waiting for dependents to be deleted: ${formatObjectSample(blocking.map(({ object }) => object))}`;
   return await blocked.tell(placed.object, message, signal);
 }
 
@@ -159,7 +159,7 @@ function enqueueRelated({ everyResource, queue, atEnd }: ControllerContext, grap
   const offs: (() => void)[] = [];
   let hasBegun = false;
   const follow = ({ type, cache }: CachedResource): void => {
-    const lookAtDependents = (): void => queue.add(ownersPrefix + wordOf(type));
+    const lookAtDependents = (): void => queue.add(ownersPrefix + qualifiedResourceName(type));
     if (hasBegun) lookAtDependents();
     const enqueueIfConcerned = (object: KubeObject): void => {
       if (concerns(object)) enqueue({ type, object });

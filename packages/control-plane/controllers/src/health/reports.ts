@@ -1,9 +1,9 @@
 /** The controllers' health, as readiness checks and as metrics. */
-import { type CheckResult, type Metric, gaugeOf } from '@flotilla/base/metrics';
+import { type CheckResult, type Metric, buildGauge } from '@flotilla/base/metrics';
 import { type ControllerHealth, cachesName } from './board.ts';
 
 /** One check for each controller. A standby has none, so it is ready: it can take over immediately. */
-export function readinessOf(all: readonly ControllerHealth[]): readonly CheckResult[] {
+export function controllerReadinessChecks(all: readonly ControllerHealth[]): readonly CheckResult[] {
   return all.map((health) => ({ name: health.name, problem: health.isStuck ? problemOf(health) : undefined }));
 }
 
@@ -20,7 +20,7 @@ export function healthMetrics(all: readonly ControllerHealth[]): readonly Metric
       const value = read(health);
       return value === undefined ? [] : { labels: { name: health.name }, value };
     });
-    return gaugeOf(name, help, samples);
+    return buildGauge(name, help, samples);
   };
   return [
     gauge('workqueue_working', 'Number of keys being processed.', ({ working }) => working),

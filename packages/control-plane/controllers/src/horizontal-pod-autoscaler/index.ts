@@ -12,15 +12,15 @@ import {
   readScale,
   writeScale,
 } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
-import { wordOf } from '../caches/caches.ts';
+import { errorMessageOf } from '@flotilla/base';
+import { qualifiedResourceName } from '../caches/caches.ts';
 import { resourceOfKind } from '../caches/every-resource.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { type Decision, decisionByBounds, decisionByLoad } from './decision.ts';
 import { createMetricsReader } from './metrics.ts';
 import { type Memory, type Round, ableToScale, report, warn } from './round.ts';
 import { type Scaling, remember } from './scaling-rules.ts';
-import { proposalsOf, selectorProblem } from './selection.ts';
+import { collectProposals, selectorProblem } from './selection.ts';
 import { createTurns } from './turns.ts';
 
 const periodMs = 15_000;
@@ -40,7 +40,7 @@ export const horizontalPodAutoscalerController: ControllerDefinition = {
     const pluralOf = (object: autoscalingV2.CrossVersionObjectReference): string => {
       const found = resourceOfKind(everyResource, object);
       if (!found) throw new Error(noMatch(object));
-      return wordOf(found.type);
+      return qualifiedResourceName(found.type);
     };
     // Ignore changes of the autoscaler's own status: the next check is already scheduled.
     enqueueOn(horizontalPodAutoscalers, (autoscaler, change) => {
@@ -76,8 +76,8 @@ async function look(round: Round): Promise<void> {
     target = await readTarget(round);
   } catch (error) {
     if (isUnreachable(error) || round.signal.aborted) throw error;
-    warn(round, 'FailedGetScale', messageOf(error));
-    const unable = `the HPA controller was unable to get the target's current scale: ${messageOf(error)}`;
+    warn(round, 'FailedGetScale', errorMessageOf(error));
+    const unable = `the HPA controller was unable to get the target's current scale: ${errorMessageOf(error)}`;
     return await report(round, { conditions: [ableToScale('False', 'FailedGetScale', unable)] });
   }
   await decide(round, target);
@@ -105,7 +105,7 @@ async function decide(round: Round, target: Target): Promise<void> {
   const byBounds = decisionByBounds(spec, current);
   if (byBounds) return await resize(round, target, { ...byBounds, metrics: [] });
   const unselected = selectorProblem(round, selector);
-  const proposals = unselected ? [] : await proposalsOf(round, target.scale, nowMs);
+  const proposals = unselected ? [] : await collectProposals(round, target.scale, nowMs);
   const metrics = proposals.flatMap((one) => ('status' in one ? [one.status] : []));
   const decision = unselected ?? decisionByLoad(proposals, spec, scaling);
   if ('problem' in decision) {
@@ -139,8 +139,8 @@ async function resize(round: Round, { type, scale }: Target, decision: Measured)
     // The resize may have happened, so it counts towards the rate limits.
     if (isUnreachable(error)) rememberChange(round, replicas - current);
     if (isUnreachable(error) || isLeaderFenced(error) || isConflict(error)) throw error;
-    warn(round, 'FailedRescale', `${size}; error: ${messageOf(error)}`);
-    const unable = `the HPA controller was unable to update the target scale: ${messageOf(error)}`;
+    warn(round, 'FailedRescale', `${size}; error: ${errorMessageOf(error)}`);
+    const unable = `the HPA controller was unable to update the target scale: ${errorMessageOf(error)}`;
     const failed = [...conditions, ableToScale('False', 'FailedUpdateScale', unable)];
     return await report(round, { current, desired: current, metrics, conditions: failed });
   }

@@ -13,10 +13,10 @@ import {
   parseApiVersion,
   podMetrics,
   quantityMillis,
-  requirementsOf,
+  compileLabelSelector,
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { durationMs, messageOf } from '@flotilla/base';
+import { durationMs, errorMessageOf } from '@flotilla/base';
 
 export interface Sample {
   readonly millis: number;
@@ -125,7 +125,7 @@ export function createMetricsReader(
 }
 
 function selectorText(selector: LabelSelector | undefined): string {
-  return selector ? labelSelectorText(requirementsOf(selector)) : '';
+  return selector ? labelSelectorText(compileLabelSelector(selector)) : '';
 }
 
 function metricLabels(selector: LabelSelector | undefined): Readonly<Record<string, string>> {
@@ -136,7 +136,7 @@ async function asked<T>(api: string, answer: Promise<T>): Promise<T> {
   try {
     return await answer;
   } catch (cause) {
-    throw new Error(`unable to fetch metrics from ${api}: ${messageOf(cause)}`, { cause });
+    throw new Error(`unable to fetch metrics from ${api}: ${errorMessageOf(cause)}`, { cause });
   }
 }
 

@@ -10,7 +10,7 @@ import {
   quantityMillis,
 } from '@flotilla/api';
 import { isUnreachable } from '@flotilla/api-client';
-import { createBoundedMap, memoizedWeakly, messageOf } from '@flotilla/base';
+import { createBoundedMap, memoizedWeakly, errorMessageOf } from '@flotilla/base';
 import type { MetricsReader, Samples } from './metrics.ts';
 import { podGroups } from './pod-groups.ts';
 import { type LoadTarget, type Tolerance, isWithin, replicasByPods } from './replica-count.ts';
@@ -67,13 +67,17 @@ const failures: Readonly<Record<string, (metric: Metric) => Pick<Unmeasured, 're
 };
 
 /** @throws when the API server cannot be reached: that says nothing about the metric. */
-export async function proposalOf(metric: Metric, scaled: Scaled, signal: AbortSignal): Promise<Proposal | Unmeasured> {
+export async function proposeReplicas(
+  metric: Metric,
+  scaled: Scaled,
+  signal: AbortSignal,
+): Promise<Proposal | Unmeasured> {
   const failure = failures[metric.type]?.(metric) ?? { reason: 'InvalidMetricSourceType', what: 'invalid metric' };
   try {
     return await measure(metric, scaled, signal);
   } catch (error) {
     if (isUnreachable(error) || signal.aborted) throw error;
-    return { ...failure, message: messageOf(error) };
+    return { ...failure, message: errorMessageOf(error) };
   }
 }
 
@@ -119,7 +123,7 @@ async function asked<T>(metric: string, answer: Promise<T>): Promise<T> {
     return await answer;
   } catch (cause) {
     if (isUnreachable(cause)) throw cause;
-    throw new Error(`unable to get metric ${metric}: ${messageOf(cause)}`, { cause });
+    throw new Error(`unable to get metric ${metric}: ${errorMessageOf(cause)}`, { cause });
   }
 }
 
@@ -138,7 +142,7 @@ async function byResource(
   try {
     const samples = await scaled.reader.resource(source, scaled, signal).catch((cause: unknown) => {
       if (isUnreachable(cause)) throw cause;
-      throw new Error(`unable to get metrics for resource ${name}: ${messageOf(cause)}`, { cause });
+      throw new Error(`unable to get metrics for resource ${name}: ${errorMessageOf(cause)}`, { cause });
     });
     if (target.averageUtilization === undefined) return { ...byAverage(samples, { scaled, target, isCpu }), unit: '' };
     const requests = new Map(scaled.pods.map((pod) => [pod.metadata.name, requestOf(pod, source)]));
@@ -150,7 +154,7 @@ async function byResource(
     return { replicas, current, unit: ' utilization (percentage of request)' };
   } catch (cause) {
     if (isUnreachable(cause)) throw cause;
-    throw new Error(`failed to get ${name} utilization: ${messageOf(cause)}`, { cause });
+    throw new Error(`failed to get ${name} utilization: ${errorMessageOf(cause)}`, { cause });
   }
 }
 

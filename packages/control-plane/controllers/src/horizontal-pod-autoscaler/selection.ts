@@ -11,7 +11,7 @@ import { keyOf } from '@flotilla/api-client';
 import { createPacer } from '@flotilla/base';
 import { selectedPods } from '../pod/indexes.ts';
 import type { Undecided } from './decision.ts';
-import { type Proposal, type Unmeasured, proposalOf } from './proposals.ts';
+import { type Proposal, type Unmeasured, proposeReplicas } from './proposals.ts';
 import { type Round, warn } from './round.ts';
 
 const defaultTolerance = '0.1';
@@ -21,7 +21,7 @@ function selectedBy(selector: string, candidates: readonly Pod[]): readonly Pod[
   return candidates.filter(({ metadata }) => matchesLabels(requirements, metadata.labels));
 }
 
-export async function proposalsOf(
+export async function collectProposals(
   round: Round,
   { spec, status }: Scale,
   nowMs: number,
@@ -45,7 +45,7 @@ export async function proposalsOf(
   const proposals: (Proposal | Unmeasured)[] = [];
   for (const metric of metrics) {
     if (proposals.length > 0) await pace().then(giveWay);
-    proposals.push(await proposalOf(metric, scaled, signal));
+    proposals.push(await proposeReplicas(metric, scaled, signal));
   }
   for (const one of proposals) if ('message' in one) warn(round, one.reason, one.message);
   return proposals;

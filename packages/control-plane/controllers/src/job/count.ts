@@ -7,7 +7,7 @@
  */
 import { type Job, type JobStatus, type Pod } from '@flotilla/api';
 import { indexesText, parseIndexes } from './indexes.ts';
-import { failuresBefore, hasFailed, indexOf, isIndexed, isTracked } from './pod.ts';
+import { failuresBefore, hasFailed, completionIndexOf, isIndexed, isTracked } from './pod.ts';
 import { failureVerdict } from './policies.ts';
 
 /** The most finished pods that one write adds to the status, which has to stay small. */
@@ -48,12 +48,12 @@ export function countEnds(job: Job, pods: readonly Pod[]): Count {
     if (isKnown) noted.push(pod);
     if (isKnown || successes.size + failures.size >= most) continue;
     if (pod.status?.phase === 'Succeeded') {
-      const index = indexOf(pod);
+      const index = completionIndexOf(pod);
       if (!indexed) successes.add(uid);
       else if (index !== undefined && index < (job.spec.completions ?? 0)) succeededIndexes.add(index);
     } else if (hasFailed(pod, job)) {
       const { action } = failureVerdict(job, pod);
-      const index = indexOf(pod);
+      const index = completionIndexOf(pod);
       const isLast =
         action === 'FailIndex' ||
         (action !== 'Ignore' && failuresBefore(pod) >= (job.spec.backoffLimitPerIndex ?? Infinity));

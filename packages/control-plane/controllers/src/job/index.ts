@@ -21,12 +21,12 @@ import type { Index } from '../caches/caches.ts';
 import { patchCached } from '../caches/patch-cached.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { type OwnWrites, createOwnWrites } from '../ownership/own-writes.ts';
-import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
+import { findDependents, findOwners, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
 import { isActive } from '../pod/state.ts';
 import { type Count, countEnds } from './count.ts';
 import { type Sync, countProgress, timedSync } from './metrics.ts';
-import { type Outcome, conditionOf, deadlineInMs, interimTypes, isOver, outcomeOf } from './outcome.ts';
+import { type Outcome, findJobCondition, deadlineInMs, interimTypes, isOver, decideJobOutcome } from './outcome.ts';
 import { isTracked, jobPod, trackingFinalizer } from './pod.ts';
 import { awaitingReplacement, planPods } from './plan.ts';
 
@@ -55,7 +55,7 @@ export const jobController: ControllerDefinition = {
     enqueueOn(namespaces, ({ metadata: { name, deletionTimestamp } }) =>
       deletionTimestamp === undefined ? [] : caches.of(jobs).inNamespace(name).map(keyOf),
     );
-    const concernedBy = ownersOf(caches, ownerKind);
+    const concernedBy = findOwners(caches, ownerKind);
     enqueueOn(pods, (pod, change) => [...concernedBy(pod, change), ...byTrackingJob.valuesOf(pod)]);
 
     return async (key, signal) => {
@@ -72,7 +72,7 @@ export const jobController: ControllerDefinition = {
       if (!job || isOver(job)) return undefined;
       return timedSync(context, job, async (sync) => {
         if (!(await writer.settle(job, signal))) return { requeueAfterMs: recheckMs };
-        const owned = await dependentsOf(context, { owner: job, ownerKind, type: pods }, signal);
+        const owned = await findDependents(context, { owner: job, ownerKind, type: pods }, signal);
         return await advance({ context, writer, statuses, job, owned, sync, nowMs: clock.wallMs() }, signal);
       });
     };
@@ -98,7 +98,7 @@ async function advance(state: State, signal: AbortSignal): Promise<{ readonly re
     return { requeueAfterMs: recheckMs };
   }
   const count = countEnds(job, owned);
-  const outcome = outcomeOf(job, owned, count, nowMs);
+  const outcome = decideJobOutcome(job, owned, count, nowMs);
   const alive = writer.alive(job, owned);
   const plan = outcome
     ? { create: [], remove: alive.filter(isActive), waitMs: Infinity }
@@ -166,7 +166,7 @@ async function writeStatus(
 ): Promise<Job | undefined> {
   const now = timestamp(nowMs);
   const { count, outcome } = told;
-  const wasSuspended = conditionOf(job, 'Suspended') !== undefined;
+  const wasSuspended = findJobCondition(job, 'Suspended') !== undefined;
   const suspended = job.spec.suspend === true && (wasSuspended || !outcome);
   const active = owned.filter(isActive);
   const terminating = owned.filter((pod) => isTerminating(pod) && !isFinished(pod));
@@ -211,7 +211,7 @@ function startTimeOf(
 ): string | undefined {
   const { startTime = now } = job.status ?? {};
   if (job.spec.suspend === true) return outcome && job.spec.completions !== 0 ? startTime : undefined;
-  return conditionOf(job, 'Suspended') ? now : startTime;
+  return findJobCondition(job, 'Suspended') ? now : startTime;
 }
 
 function withConditions(

@@ -1,7 +1,7 @@
 /** Records what the Job controller does, with kube-controller-manager's label values. */
 import type { Job } from '@flotilla/api';
 import type { ControllerContext } from '../framework/controller.ts';
-import { conditionOf, isOver } from './outcome.ts';
+import { findJobCondition, isOver } from './outcome.ts';
 import { isIndexed } from './pod.ts';
 
 /** A sync in progress. It is `reconciling` while it waits for the cache to show earlier writes. */
@@ -37,7 +37,7 @@ export function countProgress({ metrics }: ControllerContext, { old, written }: 
     metrics.jobPodsFinished.with(modeOf(old), result).add(added);
   }
   if (!isOver(written)) return;
-  const failed = conditionOf(written, 'Failed');
-  const reason = (failed ?? conditionOf(written, 'Complete'))?.reason ?? '';
+  const failed = findJobCondition(written, 'Failed');
+  const reason = (failed ?? findJobCondition(written, 'Complete'))?.reason ?? '';
   metrics.jobsFinished.with(modeOf(old), failed ? 'failed' : 'succeeded', reason).add();
 }

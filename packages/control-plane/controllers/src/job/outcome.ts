@@ -13,23 +13,23 @@ export interface Outcome {
 /** Final condition → the condition that announces it before the last pod has ended. */
 export const interimTypes = { Complete: 'SuccessCriteriaMet', Failed: 'FailureTarget' } as const;
 
-export function conditionOf({ status }: Job, type: string): JobCondition | undefined {
+export function findJobCondition({ status }: Job, type: string): JobCondition | undefined {
   return status?.conditions?.find((condition) => condition.type === type && condition.status === 'True');
 }
 
 export function isOver(job: Job): boolean {
-  return conditionOf(job, 'Complete') !== undefined || conditionOf(job, 'Failed') !== undefined;
+  return findJobCondition(job, 'Complete') !== undefined || findJobCondition(job, 'Failed') !== undefined;
 }
 
 /** Undefined while the job goes on. */
-export function outcomeOf(job: Job, pods: readonly Pod[], count: Count, nowMs: number): Outcome | undefined {
+export function decideJobOutcome(job: Job, pods: readonly Pod[], count: Count, nowMs: number): Outcome | undefined {
   return decided(job) ?? failure(job, pods, count, nowMs) ?? success(job, pods, count);
 }
 
 /** The outcome that the status already announces: it never changes. */
 function decided(job: Job): Outcome | undefined {
   for (const type of ['Failed', 'Complete'] as const) {
-    const { reason = '', message = '' } = conditionOf(job, interimTypes[type]) ?? {};
+    const { reason = '', message = '' } = findJobCondition(job, interimTypes[type]) ?? {};
     if (reason !== '') return { type, reason, message };
   }
   return undefined;

@@ -9,7 +9,7 @@ import { burstMax } from '../ownership/slow-start.ts';
 import { isActive } from '../pod/state.ts';
 import { leastWanted } from '../ownership/ranking.ts';
 import type { Count } from './count.ts';
-import { endedAtMs, failuresBefore, hasFailed, indexOf, isIndexed, isTracked } from './pod.ts';
+import { endedAtMs, failuresBefore, hasFailed, completionIndexOf, isIndexed, isTracked } from './pod.ts';
 import { failureVerdict } from './policies.ts';
 
 export interface NewPod {
@@ -81,7 +81,7 @@ function duplicates(active: readonly Pod[], { succeededIndexes }: Count, complet
     (a.metadata.creationTimestamp ?? '') < (b.metadata.creationTimestamp ?? '') ? -1 : 1,
   );
   return byAge.filter((pod) => {
-    const index = indexOf(pod);
+    const index = completionIndexOf(pod);
     if (index === undefined || index >= completions || succeededIndexes.has(index) || seen.has(index)) return true;
     seen.add(index);
     return false;
@@ -98,7 +98,7 @@ interface Indexing {
 
 /** The lowest indexes that nobody works on. */
 function newIndexes(job: Job, { pods, occupying, count, missing, nowMs }: Indexing): Omit<Plan, 'remove'> {
-  const taken = new Set([...occupying.map(indexOf), ...count.succeededIndexes, ...count.failedIndexes]);
+  const taken = new Set([...occupying.map(completionIndexOf), ...count.succeededIndexes, ...count.failedIndexes]);
   const perIndex = job.spec.backoffLimitPerIndex !== undefined;
   const ended = groupByIndex(pods, job);
   const sharedWaitMs = perIndex ? 0 : pauseMs([...ended.values()].flat(), job, nowMs);
@@ -132,7 +132,7 @@ export function awaitingReplacement(job: Job, pods: readonly Pod[], count: Count
   if (backoffLimitPerIndex === undefined) return kept;
   const tracked = pods.filter(isTracked);
   const running = tracked.filter((pod) => !isFinished(pod) && !hasFailed(pod, job));
-  const taken = new Set([...running.map(indexOf), ...count.succeededIndexes, ...count.failedIndexes]);
+  const taken = new Set([...running.map(completionIndexOf), ...count.succeededIndexes, ...count.failedIndexes]);
   for (const [index, failed] of groupByIndex(tracked, job)) {
     const [last] = failed.toSorted((a, b) => failuresAfter(b, job) - failuresAfter(a, job));
     if (last && index < completions && !taken.has(index)) kept.add(last);
@@ -143,7 +143,7 @@ export function awaitingReplacement(job: Job, pods: readonly Pod[], count: Count
 function groupByIndex(pods: readonly Pod[], job: Job): ReadonlyMap<number, readonly Pod[]> {
   const groups = new Map<number, Pod[]>();
   for (const pod of endedOf(pods, job)) {
-    const index = indexOf(pod);
+    const index = completionIndexOf(pod);
     if (index !== undefined) groups.set(index, [...(groups.get(index) ?? []), pod]);
   }
   return groups;

@@ -14,7 +14,7 @@ export function isTracked({ metadata }: Pod): boolean {
   return metadata.finalizers?.includes(trackingFinalizer) === true;
 }
 
-export function indexOf({ metadata }: Pod): number | undefined {
+export function completionIndexOf({ metadata }: Pod): number | undefined {
   const text = metadata.annotations?.[indexKey];
   return text !== undefined && /^\d+$/u.test(text) ? Number(text) : undefined;
 }

@@ -9,7 +9,7 @@
 import {
   type Secret,
   configMaps,
-  dayOf,
+  formatDate,
   legacyTokenLabels,
   legacyTokenTracking,
   namedObjects,
@@ -20,7 +20,7 @@ import {
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import { patchCached } from '../caches/patch-cached.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { accountKeyOf } from '../service-account-token/index.ts';
+import { serviceAccountKeyOf } from '../service-account-token/index.ts';
 
 const { lastUsed: lastUsedLabel, invalidSince: invalidSinceLabel } = legacyTokenLabels;
 const dayMs = 86_400_000;
@@ -33,10 +33,10 @@ export const legacyTokenCleaner: ControllerDefinition = {
   reads: [secrets, serviceAccounts, pods],
   register(context) {
     const { caches, enqueueOn } = context;
-    enqueueOn(secrets, (secret) => (accountKeyOf(secret) === undefined ? [] : [keyOf(secret)]));
+    enqueueOn(secrets, (secret) => (serviceAccountKeyOf(secret) === undefined ? [] : [keyOf(secret)]));
     return async (key, signal) => {
       const secret = caches.of(secrets).get(key);
-      if (!secret || accountKeyOf(secret) === undefined) return undefined;
+      if (!secret || serviceAccountKeyOf(secret) === undefined) return undefined;
       try {
         if (isUnused(context, secret)) await retire(context, secret, signal);
       } catch (error) {
@@ -57,7 +57,7 @@ function isUnused({ caches, clock }: ControllerContext, secret: Secret): boolean
   const { name, namespace, labels, creationTimestamp, deletionTimestamp } = secret.metadata;
   if (deletionTimestamp !== undefined) return false;
   if (!isLongAgo(labels?.[lastUsedLabel] ?? creationTimestamp, clock.wallMs())) return false;
-  const account = caches.of(serviceAccounts).get(accountKeyOf(secret) ?? '');
+  const account = caches.of(serviceAccounts).get(serviceAccountKeyOf(secret) ?? '');
   if (account?.secrets?.some((listed) => listed.name === name) !== true) return false;
   const neighbors = caches.of(pods).inNamespace(namespace);
   return !neighbors.some((pod) => namedObjects(pod).secrets.has(name));
@@ -72,7 +72,12 @@ async function retire({ client, clock }: ControllerContext, secret: Secret, sign
   const invalidSince = labels?.[invalidSinceLabel] ?? '';
   const resource = client.resource(secrets);
   if (Number.isNaN(Date.parse(invalidSince))) {
-    await patchCached(resource, secret, { metadata: { labels: { [invalidSinceLabel]: dayOf(nowMs) } } }, { signal });
+    await patchCached(
+      resource,
+      secret,
+      { metadata: { labels: { [invalidSinceLabel]: formatDate(nowMs) } } },
+      { signal },
+    );
   } else if (isLongAgo(invalidSince, nowMs)) {
     await resource.delete({ name, namespace }, { preconditions: { uid, resourceVersion } }, { signal });
   }

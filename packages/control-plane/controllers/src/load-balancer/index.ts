@@ -16,7 +16,7 @@ import {
   services,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
 import type { LoadBalancers } from '../cloud/provider.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
@@ -81,7 +81,7 @@ async function ensure(
   const backends = caches.of(nodes).list().filter(isBackend);
   const ingress = await balancers.ensure(service, backends, signal).catch((error: unknown) => {
     signal.throwIfAborted();
-    recorder.record(service, { type: 'Warning', reason: 'SyncLoadBalancerFailed', message: messageOf(error) });
+    recorder.record(service, { type: 'Warning', reason: 'SyncLoadBalancerFailed', message: errorMessageOf(error) });
   });
   const next = ingress ?? withoutDroppedPorts(service);
   if (deepEqual(next, service.status?.loadBalancer?.ingress ?? [])) return ingress !== undefined;

@@ -19,12 +19,12 @@ import {
   pods,
   provisionedByAnnotation,
   selectedNodeAnnotation,
-  storageClassOf,
+  storageClassNameOf,
   storageClasses,
   volumeNodeLabel,
 } from '@flotilla/api';
 import { isAlreadyExists, isNotFound, isUnreachable, keyOf, nameKey } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 import { release } from '../ownership/finalizer.ts';
@@ -60,7 +60,7 @@ export const localVolumeProvisioner: ControllerDefinition = {
         ? caches
             .of(persistentVolumeClaims)
             .list()
-            .filter((claim) => storageClassOf(claim) === metadata.name)
+            .filter((claim) => storageClassNameOf(claim) === metadata.name)
             .map((claim) => `claim ${keyOf(claim)}`)
         : [],
     );
@@ -77,7 +77,7 @@ export const localVolumeProvisioner: ControllerDefinition = {
       const [sort, name = ''] = key.split(' ');
       if (sort === 'claim') {
         const claim = caches.of(persistentVolumeClaims).get(name);
-        const storageClass = claim && caches.of(storageClasses).get(storageClassOf(claim));
+        const storageClass = claim && caches.of(storageClasses).get(storageClassNameOf(claim));
         if (storageClass && isWanted(claim, storageClass)) {
           await provision(context, { place, claim, storageClass }, signal);
         }
@@ -134,7 +134,7 @@ async function provision(
     // The binder has not yet seen the volume.
     if (isAlreadyExists(error)) return;
     if (isUnreachable(error) || signal.aborted) throw error;
-    const message = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${messageOf(error)}`;
+    const message = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${errorMessageOf(error)}`;
     recorder.record(claim, { type: 'Warning', reason: 'ProvisioningFailed', message });
     throw error;
   }
@@ -194,7 +194,7 @@ async function remove({ recorder }: ControllerContext, { place, volume }: Reclai
   try {
     return await place.remove(volume);
   } catch (error) {
-    recorder.record(volume, { type: 'Warning', reason: 'VolumeFailedDelete', message: messageOf(error) });
+    recorder.record(volume, { type: 'Warning', reason: 'VolumeFailedDelete', message: errorMessageOf(error) });
     throw error;
   }
 }

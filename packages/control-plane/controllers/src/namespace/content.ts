@@ -13,7 +13,7 @@ import {
   isNotFound,
   isUnimplemented,
 } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 
 export interface Content {
   /** `plural.group` → the objects that still exist. */
@@ -59,7 +59,7 @@ export async function deleteContent(client: ApiClient, namespace: string, signal
         if (left.length > 0) remaining.set(`${type.plural}.${type.group}`, left);
       }),
     );
-    for (const outcome of outcomes) if (outcome.status === 'rejected') failures.push(messageOf(outcome.reason));
+    for (const outcome of outcomes) if (outcome.status === 'rejected') failures.push(errorMessageOf(outcome.reason));
   };
   const deletable = resources.filter(
     ({ namespaced, verbs }) => namespaced && verbs.includes('delete') && verbs.includes('list'),

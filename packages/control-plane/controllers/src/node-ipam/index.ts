@@ -2,7 +2,7 @@
 import { type Node, nodes } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
-import { partsOf } from './parts.ts';
+import { divideClusterCidr } from './parts.ts';
 
 /** The time until a node that found no free range is tried again. */
 const retryMs = 30_000;
@@ -14,7 +14,7 @@ export const nodeIpamController: ControllerDefinition = {
   workers: 1,
   reads: [nodes],
   register({ caches, client, recorder, settings, enqueueOn }) {
-    const families = settings.clusterCidrs.map(partsOf);
+    const families = settings.clusterCidrs.map(divideClusterCidr);
     /** Node → ranges that it was given in this term; the cache may not show them yet. */
     const given = new Map<string, readonly string[]>();
     enqueueOn(nodes, (node, change) => {

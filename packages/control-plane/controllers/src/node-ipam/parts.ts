@@ -15,7 +15,7 @@ export interface Parts {
   free(cidr: string): void;
 }
 
-export function partsOf({ cidr, nodePrefixLength }: ClusterCidr): Parts {
+export function divideClusterCidr({ cidr, nodePrefixLength }: ClusterCidr): Parts {
   const whole = parseAddressRange(cidr);
   assert(whole !== undefined && whole.prefixLength <= nodePrefixLength, 'a checked range is larger than its parts');
   const { family, bits, prefixLength } = whole;

@@ -24,7 +24,7 @@ import { markPod } from '../pod/removal.ts';
 import { createHeartbeats, nodeLeaseNamespace } from './heartbeats.ts';
 import { watchOwnOutages } from './own-outages.ts';
 import { hasEvictingTaint, wantedTaints } from './taints.ts';
-import { type Zones, createZones, zoneOf } from './zones.ts';
+import { type Zones, createZones, zoneKeyOf } from './zones.ts';
 
 export const nodeLifecycleController: ControllerDefinition = {
   name: 'node-lifecycle-controller',
@@ -148,7 +148,7 @@ async function writeTaints(
     const spec = taints ? { ...node.spec, taints } : node.spec;
     await client.resource(nodes).update({ ...node, metadata, spec }, { signal });
   }
-  metrics.nodeEvictions.with(zoneOf(node)).add(mayEvict ? 1 : 0);
+  metrics.nodeEvictions.with(zoneKeyOf(node)).add(mayEvict ? 1 : 0);
   return waitMs ?? Infinity;
 }
 

@@ -21,7 +21,7 @@ export function hasOutOfServiceTaint({ spec }: Node): boolean {
 }
 
 /** The taint that follows from a node's Ready condition; undefined for a node that is ready or has never reported. */
-export function healthTaintOf(node: Node): string | undefined {
+export function taintForReadyCondition(node: Node): string | undefined {
   switch (findCondition(node, 'Ready')?.status) {
     case 'False':
       return notReadyTaint;
@@ -50,7 +50,7 @@ export function wantedTaints(
   { mayEvict, holdsEverything, now }: WantedTaints,
 ): readonly Taint[] | undefined {
   const known = node.spec.taints ?? [];
-  const health = healthTaintOf(node);
+  const health = taintForReadyCondition(node);
   const evicts = health !== undefined && !holdsEverything && (mayEvict || hasEvictingTaint(node));
   const wanted: Taint[] = [
     ...schedulingKeysOf(node, health).map((key) => ({ key, effect: 'NoSchedule', timeAdded: now })),

@@ -35,7 +35,7 @@ interface Health {
 }
 
 /** `region:zone`; empty for a node that has neither. */
-export function zoneOf({ metadata }: Node): string {
+export function zoneKeyOf({ metadata }: Node): string {
   const { labels = {} } = metadata;
   const key = `${labels['topology.kubernetes.io/region'] ?? ''}:${labels['topology.kubernetes.io/zone'] ?? ''}`;
   return key === ':' ? '' : key;
@@ -78,7 +78,7 @@ export function createZones({ nodes, isLate, recoveryMs, clock }: ZonesOptions):
   return {
     allAreDown: recent((all) => all.length > 0 && !all.some(isReady)),
     take(node) {
-      const zone = zoneOf(node);
+      const zone = zoneKeyOf(node);
       const nowMs = clock.monotonicMs();
       const rate = hasNoReadyNode(expected()) ? 0 : evictionRate(expected().get(zone) ?? { ready: 0, notReady: 1 });
       if (rate === 0) {
@@ -101,8 +101,8 @@ function hasNoReadyNode(zones: Healths): boolean {
 function countZones(nodes: readonly Node[], isHealthy: (node: Node) => boolean): Healths {
   const zones = new Map<string, Health>();
   for (const node of nodes) {
-    const { ready, notReady } = zones.get(zoneOf(node)) ?? { ready: 0, notReady: 0 };
-    zones.set(zoneOf(node), isHealthy(node) ? { ready: ready + 1, notReady } : { ready, notReady: notReady + 1 });
+    const { ready, notReady } = zones.get(zoneKeyOf(node)) ?? { ready: 0, notReady: 0 };
+    zones.set(zoneKeyOf(node), isHealthy(node) ? { ready: ready + 1, notReady } : { ready, notReady: notReady + 1 });
   }
   return zones;
 }

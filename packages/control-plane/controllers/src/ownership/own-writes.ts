@@ -2,7 +2,7 @@
  * Remembers the writes of a term that a cache may not show yet, for each key. A controller that counts (pods, replicas) decides nothing for
  * a key until the cache has caught up with the newest version that its own writes returned.
  */
-import { revisionOf } from '@flotilla/api-client';
+import { parseResourceVersion } from '@flotilla/api-client';
 import type { KubeObject } from '@flotilla/api';
 
 export interface OwnWrites {
@@ -15,7 +15,7 @@ export function createOwnWrites(): OwnWrites {
   const revisions = new Map<string, number>();
   return {
     wrote(key, { metadata }) {
-      revisions.set(key, Math.max(revisions.get(key) ?? 0, revisionOf(metadata.resourceVersion)));
+      revisions.set(key, Math.max(revisions.get(key) ?? 0, parseResourceVersion(metadata.resourceVersion)));
     },
     areSeen(key, cacheRevision) {
       const written = revisions.get(key);

@@ -11,7 +11,7 @@ import {
   matchesLabels,
   nothing,
   parseApiVersion,
-  requirementsOf,
+  compileLabelSelector,
 } from '@flotilla/api';
 import { type ResourceType, keyOf } from '@flotilla/api-client';
 import type { Caches } from '../caches/caches.ts';
@@ -28,13 +28,13 @@ export interface OwnerKind<T extends KubeObject> {
 export function selectingOwner<
   T extends KubeObject & { readonly spec: { readonly selector?: LabelSelector | undefined } },
 >(type: Kind<T>): OwnerKind<T> {
-  return { type, selectorOf: ({ spec }) => requirementsOf(spec.selector) };
+  return { type, selectorOf: ({ spec }) => compileLabelSelector(spec.selector) };
 }
 
 /**
  * A change concerns the dependent's controller. If it has none, the change concerns every owner that would adopt it.
  */
-export function ownersOf<T extends KubeObject>(
+export function findOwners<T extends KubeObject>(
   caches: Caches,
   { type, selectorOf }: OwnerKind<T>,
 ): Concerns<KubeObject> {
@@ -84,7 +84,7 @@ export interface Dependents<O extends KubeObject, T extends KubeObject> {
  * Returns the dependents that the owner controls. It first adopts matching objects that have no controller, and
  * releases those that no longer match.
  */
-export async function dependentsOf<O extends KubeObject, T extends KubeObject>(
+export async function findDependents<O extends KubeObject, T extends KubeObject>(
   { caches, client }: Pick<ControllerContext, 'caches' | 'client'>,
   { owner, ownerKind, type, filter = () => true }: Dependents<O, T>,
   signal: AbortSignal,

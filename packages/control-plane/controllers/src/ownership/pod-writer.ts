@@ -27,7 +27,7 @@ import {
   isNotFound,
   isUnreachable,
 } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext } from '../framework/controller.ts';
 import { createOwnWrites } from './own-writes.ts';
@@ -109,7 +109,7 @@ export function createPodWriter(
       if (isNamespaceTerminating(error)) return undefined;
       // As in Kubernetes, a taken name is no warning: the pod of a previous owner may still be terminating.
       if (isAlreadyExists(error)) throw error;
-      const message = texts.notCreated(owner, pod, messageOf(error));
+      const message = texts.notCreated(owner, pod, errorMessageOf(error));
       recorder.record(owner, { type: 'Warning', reason: 'FailedCreate', message });
       throw error;
     }
@@ -120,7 +120,7 @@ export function createPodWriter(
       await resource.delete({ name, namespace }, { preconditions: { uid } }, { signal });
     } catch (error) {
       if (!isNotFound(error)) {
-        const message = texts.notDeleted(owner, name, messageOf(error));
+        const message = texts.notDeleted(owner, name, errorMessageOf(error));
         recorder.record(owner, { type: 'Warning', reason: 'FailedDelete', message });
         throw error;
       }

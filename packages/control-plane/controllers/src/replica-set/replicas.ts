@@ -13,11 +13,11 @@ import {
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { scalePods, unscaled } from '../ownership/exact-pods.ts';
-import { type OwnerKind, dependentsOf, ownersOf } from '../ownership/owner-kind.ts';
+import { type OwnerKind, findDependents, findOwners } from '../ownership/owner-kind.ts';
 import { createPodWriter } from '../ownership/pod-writer.ts';
 import { createStatusWriter, isUnobserved } from '../ownership/status-writer.ts';
 import { countsDifferently, gatheringMs } from '../pod/state.ts';
-import { availabilityOf, statusOf } from './status.ts';
+import { computeAvailability, computeReplicaSetStatus } from './status.ts';
 
 export type Replicated = ReplicaSet | ReplicationController;
 
@@ -41,7 +41,7 @@ export function replicasController<T extends Replicated>(
       const writer = createPodWriter(context);
       const statuses = createStatusWriter(context, type);
       enqueueOn(type, (owner) => [keyOf(owner)], { isNewWork: isUnobserved });
-      enqueueOn(pods, ownersOf(caches, ownerKind), {
+      enqueueOn(pods, findOwners(caches, ownerKind), {
         matters: countsDifferently,
         delayMsOf: (key) => gatheringMs(caches.of(type).get(key)?.spec.replicas ?? 0),
       });
@@ -53,14 +53,14 @@ export function replicasController<T extends Replicated>(
         if (!owner) return undefined;
         if (!(await writer.settle(owner, signal))) return { requeueAfterMs: recheckMs };
         const filter = (pod: Pod): boolean => !isFinished(pod);
-        const claimed = await dependentsOf(context, { owner, ownerKind, type: pods, filter }, signal);
+        const claimed = await findDependents(context, { owner, ownerKind, type: pods, filter }, signal);
         const dying = owner.metadata.deletionTimestamp !== undefined;
         const { replicas = 1, template = noTemplate } = owner.spec;
         const { changed, made, failure } = dying
           ? unscaled
           : await scalePods(writer, { owner, template, replicas, claimed }, signal);
-        const availability = availabilityOf(owner, [...claimed, ...made], clock.wallMs());
-        const status = statusOf({ owner, availability, failure }, clock.wallMs());
+        const availability = computeAvailability(owner, [...claimed, ...made], clock.wallMs());
+        const status = computeReplicaSetStatus({ owner, availability, failure }, clock.wallMs());
         await statuses.write({ stored: owner, reported: { ...owner, status } }, signal);
         if (failure) throw failure;
         if (changed) return { requeueAfterMs: recheckMs };

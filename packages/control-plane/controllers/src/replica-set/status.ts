@@ -9,7 +9,7 @@ import {
   requirementsOfMap,
   timestamp,
 } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { availableInMs, isActive } from '../pod/state.ts';
 import type { Replicated } from './replicas.ts';
 
@@ -24,7 +24,7 @@ export interface Availability {
   readonly nextInMs: number | undefined;
 }
 
-export function availabilityOf({ kind, spec }: Replicated, claimed: readonly Pod[], nowMs: number): Availability {
+export function computeAvailability({ kind, spec }: Replicated, claimed: readonly Pod[], nowMs: number): Availability {
   const templateLabels = requirementsOfMap(spec.template?.metadata.labels);
   const active = claimed.filter(isActive);
   const waits = active.map((pod) => availableInMs(pod, spec.minReadySeconds ?? 0, nowMs));
@@ -46,7 +46,7 @@ export interface Observed {
   readonly failure: Error | undefined;
 }
 
-export function statusOf(observed: Observed, nowMs: number): ReplicaSet['status'] {
+export function computeReplicaSetStatus(observed: Observed, nowMs: number): ReplicaSet['status'] {
   const { nextInMs: _, ...counts } = observed.availability;
   const observedGeneration = observed.owner.metadata.generation;
   const conditions = conditionsOf(observed, timestamp(nowMs));
@@ -61,6 +61,6 @@ function conditionsOf({ owner, availability, failure }: Observed, now: string): 
   const reason = missing < 0 ? 'FailedDelete' : 'FailedCreate';
   const old = known.find(({ type }) => type === 'ReplicaFailure');
   if (old?.reason === reason) return known;
-  const condition = { type: 'ReplicaFailure', status: 'True', reason, message: messageOf(failure) };
+  const condition = { type: 'ReplicaFailure', status: 'True', reason, message: errorMessageOf(failure) };
   return [...others, { ...condition, lastTransitionTime: now }];
 }

@@ -14,7 +14,7 @@ export const byResourceClaim: Index<Pod> = {
 };
 
 /** A claim that only the status names counts only while the pod owns it: somebody else may have taken the name. */
-export function resourceClaimsOf(caches: Caches, pod: Pod): readonly ResourceClaim[] {
+export function findResourceClaims(caches: Caches, pod: Pod): readonly ResourceClaim[] {
   const isInSpec = ({ metadata }: ResourceClaim): boolean =>
     pod.spec.resourceClaims?.some(({ resourceClaimName }) => resourceClaimName === metadata.name) === true;
   return byResourceClaim

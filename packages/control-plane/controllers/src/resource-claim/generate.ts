@@ -11,7 +11,7 @@ import {
   resourceClaims,
 } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { Caches } from '../caches/caches.ts';
 import { patchCached } from '../caches/patch-cached.ts';
 import type { ControllerContext } from '../framework/controller.ts';
@@ -92,7 +92,7 @@ async function createClaim(
     return claim;
   } catch (error) {
     if (isNamespaceTerminating(error)) return undefined;
-    if (!isAlreadyExists(error)) tell(`create ResourceClaim ${metadata.name}: ${messageOf(error)}`);
+    if (!isAlreadyExists(error)) tell(`create ResourceClaim ${metadata.name}: ${errorMessageOf(error)}`);
     throw error;
   }
 }

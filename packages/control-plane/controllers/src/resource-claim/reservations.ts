@@ -12,11 +12,11 @@ import {
   type resourceV1,
 } from '@flotilla/api';
 import { type Requeue, isNotFound } from '@flotilla/api-client';
-import { type BlockedDeletions, someOf } from '../framework/blocked-deletions.ts';
+import { type BlockedDeletions, formatObjectSample } from '../framework/blocked-deletions.ts';
 import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext } from '../framework/controller.ts';
 import { release } from '../ownership/finalizer.ts';
-import { type ResourceClaim, resourceClaimsOf } from './claims-of-pod.ts';
+import { type ResourceClaim, findResourceClaims } from './claims-of-pod.ts';
 
 type Consumer = resourceV1.ResourceClaimConsumerReference;
 
@@ -42,7 +42,7 @@ export async function reserveClaims(
 ): Promise<void> {
   if (!pod.spec.nodeName) return;
   const { name, uid = '' } = pod.metadata;
-  for (const claim of resourceClaimsOf(caches, pod)) {
+  for (const claim of findResourceClaims(caches, pod)) {
     const { allocation, reservedFor: others = [] } = claim.status ?? {};
     if (!allocation || isTerminating(claim)) continue;
     if (others.length >= reservationsMax || others.some((other) => other.uid === uid)) continue;
@@ -70,7 +70,7 @@ export async function releaseClaim(
     } else if (fates.includes('unseen')) return { requeueAfterMs: unseenRecheckMs };
     else if (isTerminating(claim) && isProtected(claim)) {
       const users = staying.map(({ resource, name }) => ({ kind: resource, metadata: { name } }));
-      return await blocked.tell(claim, `Still reserved for ${someOf(users)}`, signal);
+      return await blocked.tell(claim, `Still reserved for ${formatObjectSample(users)}`, signal);
     }
   } catch (error) {
     if (!isNotFound(error)) throw error;

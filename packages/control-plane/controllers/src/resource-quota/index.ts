@@ -11,7 +11,7 @@ import {
   type ResourceQuota,
   canonicalQuantity,
   deepEqual,
-  differenceOf,
+  subtractAmounts,
   events,
   quotaUsage,
   resourceQuotas,
@@ -51,7 +51,7 @@ export const resourceQuotaController: ControllerDefinition = {
       const changed = (object: KubeObject): void => enqueueQuotas(type, object, () => true);
       const differ = (old: KubeObject, object: KubeObject): boolean => {
         const nowMs = clock.wallMs();
-        return differenceOf(quotaUsage(type, old, nowMs), quotaUsage(type, object, nowMs)).size > 0;
+        return subtractAmounts(quotaUsage(type, old, nowMs), quotaUsage(type, object, nowMs)).size > 0;
       };
       const updated = (old: KubeObject, object: KubeObject): void =>
         enqueueQuotas(type, object, () => differ(old, object));

@@ -7,7 +7,7 @@ import {
   countsTowards,
   isInScope,
   quotaUsage,
-  resourceListOf,
+  toResourceList,
 } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 
@@ -40,5 +40,5 @@ export function countedStatus(
       }
     }
   }
-  return { hard, used: resourceListOf(used) };
+  return { hard, used: toResourceList(used) };
 }

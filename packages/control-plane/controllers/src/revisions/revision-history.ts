@@ -17,7 +17,7 @@ import {
 } from '@flotilla/api';
 import { isAlreadyExists, isNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
-import { type OwnerKind, dependentsOf } from '../ownership/owner-kind.ts';
+import { type OwnerKind, findDependents } from '../ownership/owner-kind.ts';
 
 export const revisionLabel = 'controller-revision-hash';
 
@@ -49,10 +49,10 @@ export async function revisionHistory<T extends Versioned>(
   signal: AbortSignal,
 ): Promise<RevisionHistory> {
   const resource = context.client.resource(controllerRevisions);
-  const known = await dependentsOf(context, { owner, ownerKind, type: controllerRevisions }, signal);
+  const known = await findDependents(context, { owner, ownerKind, type: controllerRevisions }, signal);
   const all = [...known].sort(byRevision);
   const collisionCount = owner.status?.collisionCount ?? 0;
-  const data = dataOf(owner.spec.template);
+  const data = toRevisionData(owner.spec.template);
   const latest = all.at(-1);
   const equal = all.filter((revision) => hasData(revision, data)).at(-1);
   if (equal && equal === latest) return { newest: equal, all, collisionCount };
@@ -105,7 +105,7 @@ function byRevision(a: ControllerRevision, b: ControllerRevision): number {
  * A strategic merge patch that puts the template back, as `kubectl rollout undo` sends it. Its keys are sorted, because Kubernetes'
  * controllers compare revisions as bytes.
  */
-export function dataOf(template: PodTemplateSpec): unknown {
+export function toRevisionData(template: PodTemplateSpec): unknown {
   return JSON.parse(stableJson({ spec: { template: { ...template, $patch: 'replace' } } }));
 }
 
@@ -118,7 +118,7 @@ export function hasData(revision: Pick<ControllerRevision, 'data'>, data: unknow
 }
 
 /** The template that a revision keeps. */
-export function templateOf({ data }: ControllerRevision): PodTemplateSpec {
+export function revisionTemplate({ data }: ControllerRevision): PodTemplateSpec {
   const { spec } = data as { readonly spec: { readonly template: PodTemplateSpec & { readonly $patch?: string } } };
   const { $patch: _, ...template } = spec.template;
   return template;

@@ -14,7 +14,7 @@ const nameAnnotation = 'kubernetes.io/service-account.name';
 const uidAnnotation = 'kubernetes.io/service-account.uid';
 
 /** The key of the account that a Secret is for; undefined for other Secrets. */
-export function accountKeyOf({ type, metadata }: Secret): string | undefined {
+export function serviceAccountKeyOf({ type, metadata }: Secret): string | undefined {
   const account = metadata.annotations?.[nameAnnotation];
   return type === tokenType && account ? `${metadata.namespace}/${account}` : undefined;
 }
@@ -22,7 +22,7 @@ export function accountKeyOf({ type, metadata }: Secret): string | undefined {
 const byAccount: Index<Secret> = {
   name: 'account',
   valuesOf: (secret) => {
-    const key = accountKeyOf(secret);
+    const key = serviceAccountKeyOf(secret);
     return key === undefined ? [] : [key];
   },
 };
@@ -34,11 +34,11 @@ export const serviceAccountTokenController: ControllerDefinition = {
   register({ caches, client, settings, enqueueOn }) {
     const { rootCa = '', serviceAccountKey } = settings;
     const key = serviceAccountKey === undefined ? undefined : readSigningKey(serviceAccountKey);
-    enqueueOn(secrets, (secret) => (accountKeyOf(secret) === undefined ? [] : [keyOf(secret)]));
+    enqueueOn(secrets, (secret) => (serviceAccountKeyOf(secret) === undefined ? [] : [keyOf(secret)]));
     enqueueOn(serviceAccounts, (account) => caches.of(secrets).find(byAccount, keyOf(account)).map(keyOf));
     return async (secretKey, signal) => {
       const secret = caches.of(secrets).get(secretKey);
-      const accountKey = secret && accountKeyOf(secret);
+      const accountKey = secret && serviceAccountKeyOf(secret);
       if (!key || !secret || accountKey === undefined || secret.metadata.deletionTimestamp !== undefined) {
         return undefined;
       }

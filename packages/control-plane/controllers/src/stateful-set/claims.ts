@@ -12,7 +12,7 @@ import {
   persistentVolumeClaims,
 } from '@flotilla/api';
 import { isAlreadyExists, nameKey } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { ControllerContext } from '../framework/controller.ts';
 import { claimName, memberName, ordinalOf } from './members.ts';
 import { isWithin } from './plan.ts';
@@ -42,7 +42,7 @@ export async function ensureClaims(
       recorder.record(set, { type: 'Normal', reason: 'SuccessfulCreate', message });
     } catch (error) {
       if (isAlreadyExists(error)) continue;
-      const message = `create Claim ${name} for Pod ${pod} in StatefulSet ${set.metadata.name} failed error: ${messageOf(error)}`;
+      const message = `create Claim ${name} for Pod ${pod} in StatefulSet ${set.metadata.name} failed error: ${errorMessageOf(error)}`;
       recorder.record(set, { type: 'Warning', reason: 'FailedCreate', message });
       throw error;
     }

@@ -12,15 +12,20 @@ import {
 } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { dependentsOf, ownersOf, selectingOwner } from '../ownership/owner-kind.ts';
+import { findDependents, findOwners, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodEventTexts, type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
 import { slowStart } from '../ownership/slow-start.ts';
 import { availableInMs } from '../pod/state.ts';
-import { type RevisionHistory, revisionHistory, templateOf, truncateHistory } from '../revisions/revision-history.ts';
+import {
+  type RevisionHistory,
+  revisionHistory,
+  revisionTemplate,
+  truncateHistory,
+} from '../revisions/revision-history.ts';
 import { ensureClaims, settleOwners } from './claims.ts';
 import { firstOrdinal, memberPod, ordinalOf, revisionOfPod, withIdentity } from './members.ts';
 import { isWithin, planNext } from './plan.ts';
-import { isRunningAndReady, statusOf } from './status.ts';
+import { isRunningAndReady, computeStatefulSetStatus } from './status.ts';
 
 const recheckMs = 1000;
 const ownerKind = selectingOwner(statefulSets);
@@ -43,7 +48,7 @@ export const statefulSetController: ControllerDefinition = {
     const { caches, clock, enqueueOn } = context;
     const writer = createPodWriter(context, texts);
     enqueueOn(statefulSets, (set) => [keyOf(set)]);
-    enqueueOn(pods, ownersOf(caches, ownerKind));
+    enqueueOn(pods, findOwners(caches, ownerKind));
 
     return async (key, signal) => {
       const set = caches.of(statefulSets).get(key);
@@ -51,7 +56,7 @@ export const statefulSetController: ControllerDefinition = {
       if (!(await writer.settle(set, signal))) return { requeueAfterMs: recheckMs };
       // A pod with another name is not adopted, whatever its labels are: it would be deleted with the set.
       const filter = (pod: Pod): boolean => ordinalOf(set, pod) !== undefined;
-      const members = await dependentsOf(context, { owner: set, ownerKind, type: pods, filter }, signal);
+      const members = await findDependents(context, { owner: set, ownerKind, type: pods, filter }, signal);
       const history = await revisionHistory(context, { owner: set, ownerKind, labelsOf }, signal);
       const current =
         history.all.find(({ metadata }) => metadata.name === set.status?.currentRevision) ?? history.newest;
@@ -110,7 +115,7 @@ async function advance(
   const creation = await slowStart(create, async (ordinal) => {
     if (!(await ensureClaims(context, { set, ordinal }, signal))) return;
     const revision = ordinal - firstOrdinal(set) < partition ? current : history.newest;
-    const pod = memberPod(set, ordinal, { template: templateOf(revision), revision: revision.metadata.name });
+    const pod = memberPod(set, ordinal, { template: revisionTemplate(revision), revision: revision.metadata.name });
     const { failure } = await writer.create(set, [pod], signal);
     if (failure) throw failure;
   });
@@ -138,7 +143,13 @@ async function writeStatus(
   { context, set, members, history, current, nowMs }: State,
   signal: AbortSignal,
 ): Promise<void> {
-  const status = statusOf({ set, pods: members, history, currentRevision: current.metadata.name, nowMs });
+  const status = computeStatefulSetStatus({
+    set,
+    pods: members,
+    history,
+    currentRevision: current.metadata.name,
+    nowMs,
+  });
   const reported = { ...set, status };
   if (sameWhenStored(statefulSets, reported, set)) return;
   try {

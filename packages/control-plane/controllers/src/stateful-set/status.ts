@@ -17,7 +17,13 @@ export function isRunningAndReady(pod: Pod): boolean {
   return pod.status?.phase === 'Running' && isReady(pod);
 }
 
-export function statusOf({ set, pods, history, currentRevision, nowMs }: StatusInput): StatefulSetStatus {
+export function computeStatefulSetStatus({
+  set,
+  pods,
+  history,
+  currentRevision,
+  nowMs,
+}: StatusInput): StatefulSetStatus {
   const updateRevision = history.newest.metadata.name;
   const ready = pods.filter(isRunningAndReady);
   const available = ready.filter((pod) => availableInMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0);

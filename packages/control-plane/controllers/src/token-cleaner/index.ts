@@ -1,11 +1,11 @@
 /** Deletes bootstrap tokens and server tokens that have expired. */
-import { type Secret, bootstrapTokenOf, secrets, serverTokenOf } from '@flotilla/api';
+import { type Secret, parseBootstrapToken, secrets, parseServerToken } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
 function endMsOf(secret: Secret): number {
   const token =
-    secret.metadata.namespace === 'kube-system' ? (bootstrapTokenOf(secret) ?? serverTokenOf(secret)) : undefined;
+    secret.metadata.namespace === 'kube-system' ? (parseBootstrapToken(secret) ?? parseServerToken(secret)) : undefined;
   return token?.endMs ?? Infinity;
 }
 

@@ -2,7 +2,7 @@
 import { type Job, jobs } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
-import { conditionOf } from '../job/outcome.ts';
+import { findJobCondition } from '../job/outcome.ts';
 
 export const ttlAfterFinishedController: ControllerDefinition = {
   name: 'ttl-after-finished-controller',
@@ -36,7 +36,7 @@ export const ttlAfterFinishedController: ControllerDefinition = {
 /** When the job is to be deleted, in milliseconds since the epoch. */
 function expiryMs(job: Job): number | undefined {
   const { ttlSecondsAfterFinished } = job.spec;
-  const end = conditionOf(job, 'Complete') ?? conditionOf(job, 'Failed');
+  const end = findJobCondition(job, 'Complete') ?? findJobCondition(job, 'Failed');
   if (ttlSecondsAfterFinished === undefined || !end || job.metadata.deletionTimestamp !== undefined) return undefined;
   return Date.parse(end.lastTransitionTime ?? '') + ttlSecondsAfterFinished * 1000;
 }

@@ -18,7 +18,7 @@ import {
   persistentVolumes,
   pods,
   selectedNodeAnnotation,
-  storageClassOf,
+  storageClassNameOf,
   storageClasses,
   volumeMismatch,
 } from '@flotilla/api';
@@ -60,7 +60,7 @@ export async function bindClaim(
       return await bind(context, { claim, volume }, signal);
     return await writePhase(context, claim, { phase: 'Pending' }, signal);
   }
-  const storageClass = caches.of(storageClasses).get(storageClassOf(claim));
+  const storageClass = caches.of(storageClasses).get(storageClassNameOf(claim));
   const all = caches.of(persistentVolumes).list();
   const reserved = all.find((one) => isReservedFor(one, claim));
   const waits = storageClass?.volumeBindingMode === 'WaitForFirstConsumer';
@@ -96,7 +96,7 @@ async function ask(
     if (names.length > 0) return tell('WaitForPodScheduled', `waiting for ${waiting} to be scheduled`);
     return tell('WaitForFirstConsumer', 'waiting for first consumer to be created before binding');
   }
-  const name = storageClassOf(claim);
+  const name = storageClassNameOf(claim);
   if (name === '') {
     return tell('FailedBinding', 'no persistent volumes available for this claim and no storage class is set');
   }

@@ -16,7 +16,7 @@ import {
   volumeAttributesClasses,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { blockedDeletions, someOf } from '../framework/blocked-deletions.ts';
+import { blockedDeletions, formatObjectSample } from '../framework/blocked-deletions.ts';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { release } from '../ownership/finalizer.ts';
@@ -51,7 +51,7 @@ export const claimProtectionController: ControllerDefinition = {
       if (!claim || !isHeldBy(claimFinalizer, claim)) return undefined;
       const uses = (pod: Pod): boolean => !isFinished(pod) && (pod.spec.nodeName ?? '') !== '';
       const users = caches.of(pods).find(byClaim, key).filter(uses);
-      if (users.length > 0) return await blocked.tell(claim, `Still used by ${someOf(users)}`, signal);
+      if (users.length > 0) return await blocked.tell(claim, `Still used by ${formatObjectSample(users)}`, signal);
       // A cache may lag behind: a pod that got its node just now counts too.
       const { namespace } = claim.metadata;
       const { items } = await client.resource(pods).list({ namespace, signal });
@@ -101,7 +101,7 @@ export const attributesClassProtectionController: ControllerDefinition = {
         ...caches.of(persistentVolumeClaims).find(claimsByClass, name),
         ...caches.of(persistentVolumes).find(volumesByClass, name),
       ];
-      if (users.length > 0) return await blocked.tell(object, `Still used by ${someOf(users)}`, signal);
+      if (users.length > 0) return await blocked.tell(object, `Still used by ${formatObjectSample(users)}`, signal);
       // A cache may lag behind: a claim or a volume that was made just now counts too.
       const claims = await client.resource(persistentVolumeClaims).list({ signal });
       const volumes = await client.resource(persistentVolumes).list({ signal });

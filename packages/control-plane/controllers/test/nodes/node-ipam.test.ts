@@ -1,5 +1,5 @@
 import { events, nodes } from '@flotilla/api';
-import { clusterCidrsOf } from '@flotilla/controllers';
+import { parseClusterCidrs } from '@flotilla/controllers';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
 
@@ -15,7 +15,7 @@ t.test('each node gets a range of each family, and none has that of another', as
   const ranges = async () =>
     Object.fromEntries((await resource.list()).items.map(({ metadata, spec }) => [metadata.name, spec.podCIDRs]));
   await add('own', ['10.244.1.0/24', 'fd00:10:244:1::/64']);
-  const clusterCidrs = clusterCidrsOf(['10.244.0.0/22', 'fd00:10:244::/62'], ofNodes);
+  const clusterCidrs = parseClusterCidrs(['10.244.0.0/22', 'fd00:10:244::/62'], ofNodes);
   const first = await cluster.startControllers({ clusterCidrs });
   await run(2_000);
   t.strictSame(await ranges(), {
@@ -42,7 +42,7 @@ t.test('each node gets a range of each family, and none has that of another', as
 t.test('ranges that can not be given out are refused', (t) => {
   const rejection = (...cidrs: string[]) => {
     try {
-      clusterCidrsOf(cidrs, ofNodes);
+      parseClusterCidrs(cidrs, ofNodes);
       return '';
     } catch (error) {
       return String(error);

@@ -8,14 +8,14 @@ import {
   createUser,
   createVolume,
   driver,
-  placesOf,
+  readAttachmentNodes,
   removeUser,
   reportNode,
   runAttacher,
   volume,
 } from '../support/attachments.ts';
 import { type Cluster, clusterWith } from '../support/cluster.ts';
-import { eventsOf } from '../support/events.ts';
+import { readEvents } from '../support/events.ts';
 
 const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
 const nowhere = { attachments: [], listed: [] };
@@ -45,7 +45,7 @@ async function withMount(t: Test): Promise<Cluster> {
 
 async function after({ client, clock }: Cluster, seconds = 2): Promise<unknown> {
   await clock.advance(seconds * 1000);
-  return await placesOf(client);
+  return await readAttachmentNodes(client);
 }
 
 t.test('a node lists a volume once its attacher has succeeded, and the pod hears how that goes', async (t) => {
@@ -60,12 +60,14 @@ t.test('a node lists a volume once its attacher has succeeded, and the pod hears
     .resource(volumeAttachments)
     .updateStatus({ ...attachment, status: { attached: false, attachError: { message: 'no slot' } } });
   t.same(await after(cluster), { attachments: ['n1'], listed: [] });
-  t.same(await eventsOf(cluster, 'FailedAttachVolume'), [
+  t.same(await readEvents(cluster, 'FailedAttachVolume'), [
     'Pod a: AttachVolume.Attach failed for volume "disk" : no slot',
   ]);
   await runAttacher(client);
   t.same(await after(cluster), onFirst);
-  t.same(await eventsOf(cluster, 'SuccessfulAttachVolume'), ['Pod a: AttachVolume.Attach succeeded for volume "disk"']);
+  t.same(await readEvents(cluster, 'SuccessfulAttachVolume'), [
+    'Pod a: AttachVolume.Attach succeeded for volume "disk"',
+  ]);
 });
 
 t.test('a volume for one node moves when it is unmounted and detached, and no sooner', async (t) => {
@@ -73,7 +75,7 @@ t.test('a volume for one node moves when it is unmounted and detached, and no so
   const { client } = cluster;
   await createUser(client, b);
   t.same(await after(cluster), onFirst);
-  t.same(await eventsOf(cluster, 'FailedAttachVolume'), [
+  t.same(await readEvents(cluster, 'FailedAttachVolume'), [
     'Pod b: Multi-Attach error for volume "disk" Volume is already used by pod(s) a',
   ]);
   await removeUser(client, 'a');

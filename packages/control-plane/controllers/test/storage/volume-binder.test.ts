@@ -1,7 +1,7 @@
 import { persistentVolumeClaims, pods, storageClasses } from '@flotilla/api';
 import t from 'tap';
 import { clusterWith } from '../support/cluster.ts';
-import { eventsOf } from '../support/events.ts';
+import { readEvents } from '../support/events.ts';
 
 t.test('a claim that waits for its first consumer names the pod that is not yet scheduled', async (t) => {
   const cluster = await clusterWith(t, ['persistentvolume-binder-controller']);
@@ -23,13 +23,13 @@ t.test('a claim that waits for its first consumer names the pod that is not yet 
     .resource(persistentVolumeClaims)
     .create({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec });
   await clock.advance(100);
-  t.equal((await eventsOf(cluster, 'WaitForFirstConsumer')).length, 1);
+  t.equal((await readEvents(cluster, 'WaitForFirstConsumer')).length, 1);
 
   const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'db' } }];
   const containers = [{ name: 'db', image: 'db' }];
   await client.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec: { containers, volumes } });
   await clock.advance(100);
-  t.same(await eventsOf(cluster, 'WaitForPodScheduled'), [
+  t.same(await readEvents(cluster, 'WaitForPodScheduled'), [
     'PersistentVolumeClaim db: waiting for pod db to be scheduled',
   ]);
 });

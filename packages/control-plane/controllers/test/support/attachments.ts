@@ -70,7 +70,9 @@ export function reportNode(client: ApiClient, name: string, status: object): Pro
 }
 
 /** The nodes that have an attachment, and the nodes that list the volume as attached. */
-export async function placesOf(client: ApiClient): Promise<Record<'attachments' | 'listed', readonly string[]>> {
+export async function readAttachmentNodes(
+  client: ApiClient,
+): Promise<Record<'attachments' | 'listed', readonly string[]>> {
   const attachments = (await client.resource(volumeAttachments).list()).items;
   const listing = (await client.resource(nodes).list()).items.filter(({ status }) =>
     status?.volumesAttached?.some(({ name }) => name === volume),

@@ -12,7 +12,7 @@ export function matching(...resources: readonly string[]): Pick<Spec, 'matchCons
 }
 
 /** The policy `policy`. It is for Deployments unless `spec` says otherwise. */
-export function policyOf(validation: Validation, spec: Spec = {}): ValidatingAdmissionPolicy {
+export function buildPolicy(validation: Validation, spec: Spec = {}): ValidatingAdmissionPolicy {
   return {
     apiVersion: 'admissionregistration.k8s.io/v1',
     kind: 'ValidatingAdmissionPolicy',

@@ -1,7 +1,7 @@
 import { type CronJob, type Job, cronJobs, jobs } from '@flotilla/api';
 import t, { type Test } from 'tap';
 import { type Cluster, clusterWith } from '../support/cluster.ts';
-import { eventsOf } from '../support/events.ts';
+import { readEvents } from '../support/events.ts';
 
 const at = { namespace: 'default', name: 'tick' };
 const minuteMs = 60_000;
@@ -54,7 +54,7 @@ for (const [schedule, forMs, wanted] of meanings) {
     const cluster = await startCron(t, { schedule });
     await cluster.clock.advance(forMs);
     t.same(await times(cluster), wanted);
-    t.same(await eventsOf(cluster, 'UnparseableSchedule'), []);
+    t.same(await readEvents(cluster, 'UnparseableSchedule'), []);
   });
 }
 
@@ -72,7 +72,7 @@ t.test('of many missed starts only the last is made up for', async (t) => {
   await change(cluster, { suspend: false });
   await cluster.clock.advance(1000);
   t.same(await times(cluster), ['01-03 00:20']);
-  t.equal((await eventsOf(cluster, 'TooManyMissedTimes')).length, 1);
+  t.equal((await readEvents(cluster, 'TooManyMissedTimes')).length, 1);
 });
 
 for (const [startingDeadlineSeconds, wanted] of [
@@ -104,7 +104,7 @@ t.test('Forbid holds while the cache does not show the job', async (t) => {
   cluster.server.history.holdWatches('batch/jobs');
   await cluster.clock.advance(2.5 * minuteMs);
   t.same(await times(cluster), ['01-01 00:01']);
-  t.same(await eventsOf(cluster, 'MissingJob'), []);
+  t.same(await readEvents(cluster, 'MissingJob'), []);
 });
 
 for (const lagging of ['batch/cronjobs', 'batch/jobs']) {
@@ -116,7 +116,7 @@ for (const lagging of ['batch/cronjobs', 'batch/jobs']) {
     cluster.server.history.releaseWatches();
     await cluster.clock.advance(minuteMs);
     t.same(await times(cluster), ['01-01 00:03']);
-    t.same([await eventsOf(cluster, 'UnexpectedJob'), await eventsOf(cluster, 'MissingJob')], [[], []]);
+    t.same([await readEvents(cluster, 'UnexpectedJob'), await readEvents(cluster, 'MissingJob')], [[], []]);
   });
 }
 
@@ -129,8 +129,8 @@ t.test('Replace ends the job that runs, but never the job of this very time', as
   };
   await cluster.clock.advance(minuteMs);
   t.same(await times(cluster), ['01-01 00:02']);
-  t.equal((await eventsOf(cluster, 'SuccessfulDelete')).length, 1);
-  t.same(await eventsOf(cluster, 'UnexpectedJob'), [], 'although the first write of the status failed');
+  t.equal((await readEvents(cluster, 'SuccessfulDelete')).length, 1);
+  t.same(await readEvents(cluster, 'UnexpectedJob'), [], 'although the first write of the status failed');
   const { status } = await cluster.client.resource(cronJobs).get(at);
   t.match(status, { lastScheduleTime: '2026-01-01T00:02:00Z', active: { length: 1 } });
 });
@@ -145,6 +145,6 @@ t.test('a finished job that the history has no room for is reported as deleted o
       .updateStatus({ ...job, status: { startTime: '2026-01-01T00:01:00Z', conditions } });
   }
   await cluster.clock.advance(1000);
-  t.equal((await eventsOf(cluster, 'SuccessfulDelete')).length, 1);
-  t.same(await eventsOf(cluster, 'SawCompletedJob'), []);
+  t.equal((await readEvents(cluster, 'SuccessfulDelete')).length, 1);
+  t.same(await readEvents(cluster, 'SawCompletedJob'), []);
 });

@@ -2,7 +2,7 @@ import { podDisruptionBudgets, pods, replicaSets } from '@flotilla/api';
 import { podOfTemplate } from '@flotilla/controllers';
 import t from 'tap';
 import { clusterWith, webDeployment } from '../support/cluster.ts';
-import { eventsOf } from '../support/events.ts';
+import { readEvents } from '../support/events.ts';
 
 t.test('a budget follows the size of an owner, although no pod changes', async (t) => {
   const { client, clock } = await clusterWith(t, ['disruption-controller']);
@@ -38,7 +38,7 @@ t.test('a pod without a controller gets a warning, and blocks no eviction', asyn
   await budgets.create({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', metadata, spec: limit });
   await clock.advance(1000);
   t.match((await budgets.get(metadata)).status, { expectedPods: 1, currentHealthy: 2, disruptionsAllowed: 2 });
-  t.match(await eventsOf(cluster, 'UnmanagedPods'), [/"stray"/u]);
+  t.match(await readEvents(cluster, 'UnmanagedPods'), [/"stray"/u]);
 });
 
 t.test('a budget says when it selects no pod, and keeps its old generation when it cannot count', async (t) => {
@@ -51,7 +51,7 @@ t.test('a budget says when it selects no pod, and keeps its old generation when 
   const spec = { selector, maxUnavailable: 1 };
   await budgets.create({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', metadata, spec });
   await clock.advance(1000);
-  t.same(await eventsOf(cluster, 'NoPods'), ['PodDisruptionBudget web: No matching pods found']);
+  t.same(await readEvents(cluster, 'NoPods'), ['PodDisruptionBudget web: No matching pods found']);
 
   await client
     .resource(pods)

@@ -4,7 +4,7 @@ import { type ApiClient, apiUnreachable, clientOver } from '@flotilla/api-client
 import { OperatingError, type Randomness, seededRandomness, sleep } from '@flotilla/base';
 import t from 'tap';
 import { type Cluster, clusterWith, startCluster, webDeployment } from '../support/cluster.ts';
-import { eventsOf } from '../support/events.ts';
+import { readEvents } from '../support/events.ts';
 
 function webReplicaSet(replicas: number): ReplicaSet {
   const { selector, template } = webDeployment().spec;
@@ -68,7 +68,7 @@ t.test('pods that are refused again and again make one event', async (t) => {
   };
   await cluster.client.resource(replicaSets).create(webReplicaSet(1));
   await cluster.clock.advance(5000);
-  t.same(await eventsOf(cluster, 'FailedCreate'), ['ReplicaSet web: Error creating: "web-" is forbidden']);
+  t.same(await readEvents(cluster, 'FailedCreate'), ['ReplicaSet web: Error creating: "web-" is forbidden']);
 });
 
 t.test('a new Deployment costs four writes besides its pods, and its first pods are reported at once', async (t) => {

@@ -8,7 +8,7 @@ export const resourceTitles = { cpu: 'CPU', memory: 'Memory' } as const;
 export const sum = (amounts: readonly number[]): number => amounts.reduce((total, amount) => total + amount, 0);
 
 /** A quantity that the server has checked, such as `250m` or `1Gi`, as a number that is exact enough to draw. */
-export function amountOf(quantity: string | number = 0): number {
+export function parseAmount(quantity: string | number = 0): number {
   const [, digits, prefix = '_', binary] = /^(.*?)([numkKMGTPE])?(i)?$/.exec(String(quantity)) ?? [];
   const power = 'num_kMGTPE'.indexOf(prefix.replace('K', 'k')) - 3;
   return Number(digits) * (binary ? 1024 : 1000) ** power;
@@ -23,7 +23,9 @@ export function amountText(amount: number, resource: ResourceName): string {
 }
 
 export function capacityText(list: ResourceList | undefined): string | undefined {
-  return list && `${amountText(amountOf(list['cpu']), 'cpu')} CPU, ${amountText(amountOf(list['memory']), 'memory')}`;
+  return (
+    list && `${amountText(parseAmount(list['cpu']), 'cpu')} CPU, ${amountText(parseAmount(list['memory']), 'memory')}`
+  );
 }
 
 /** The total requests of the pods while they run: those of a whole pod, or else of its containers and sidecars. */
@@ -33,5 +35,5 @@ export function requested(pods: readonly Pod[], resource: ResourceName): number 
     const sidecars = spec.initContainers?.filter(({ restartPolicy }) => restartPolicy === 'Always') ?? [];
     return [...spec.containers, ...sidecars].map(({ resources }) => resources);
   });
-  return sum(requesters.map((resources) => amountOf(resources?.requests?.[resource])));
+  return sum(requesters.map((resources) => parseAmount(resources?.requests?.[resource])));
 }

@@ -1,7 +1,7 @@
 /** The consequences of a change, which the page tells the user before it makes the change. */
 import type { KubeObject, Pod, autoscalingV2 } from '@flotilla/api';
-import { controllerOf, occupiesNode } from './holdings.ts';
-import { keyOf, kindOf } from './kinds.ts';
+import { controllerUidOf, occupiesNode } from './holdings.ts';
+import { objectKeyOf, qualifiedKindName } from './kinds.ts';
 
 /** A drain leaves static pods and those of DaemonSets. */
 export function isEvictedByDrain({ metadata: { annotations, ownerReferences } }: Pod): boolean {
@@ -15,11 +15,11 @@ export function isEvictedByDrain({ metadata: { annotations, ownerReferences } }:
 export function drainWarnings(pods: readonly Pod[]): readonly string[] {
   const evicted = pods.filter((pod) => occupiesNode(pod) && isEvictedByDrain(pod));
   const warn = (text: string, applies: (pod: Pod) => unknown): readonly string[] => {
-    const names = evicted.filter(applies).map(keyOf);
+    const names = evicted.filter(applies).map(objectKeyOf);
     return names.length > 0 ? [`${text}: ${names.join(', ')}`] : [];
   };
   return [
-    ...warn('No controller will replace', (pod) => !controllerOf(pod)),
+    ...warn('No controller will replace', (pod) => !controllerUidOf(pod)),
     ...warn('Data in emptyDir volumes is lost', ({ spec }) => spec.volumes?.some(({ emptyDir }) => emptyDir)),
   ];
 }
@@ -35,8 +35,8 @@ const graveLosses = new Map([
 
 /** Says what else happens when the object is deleted, and whether the user must type its name. */
 export function deletionWarning(object: KubeObject): { readonly text: string; readonly isGrave: boolean } {
-  const loss = graveLosses.get(kindOf(object));
-  const usual = controllerOf(object)
+  const loss = graveLosses.get(qualifiedKindName(object));
+  const usual = controllerUidOf(object)
     ? 'Its controller may create a replacement.'
     : 'The objects that it owns are deleted too.';
   return { text: loss ?? usual, isGrave: loss !== undefined };

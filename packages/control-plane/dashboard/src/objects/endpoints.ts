@@ -1,7 +1,7 @@
 /** The endpoints of a Service, and why there are none. */
 import type { EndpointSlice, Pod, Service, StringMap } from '@flotilla/api';
-import { healthOf } from './health.ts';
-import { containersOf } from './pod-spec.ts';
+import { assessHealth } from './health.ts';
+import { allContainers } from './pod-spec.ts';
 
 export interface Endpoint {
   readonly address: string;
@@ -14,7 +14,10 @@ export const labelTexts = (labels: StringMap = {}): readonly string[] =>
   Object.entries(labels).map((label) => label.join('='));
 
 /** One for each address and port. A Service without ports, which can only be headless, has one for each address. */
-export function endpointsOf({ metadata, spec }: Service, slices: readonly EndpointSlice[]): readonly Endpoint[] {
+export function listServiceEndpoints(
+  { metadata, spec }: Service,
+  slices: readonly EndpointSlice[],
+): readonly Endpoint[] {
   const own = slices.filter(
     ({ metadata: { namespace, labels } }) =>
       namespace === metadata.namespace && labels?.['kubernetes.io/service-name'] === metadata.name,
@@ -45,7 +48,7 @@ export function whyNoEndpoints({ metadata, spec }: Service, pods: readonly Pod[]
     const hint = close ? ` Pod ${close.metadata.name} lacks only ${missingOn(close)[0]}.` : '';
     return `No pod in ${metadata.namespace} matches the selector ${selector.join(',')}.${hint}`;
   }
-  const declared = selected.flatMap((pod) => containersOf(pod.spec)).flatMap(({ ports }) => ports ?? []);
+  const declared = selected.flatMap((pod) => allContainers(pod.spec)).flatMap(({ ports }) => ports ?? []);
   const unknown = spec.ports?.find(
     ({ targetPort, protocol }) =>
       typeof targetPort === 'string' &&
@@ -53,7 +56,7 @@ export function whyNoEndpoints({ metadata, spec }: Service, pods: readonly Pod[]
   );
   if (unknown)
     return `No selected pod has a ${unknown.protocol} port named "${unknown.targetPort}", which is the targetPort.`;
-  if (selected.some((pod) => healthOf(pod).tone === 'good')) return 'Waiting for the EndpointSlice controller.';
-  const { word, why } = healthOf(selected[0]);
+  if (selected.some((pod) => assessHealth(pod).tone === 'good')) return 'Waiting for the EndpointSlice controller.';
+  const { word, why } = assessHealth(selected[0]);
   return `No selected pod is ready. ${selected[0].metadata.name} is ${word}${why ? `: ${why}` : '.'}`;
 }

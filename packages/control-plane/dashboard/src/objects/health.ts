@@ -34,7 +34,7 @@ const failing = ({ reason, message }: Condition): Health => ({
   why: message ?? reason,
 });
 
-export function healthOf(object: KubeObject): Health {
+export function assessHealth(object: KubeObject): Health {
   if (object.metadata.deletionTimestamp) return { tone: 'waiting', word: 'Terminating', why: whyItStays(object) };
   if (isKind(object, 'Pod')) return podHealth(object);
   if (isKind(object, 'Node')) return nodeHealth(object);

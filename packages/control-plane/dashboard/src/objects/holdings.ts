@@ -3,7 +3,7 @@ import type { KubeObject, Pod } from '@flotilla/api';
 import type { StackService } from './addon-kinds.ts';
 
 /** The uid of the object's controller. */
-export function controllerOf({ metadata }: KubeObject): string | undefined {
+export function controllerUidOf({ metadata }: KubeObject): string | undefined {
   return metadata.ownerReferences?.find(({ controller }) => controller)?.uid;
 }
 
@@ -22,9 +22,9 @@ export function podsByWorkload(
   pods: readonly Pod[],
   workloads: readonly KubeObject[],
 ): ReadonlyMap<string | undefined, readonly Pod[]> {
-  const held = Map.groupBy(pods, controllerOf);
+  const held = Map.groupBy(pods, controllerUidOf);
   for (const workload of workloads) {
-    const above = controllerOf(workload);
+    const above = controllerUidOf(workload);
     if (above) held.set(above, [...(held.get(above) ?? []), ...(held.get(workload.metadata.uid) ?? [])]);
   }
   return held;
@@ -33,7 +33,7 @@ export function podsByWorkload(
 /** The workloads that no other one of the list controls. */
 export function topLevel(workloads: readonly KubeObject[]): readonly KubeObject[] {
   const uids = new Set(workloads.map(({ metadata }) => metadata.uid));
-  return workloads.filter((workload) => !uids.has(controllerOf(workload)));
+  return workloads.filter((workload) => !uids.has(controllerUidOf(workload)));
 }
 
 export function podsOfStackService(

@@ -1,6 +1,6 @@
 /** The rules of an Ingress, and whether their backends can answer. */
 import type { EndpointSlice, Ingress, IngressBackend, Service } from '@flotilla/api';
-import { endpointsOf } from './endpoints.ts';
+import { listServiceEndpoints } from './endpoints.ts';
 import type { Health } from './health.ts';
 
 export interface Rule {
@@ -27,7 +27,7 @@ export function backendHealth(
   const wanted = backend?.port;
   if (!service.spec.ports?.some(({ name, port }) => (wanted?.name ? name === wanted.name : port === wanted?.number)))
     return { tone: 'bad', word: 'No such port' };
-  return endpointsOf(service, slices).some(({ isReady }) => isReady)
+  return listServiceEndpoints(service, slices).some(({ isReady }) => isReady)
     ? { tone: 'good', word: 'Ready' }
     : { tone: 'bad', word: 'No endpoints' };
 }

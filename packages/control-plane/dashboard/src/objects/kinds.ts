@@ -45,7 +45,7 @@ const knownKinds = new Map<string, readonly (keyof Objects)[]>([
 export type ObjectOf<K extends string> = K extends keyof Objects ? Objects[K] : api.KubeObject;
 
 export interface Reference {
-  /** As `kindOf` returns it. */
+  /** As `qualifiedKindName` returns it. */
   readonly kind: string;
   /** Ignored for a cluster-scoped kind. */
   readonly namespace?: string | undefined;
@@ -53,7 +53,7 @@ export interface Reference {
   readonly name?: string | undefined;
 }
 
-export function kindOf({
+export function qualifiedKindName({
   apiVersion = '',
   kind = '',
 }: Partial<Record<'apiVersion' | 'kind', string | undefined>>): string {
@@ -62,12 +62,12 @@ export function kindOf({
 }
 
 export function isKind<K extends keyof Objects>(object: api.KubeObject, ...kinds: readonly K[]): object is Objects[K] {
-  return kinds.some((kind) => kind === object.kind && kind === kindOf(object));
+  return kinds.some((kind) => kind === object.kind && kind === qualifiedKindName(object));
 }
 
 export function referenceTo(object: api.KubeObject): Reference {
-  return { kind: kindOf(object), namespace: object.metadata.namespace, name: object.metadata.name };
+  return { kind: qualifiedKindName(object), namespace: object.metadata.namespace, name: object.metadata.name };
 }
 
-export const keyOf = ({ metadata }: Pick<api.KubeObject, 'metadata'>): string =>
+export const objectKeyOf = ({ metadata }: Pick<api.KubeObject, 'metadata'>): string =>
   `${metadata.namespace ?? ''}/${metadata.name}`;

@@ -1,6 +1,6 @@
 /** How tables filter, sort and print their rows. */
 import type { Cell, KubeObject } from '@flotilla/api';
-import { healthOf } from './health.ts';
+import { assessHealth } from './health.ts';
 
 export interface SortableColumn<T> {
   readonly title: string;
@@ -32,7 +32,7 @@ export function sortRows<T>(
 
 /** The text of an object that a filter searches by default. */
 export function searchableText(object: KubeObject): string {
-  return [object.kind, object.metadata.namespace, object.metadata.name, healthOf(object).word].join(' ');
+  return [object.kind, object.metadata.namespace, object.metadata.name, assessHealth(object).word].join(' ');
 }
 
 /** Keeps the rows whose text contains every word of the filter, in any case. */

@@ -10,7 +10,7 @@ export function podSpecOf(object: KubeObject): PodSpec | undefined {
     : undefined;
 }
 
-export function containersOf(spec: PodSpec | undefined): readonly Container[] {
+export function allContainers(spec: PodSpec | undefined): readonly Container[] {
   return [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])];
 }
 
@@ -20,9 +20,9 @@ export interface Dependency extends Reference {
 }
 
 /** The claims, ConfigMaps, Secrets and ServiceAccount that a pod or workload uses. One that is used in two ways appears twice. */
-export function dependenciesOf(object: KubeObject): readonly Dependency[] {
+export function findDependencies(object: KubeObject): readonly Dependency[] {
   const spec = podSpecOf(object);
-  const containers = containersOf(spec);
+  const containers = allContainers(spec);
   const mounts = containers.flatMap(({ volumeMounts }) => volumeMounts ?? []);
   const found: Dependency[] = [];
   const add = (how: string, names: Record<string, string | undefined>): void => {

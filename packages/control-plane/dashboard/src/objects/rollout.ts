@@ -7,8 +7,8 @@ import type {
   ReplicaSet,
   StatefulSet,
 } from '@flotilla/api';
-import { type Health, healthOf } from './health.ts';
-import { controllerOf } from './holdings.ts';
+import { type Health, assessHealth } from './health.ts';
+import { controllerUidOf } from './holdings.ts';
 import { isKind } from './kinds.ts';
 
 export type RollingWorkload = Deployment | StatefulSet | DaemonSet;
@@ -22,11 +22,11 @@ export interface Revision {
 }
 
 /** Newest first. */
-export function revisionsOf(
+export function listRevisions(
   { metadata }: RollingWorkload,
   sources: readonly Revision['source'][],
 ): readonly Revision[] {
-  const own = sources.filter((source) => controllerOf(source) === metadata.uid);
+  const own = sources.filter((source) => controllerUidOf(source) === metadata.uid);
   return own.map(revisionOf).sort((one, other) => other.number - one.number);
 }
 
@@ -59,11 +59,11 @@ function countsOf(workload: RollingWorkload): Record<'wanted' | 'total' | 'updat
 export const isPaused = (workload: RollingWorkload): boolean =>
   isKind(workload, 'Deployment') && workload.spec.paused === true;
 
-export function rolloutOf(workload: RollingWorkload): Health {
+export function assessRollout(workload: RollingWorkload): Health {
   const { wanted = 0, total = 0, updated = 0, available = 0 } = countsOf(workload);
   const why = `${updated} of ${wanted} replicas updated, ${available} available${total > updated ? `, ${total - updated} old` : ''}`;
   if (isPaused(workload)) return { tone: 'done', word: 'Paused', why };
-  if (healthOf(workload).tone === 'bad') return { tone: 'bad', word: 'Stalled', why };
+  if (assessHealth(workload).tone === 'bad') return { tone: 'bad', word: 'Stalled', why };
   const isObserved = workload.status?.observedGeneration === workload.metadata.generation;
   const isComplete = isObserved && [total, updated, available].every((count) => count === wanted);
   return isComplete ? { tone: 'good', word: 'Complete', why } : { tone: 'waiting', word: 'In progress', why };

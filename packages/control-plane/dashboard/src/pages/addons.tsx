@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import type { ManagedCluster, StackService, VerticalPodAutoscaler } from '../objects/addon-kinds.ts';
 import {
   type ResourceName,
-  amountOf,
+  parseAmount,
   amountText,
   capacityText,
   resourceNames,
@@ -11,8 +11,8 @@ import {
 } from '../objects/amounts.ts';
 import { conditionsOf } from '../objects/health.ts';
 import { podsByWorkload, podsOfStackService } from '../objects/holdings.ts';
-import { keyOf, kindOf } from '../objects/kinds.ts';
-import { containersOf, podSpecOf } from '../objects/pod-spec.ts';
+import { objectKeyOf, qualifiedKindName } from '../objects/kinds.ts';
+import { allContainers, podSpecOf } from '../objects/pod-spec.ts';
 import { chips } from '../parts/card.tsx';
 import { type Column, List, linkColumn, stateColumn } from '../parts/list.tsx';
 import { Age, Link, Squares } from '../parts/marks.tsx';
@@ -68,12 +68,12 @@ export function RecommendationsPage(scope: Scope): VNode {
     if (recommendations.length === 0)
       return <small>{conditionsOf(autoscaler).find(({ message }) => message)?.message ?? 'None yet'}</small>;
     const workload = workloads.find(
-      (one) => one.kind === targetRef.kind && keyOf(one) === `${metadata.namespace}/${targetRef.name}`,
+      (one) => one.kind === targetRef.kind && objectKeyOf(one) === `${metadata.namespace}/${targetRef.name}`,
     );
     // The autoscaler changes the requests of pods, and leaves their template alone.
-    const containers = containersOf(workload && podSpecOf(held.get(workload.metadata.uid)?.[0] ?? workload));
+    const containers = allContainers(workload && podSpecOf(held.get(workload.metadata.uid)?.[0] ?? workload));
     const text = (quantity: string | number | undefined): string =>
-      quantity === undefined ? 'none' : amountText(amountOf(quantity), resource);
+      quantity === undefined ? 'none' : amountText(parseAmount(quantity), resource);
     return recommendations.map(({ containerName, target }) => (
       <div>
         {text(containers.find(({ name }) => name === containerName)?.resources?.requests?.[resource])} →{' '}
@@ -89,7 +89,7 @@ export function RecommendationsPage(scope: Scope): VNode {
       isDetail: true,
       cell: ({ metadata: { namespace }, spec: { targetRef } }) => (
         <>
-          <Link to={{ kind: kindOf(targetRef), namespace, name: targetRef.name }} />
+          <Link to={{ kind: qualifiedKindName(targetRef), namespace, name: targetRef.name }} />
           <small>
             {targetRef.kind} in {namespace}
           </small>

@@ -1,7 +1,7 @@
 /** Events, the newest first. */
 import type { Event } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { kindOf } from '../objects/kinds.ts';
+import { qualifiedKindName } from '../objects/kinds.ts';
 import { type Column, List } from '../parts/list.tsx';
 import { Age, Link, State } from '../parts/marks.tsx';
 import { type Scope, useObjects } from '../server/use-objects.ts';
@@ -19,7 +19,7 @@ const columns: readonly Column<Event>[] = [
       const { apiVersion, kind, namespace, name } = involvedObject ?? {};
       return (
         <>
-          <Link to={{ kind: kindOf({ apiVersion, kind }), namespace, name }} />
+          <Link to={{ kind: qualifiedKindName({ apiVersion, kind }), namespace, name }} />
           <small>{kind}</small>
         </>
       );
@@ -51,7 +51,7 @@ export function EventsPage(scope: Scope): VNode {
       objects={events}
       columns={scope.fields ? columns.slice(1) : columns}
       readings={[reading]}
-      searchableText={searchableText}
+      textOf={searchableText}
       empty="No recent events."
     />
   );

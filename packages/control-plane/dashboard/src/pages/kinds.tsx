@@ -6,7 +6,7 @@ import { cellText } from '../objects/listing.ts';
 import { linkTo } from '../objects/route.ts';
 import { type Column, List, ageColumn } from '../parts/list.tsx';
 import { Link, Notice, Switch } from '../parts/marks.tsx';
-import { resourceOf, useDiscovery } from '../server/discovery.ts';
+import { findServedResource, useDiscovery } from '../server/discovery.ts';
 import { type Scope, useTable } from '../server/use-objects.ts';
 
 export function KindsPage(): VNode {
@@ -49,7 +49,7 @@ interface Row extends KubeObject {
 export function KindPage({ kind, namespace }: Scope & { readonly kind: string }): VNode {
   const [isWide, setIsWide] = useState(false);
   const reading = useTable({ kind, namespace });
-  const resource = resourceOf(kind);
+  const resource = findServedResource(kind);
   if (!resource) return <Notice tone="waiting">The server does not have the kind {kind}.</Notice>;
   const { columnDefinitions = [], rows } = reading.value ?? {};
   const nameColumn: Column<Row> = {

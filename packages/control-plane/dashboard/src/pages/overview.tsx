@@ -1,9 +1,9 @@
 /** The first page: the cluster in four figures, what is wrong, usage, the store, the elections and the nodes. */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { endpointsOf } from '../objects/endpoints.ts';
-import { healthOf } from '../objects/health.ts';
-import { controllerOf, topLevel } from '../objects/holdings.ts';
+import { listServiceEndpoints } from '../objects/endpoints.ts';
+import { assessHealth } from '../objects/health.ts';
+import { controllerUidOf, topLevel } from '../objects/holdings.ts';
 import { linkTo } from '../objects/route.ts';
 import { Elections } from '../parts/elections.tsx';
 import { List, ageColumn, nameColumn, stateColumn } from '../parts/list.tsx';
@@ -14,7 +14,7 @@ import { lacksLeader, useElections } from '../server/use-leaders.ts';
 import { type Scope, useObjects } from '../server/use-objects.ts';
 import { useWorkloads } from '../server/use-workloads.ts';
 
-const isWell = (object: KubeObject): boolean => ['good', 'done'].includes(healthOf(object).tone);
+const isWell = (object: KubeObject): boolean => ['good', 'done'].includes(assessHealth(object).tone);
 
 export function OverviewPage({ namespace }: Scope): VNode {
   const { workloads, pods, readings } = useWorkloads(namespace);
@@ -25,11 +25,13 @@ export function OverviewPage({ namespace }: Scope): VNode {
   const slices = useObjects('EndpointSlice', { namespace }).value;
   const serving =
     slices &&
-    services?.map((one) => one.spec.type === 'ExternalName' || endpointsOf(one, slices).some(({ isReady }) => isReady));
+    services?.map(
+      (one) => one.spec.type === 'ExternalName' || listServiceEndpoints(one, slices).some(({ isReady }) => isReady),
+    );
   const leaderless = (useElections().value?.elections ?? []).filter(lacksLeader).map(({ name }) => name);
   const isRead = readings.every(({ value }) => value);
   // A Deployment repeats the trouble of its ReplicaSets.
-  const own = workloads.filter((workload) => workload.kind !== 'ReplicaSet' || !controllerOf(workload));
+  const own = workloads.filter((workload) => workload.kind !== 'ReplicaSet' || !controllerUidOf(workload));
   const all = [nodes, namespaces, own, services, claims.value, pods].flatMap(
     (objects): readonly KubeObject[] => objects ?? [],
   );
@@ -47,7 +49,7 @@ export function OverviewPage({ namespace }: Scope): VNode {
       </div>
       <List
         title="Needs attention"
-        objects={all.filter((object) => healthOf(object).why)}
+        objects={all.filter((object) => assessHealth(object).why)}
         columns={[nameColumn, stateColumn, ageColumn]}
         readings={[...readings, claims]}
         rowsPerPage={5}

@@ -1,7 +1,7 @@
 /** A button that changes the cluster, after a confirmation. The dialog stays open while the change runs, and if it fails. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { sentenceOf } from '../server/request.ts';
+import { describeRequestError } from '../server/request.ts';
 import type { Progress } from '../server/writes.ts';
 import { Notice } from './marks.tsx';
 
@@ -51,7 +51,7 @@ function Confirmation({ verb, subject, isDestructive, children, run, onClose }: 
       await run({ form, report, signal: controller.signal });
       dialog.current?.close();
     } catch (error) {
-      setState({ tone: 'bad', text: sentenceOf(error) });
+      setState({ tone: 'bad', text: describeRequestError(error) });
     }
   };
   return (

@@ -2,8 +2,8 @@
 import type { KubeObject } from '@flotilla/api';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { healthOf } from '../objects/health.ts';
-import { keyOf, referenceTo } from '../objects/kinds.ts';
+import { assessHealth } from '../objects/health.ts';
+import { objectKeyOf, referenceTo } from '../objects/kinds.ts';
 import { type Order, type SortableColumn, filterRows, searchableText, sortRows } from '../objects/listing.ts';
 import type { Reading } from '../server/use-repeated.ts';
 import { Age, Link, Name, Problems, State } from './marks.tsx';
@@ -23,8 +23,8 @@ export const nameColumn: Column<KubeObject> = {
 export const linkColumn: Column<KubeObject> = { ...nameColumn, cell: (object) => <Link to={referenceTo(object)} /> };
 export const stateColumn: Column<KubeObject> = {
   title: 'State',
-  sortKey: (object) => healthOf(object).word,
-  cell: (object) => <State {...healthOf(object)} />,
+  sortKey: (object) => assessHealth(object).word,
+  cell: (object) => <State {...assessHealth(object)} />,
 };
 export const ageColumn: Column<KubeObject> = {
   title: 'Age',
@@ -77,7 +77,7 @@ export function List<T extends KubeObject>(props: Props<T>): VNode {
         <Table
           columns={columns}
           rows={sortRows(found, columns, order).slice(page * rowsPerPage, (page + 1) * rowsPerPage)}
-          keyOf={(object) => object.metadata.uid ?? keyOf(object)}
+          keyOf={(object) => object.metadata.uid ?? objectKeyOf(object)}
           order={order}
           onOrder={setOrder}
         />

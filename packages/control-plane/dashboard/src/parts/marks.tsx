@@ -3,7 +3,7 @@ import type { KubeObject, Pod } from '@flotilla/api';
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type ResourceName, amountText } from '../objects/amounts.ts';
-import { type Health, healthOf } from '../objects/health.ts';
+import { type Health, assessHealth } from '../objects/health.ts';
 import { type Reference, referenceTo } from '../objects/kinds.ts';
 import { formatAge } from '../objects/listing.ts';
 import { linkTo } from '../objects/route.ts';
@@ -51,7 +51,7 @@ const urgency = ['bad', 'waiting', 'good', 'done'];
 
 /** A square for each pod, those in trouble first. The keyboard skips them: the page of their holder lists the same pods. */
 export function Squares({ pods = [] }: { readonly pods: readonly Pod[] | undefined }): VNode {
-  const all = pods.map((pod) => ({ object: referenceTo(pod), ...healthOf(pod) }));
+  const all = pods.map((pod) => ({ object: referenceTo(pod), ...assessHealth(pod) }));
   all.sort((one, other) => urgency.indexOf(one.tone) - urgency.indexOf(other.tone));
   return (
     <div class="squares">

@@ -1,7 +1,7 @@
 /** The usage of pods against their requests: as charts, and as columns of a table. */
 import type { Pod, ResourceList } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { amountOf, amountText, requested, resourceNames, resourceTitles } from '../objects/amounts.ts';
+import { parseAmount, amountText, requested, resourceNames, resourceTitles } from '../objects/amounts.ts';
 import { occupiesNode } from '../objects/holdings.ts';
 import { useUsage, usedBy } from '../server/use-usage.ts';
 import { Chart } from './chart.tsx';
@@ -35,7 +35,7 @@ export function Usage({ pods: all, namespace, allocatable }: Props): VNode {
         <span class="requested">{level ? `${format(level)} requested` : 'no requests'}</span>
         {allocatable && (
           <span>
-            of {format(amountOf(allocatable[resource]))}
+            of {format(parseAmount(allocatable[resource]))}
             {resource === 'cpu' && ' cores'}
           </span>
         )}

@@ -1,11 +1,11 @@
 /** The kinds that the server can list, and their paths. The frame calls `useDiscovery`, and draws the whole page again when they change. */
 import type { GroupDiscovery, GroupDiscoveryList, KubeObject } from '@flotilla/api';
-import { type Reference, kindOf, referenceTo } from '../objects/kinds.ts';
+import { type Reference, qualifiedKindName, referenceTo } from '../objects/kinds.ts';
 import { Rejection, getJson } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 
 export interface Resource {
-  /** As `kindOf` returns it. */
+  /** As `qualifiedKindName` returns it. */
   readonly kind: string;
   /** The plural, for people: `ConfigMaps`. */
   readonly title: string;
@@ -46,7 +46,7 @@ function resourcesOf({ metadata: { name: group = '' }, versions }: GroupDiscover
     const listable = (resources ?? []).filter(({ verbs }) => verbs?.includes('list'));
     return listable.map(
       ({ resource: plural, responseKind: { kind }, scope, verbs, shortNames = [], subresources = [] }) => ({
-        kind: kindOf({ apiVersion, kind }),
+        kind: qualifiedKindName({ apiVersion, kind }),
         title: plural.startsWith(kind.slice(0, -1).toLowerCase())
           ? kind.slice(0, -1) + plural.slice(kind.length - 1)
           : kind,
@@ -64,10 +64,10 @@ function resourcesOf({ metadata: { name: group = '' }, versions }: GroupDiscover
 
 export const useDiscovery = (): Reading<readonly Resource[]> => useRepeated('/apis', discovery);
 
-export const resourceOf = (kind: string): Resource | undefined => served.get(kind);
+export const findServedResource = (kind: string): Resource | undefined => served.get(kind);
 
 /** @throws Rejection if the kind is not served. */
-export function pathOf({ kind, namespace, name }: Reference): string {
+export function objectPath({ kind, namespace, name }: Reference): string {
   const resource = served.get(kind);
   if (!resource) throw new Rejection(404, `The server does not have the kind ${kind}.`);
   const { group, apiVersion, plural, isNamespaced } = resource;
@@ -75,4 +75,4 @@ export function pathOf({ kind, namespace, name }: Reference): string {
   return [group ? '/apis' : '/api', apiVersion, ...segments.map(encodeURIComponent)].join('/');
 }
 
-export const pathTo = (object: KubeObject): string => pathOf(referenceTo(object));
+export const pathTo = (object: KubeObject): string => objectPath(referenceTo(object));

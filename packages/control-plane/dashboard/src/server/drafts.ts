@@ -1,9 +1,9 @@
 /** Drafts of an object as YAML: how the server checks one, and when one may be sent although the object has changed. */
 import type { KubeObject } from '@flotilla/api';
 import { stringify } from 'yaml';
-import { kindOf } from '../objects/kinds.ts';
-import { resourceOf } from './discovery.ts';
-import { sentenceOf } from './request.ts';
+import { qualifiedKindName } from '../objects/kinds.ts';
+import { findServedResource } from './discovery.ts';
+import { describeRequestError } from './request.ts';
 import { replace } from './writes.ts';
 
 export interface Draft {
@@ -29,7 +29,7 @@ export function writablePart(object: KubeObject): unknown {
   return {
     ...object,
     metadata,
-    ...(resourceOf(kindOf(object))?.subresources.includes('status') && { status: undefined }),
+    ...(findServedResource(qualifiedKindName(object))?.subresources.includes('status') && { status: undefined }),
   };
 }
 
@@ -48,6 +48,6 @@ export async function checkDraft(draft: Draft, current: KubeObject): Promise<Ver
       ? { tone: 'waiting', text: `${text} Warnings: ${warnings}`, result }
       : { tone: 'good', text, result };
   } catch (error) {
-    return { tone: 'bad', text: sentenceOf(error) };
+    return { tone: 'bad', text: describeRequestError(error) };
   }
 }

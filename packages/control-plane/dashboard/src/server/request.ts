@@ -12,11 +12,11 @@ export class Rejection extends Error {
 }
 
 /** The page lies at `dashboard/` below the server's root, and a proxy may put a prefix before both. */
-export const urlOf = (path: string): URL => new URL(`..${path}`, location.href);
+export const serverUrl = (path: string): URL => new URL(`..${path}`, location.href);
 
 /** @throws Rejection; TypeError where the server can't be reached. */
 export async function request(path: string, options: RequestInit = {}): Promise<Response> {
-  const response = await fetch(urlOf(path), options);
+  const response = await fetch(serverUrl(path), options);
   if (response.ok) return response;
   const isStatus = response.headers.get('content-type')?.includes('json') === true;
   const message = isStatus ? ((await response.json()) as { message: string }).message : await response.text();
@@ -28,10 +28,10 @@ export async function getJson<T>(path: string, signal: AbortSignal, accept = 'ap
 }
 
 export function openSocket(path: string, protocols: string[] = []): WebSocket {
-  return new WebSocket(urlOf(path).href.replace(/^http/, 'ws'), protocols);
+  return new WebSocket(serverUrl(path).href.replace(/^http/, 'ws'), protocols);
 }
 
 /** A sentence for the user about a failed request. */
-export function sentenceOf(error: unknown): string {
+export function describeRequestError(error: unknown): string {
   return error instanceof Rejection ? error.message : 'The API server is not responding.';
 }

@@ -1,7 +1,7 @@
 /** Lists of objects that follow the cluster. Watches go over websockets, because a browser keeps only six HTTP requests to a server open. */
 import type { KubeList, KubeObject, Table } from '@flotilla/api';
-import { type ObjectOf, type Reference, keyOf } from '../objects/kinds.ts';
-import { pathOf, resourceOf } from './discovery.ts';
+import { type ObjectOf, type Reference, objectKeyOf } from '../objects/kinds.ts';
+import { objectPath, findServedResource } from './discovery.ts';
 import { getJson, openSocket } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 
@@ -21,15 +21,18 @@ export function useObjects<K extends string>(
   { namespace, fields = {} }: Scope = {},
 ): Reading<readonly ObjectOf<K>[]> {
   const selector = Object.entries(fields).map(([field, value]) => `${field}=${value.replaceAll(/[\\,=]/g, '\\$&')}`);
-  const resource = resourceOf(kind);
-  const path = resource && `${pathOf({ kind, namespace })}?fieldSelector=${encodeURIComponent(selector.join(','))}`;
+  const resource = findServedResource(kind);
+  const path = resource && `${objectPath({ kind, namespace })}?fieldSelector=${encodeURIComponent(selector.join(','))}`;
   const reading = useRepeated(path, resource?.verbs.includes('watch') ? watcher : poller);
   return resource ? (reading as Reading<readonly ObjectOf<K>[]>) : { value: [], problem: undefined };
 }
 
 /** The table that `kubectl get` prints for a collection or an object. It is polled, because its ages change without an event. */
 export function useTable(reference: Reference): Reading<Table> {
-  return useRepeated(resourceOf(reference.kind) && `${pathOf(reference)}?includeObject=Metadata`, tablePoller);
+  return useRepeated(
+    findServedResource(reference.kind) && `${objectPath(reference)}?includeObject=Metadata`,
+    tablePoller,
+  );
 }
 
 const tablePoller: Reader<Table> = {
@@ -52,7 +55,7 @@ const watcher: Reader<readonly KubeObject[]> = {
   pauseMs: 1_000,
   async read(path, { show, signal }) {
     const list = await getJson<KubeList<KubeObject>>(path, signal);
-    const objects = new Map(itemsOf(list).map((object) => [keyOf(object), object]));
+    const objects = new Map(itemsOf(list).map((object) => [objectKeyOf(object), object]));
     let timer: number | undefined;
     const showAll = (): void => {
       timer = undefined;
@@ -65,8 +68,8 @@ const watcher: Reader<readonly KubeObject[]> = {
     socket.addEventListener('message', ({ data }: MessageEvent<string>) => {
       const { type, object } = JSON.parse(data) as { type: string; object: KubeObject };
       if (type === 'ERROR') return close();
-      if (type === 'DELETED') objects.delete(keyOf(object));
-      else objects.set(keyOf(object), object);
+      if (type === 'DELETED') objects.delete(objectKeyOf(object));
+      else objects.set(objectKeyOf(object), object);
       timer ??= window.setTimeout(showAll, gatherMs);
     });
     signal.addEventListener('abort', close);

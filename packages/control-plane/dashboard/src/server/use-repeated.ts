@@ -1,6 +1,6 @@
 /** Data that the page reads again and again, for as long as a component shows it. Components that show the same data share one reader. */
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { Rejection, sentenceOf } from './request.ts';
+import { Rejection, describeRequestError } from './request.ts';
 
 export interface Reading<T> {
   /** The newest value; undefined before the first one. It stays while the server can't be reached. */
@@ -65,7 +65,7 @@ function start(path: string, reader: Reader<unknown>): Source {
     try {
       await reader.read(path, { show, signal, previous: source.reading.value });
     } catch (error) {
-      show(source.reading.value, sentenceOf(error));
+      show(source.reading.value, describeRequestError(error));
       if (error instanceof Rejection && error.code === 403) pauseMs = forbiddenPauseMs;
     }
     setTimeout(() => void repeat(), pauseMs);

@@ -1,7 +1,7 @@
 /** The recent usage of pods. `metrics.k8s.io` has no history, so the page collects one from the moment it is opened. */
 import type { KubeList, Pod, PodMetrics } from '@flotilla/api';
-import { type ResourceName, amountOf, sum } from '../objects/amounts.ts';
-import { keyOf } from '../objects/kinds.ts';
+import { type ResourceName, parseAmount, sum } from '../objects/amounts.ts';
+import { objectKeyOf } from '../objects/kinds.ts';
 import { useRoute } from '../objects/route.ts';
 import { getJson } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
@@ -18,8 +18,10 @@ const sampler: Reader<readonly UsageSample[]> = {
   async read(path, { show, signal, previous = [] }) {
     const { items } = await getJson<KubeList<PodMetrics>>(path, signal);
     const total = ({ containers }: PodMetrics, resource: ResourceName): number =>
-      sum(containers.map(({ usage }) => amountOf(usage?.[resource])));
-    const pods = new Map(items.map((pod) => [keyOf(pod), { cpu: total(pod, 'cpu'), memory: total(pod, 'memory') }]));
+      sum(containers.map(({ usage }) => parseAmount(usage?.[resource])));
+    const pods = new Map(
+      items.map((pod) => [objectKeyOf(pod), { cpu: total(pod, 'cpu'), memory: total(pod, 'memory') }]),
+    );
     const atMs = Date.now();
     show([...previous.filter((sample) => sample.atMs > atMs - historyMs), { atMs, pods }]);
   },
@@ -37,6 +39,6 @@ export function usedBy(
   resource: ResourceName,
   sample: UsageSample | undefined,
 ): number | undefined {
-  const amounts = pods.flatMap((pod) => sample?.pods.get(keyOf(pod))?.[resource] ?? []);
+  const amounts = pods.flatMap((pod) => sample?.pods.get(objectKeyOf(pod))?.[resource] ?? []);
   return amounts.length > 0 ? sum(amounts) : undefined;
 }

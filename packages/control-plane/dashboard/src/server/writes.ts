@@ -1,9 +1,9 @@
 /** The changes that the page can make. Each sends what the kubectl command of its name does, and throws what `request` throws. */
 import type { KubeList, KubeObject, Node, Pod } from '@flotilla/api';
 import { isEvictedByDrain } from '../objects/consequences.ts';
-import { keyOf } from '../objects/kinds.ts';
+import { objectKeyOf } from '../objects/kinds.ts';
 import { type Revision, type RollingWorkload, changeCause } from '../objects/rollout.ts';
-import { pathOf, pathTo } from './discovery.ts';
+import { objectPath, pathTo } from './discovery.ts';
 import { Rejection, getJson, request } from './request.ts';
 
 const manager = 'fieldManager=flotilla-dashboard';
@@ -65,7 +65,7 @@ export interface Progress {
 /** Cordons the node and evicts its pods, until they are gone or the signal aborts. It waits for disruption budgets. */
 export async function drain(node: Node, { signal, report }: Progress): Promise<void> {
   await patchSpec(node, { unschedulable: true });
-  const path = `${pathOf({ kind: 'Pod' })}?fieldSelector=spec.nodeName=${node.metadata.name}`;
+  const path = `${objectPath({ kind: 'Pod' })}?fieldSelector=spec.nodeName=${node.metadata.name}`;
   const list = async (): Promise<readonly Pod[]> => (await getJson<KubeList<Pod>>(path, signal)).items;
   let left = (await list()).filter(isEvictedByDrain);
   // A replacement that tolerates the cordon may come back to this node. Evicting those too would never end.
@@ -96,6 +96,6 @@ async function evict(pod: Pod): Promise<string | undefined> {
     return undefined;
   } catch (error) {
     if (!(error instanceof Rejection) || ![404, 409, 429].includes(error.code)) throw error;
-    return error.code === 429 ? `${keyOf(pod)}: ${error.message}` : undefined;
+    return error.code === 429 ? `${objectKeyOf(pod)}: ${error.message}` : undefined;
   }
 }

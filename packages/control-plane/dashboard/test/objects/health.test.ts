@@ -1,8 +1,8 @@
 /** The word, tone and reason that the page shows for an object, and for a rollout. */
 import type { ContainerStatus } from '@flotilla/api';
 import t from 'tap';
-import { conditionsOf, containerHealth, healthOf } from '../../dist/objects/health.js';
-import { type RollingWorkload, rolloutOf } from '../../dist/objects/rollout.js';
+import { conditionsOf, containerHealth, assessHealth } from '../../dist/objects/health.js';
+import { type RollingWorkload, assessRollout } from '../../dist/objects/rollout.js';
 import { type Fields, asJson, object } from '../support/objects.ts';
 
 type Shown = readonly [tone: string, word: string, why?: string];
@@ -13,7 +13,7 @@ const having = (...conditions: readonly object[]) => ({ status: { conditions } }
 function table(kind: string, cases: readonly (readonly [string, Fields, Shown])[]): void {
   void t.test(`the health of a ${kind} follows from its status`, async (t) => {
     for (const [title, fields, expected] of cases)
-      t.strictSame(asJson(healthOf(object(kind, fields))), shown(expected), title);
+      t.strictSame(asJson(assessHealth(object(kind, fields))), shown(expected), title);
   });
 }
 
@@ -213,6 +213,6 @@ void t.test('a rollout is complete once the newest generation has all its replic
   ];
   for (const [kind, fields, expected] of cases) {
     const workload = object<RollingWorkload>(kind, { metadata: { generation: 2 }, spec: { replicas: 3 }, ...fields });
-    t.strictSame(rolloutOf(workload), shown(expected));
+    t.strictSame(assessRollout(workload), shown(expected));
   }
 });

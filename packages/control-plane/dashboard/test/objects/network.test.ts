@@ -1,7 +1,7 @@
 /** The endpoints of a Service, why it has none, and the backends of an Ingress. */
 import type { EndpointSlice, Pod, Service } from '@flotilla/api';
 import t from 'tap';
-import { endpointsOf, whyNoEndpoints } from '../../dist/objects/endpoints.js';
+import { listServiceEndpoints, whyNoEndpoints } from '../../dist/objects/endpoints.js';
 import { backendHealth, listRules } from '../../dist/objects/ingress.js';
 import { type Fields, asJson, object, pod } from '../support/objects.ts';
 
@@ -28,13 +28,17 @@ void t.test('a Service has an endpoint for each address and port of its own slic
     slice({ metadata: { labels, namespace: 'blog' } }),
     slice({ metadata: {} }),
   ];
-  t.strictSame(asJson(endpointsOf(service({ ports: [{ port: 80 }] }), slices)), [
+  t.strictSame(asJson(listServiceEndpoints(service({ ports: [{ port: 80 }] }), slices)), [
     { address: '10.0.0.1:53', isReady: true, pod: 'a', node: 'n' },
     { address: '10.0.0.2:53', isReady: false },
     { address: '[fd00::1]:1', isReady: true },
     { address: '[fd00::1]:2', isReady: true },
   ]);
-  t.strictSame(asJson(endpointsOf(service({}), [slice()])), [{ address: '10.0.0.1', isReady: true }], 'without ports');
+  t.strictSame(
+    asJson(listServiceEndpoints(service({}), [slice()])),
+    [{ address: '10.0.0.1', isReady: true }],
+    'without ports',
+  );
 });
 
 void t.test('the page says why a Service has no endpoints', async (t) => {

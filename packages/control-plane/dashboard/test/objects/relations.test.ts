@@ -2,9 +2,9 @@
 import t from 'tap';
 import { deletionWarning, drainWarnings, findReplicaManager } from '../../dist/objects/consequences.js';
 import { podsByNode, podsByWorkload, podsOfStackService, topLevel } from '../../dist/objects/holdings.js';
-import { isKind, keyOf, kindOf, referenceTo } from '../../dist/objects/kinds.js';
-import { containersOf, dependenciesOf, podSpecOf } from '../../dist/objects/pod-spec.js';
-import { type Revision, revisionsOf, rollingKinds } from '../../dist/objects/rollout.js';
+import { isKind, objectKeyOf, qualifiedKindName, referenceTo } from '../../dist/objects/kinds.js';
+import { allContainers, findDependencies, podSpecOf } from '../../dist/objects/pod-spec.js';
+import { type Revision, listRevisions, rollingKinds } from '../../dist/objects/rollout.js';
 import { asJson, controlledBy, names, object, pod } from '../support/objects.ts';
 
 void t.test('a kind has its plain name only in the group in which the page knows it', async (t) => {
@@ -22,15 +22,18 @@ void t.test('a kind has its plain name only in the group in which the page knows
   };
   for (const [apiVersion, kinds] of Object.entries(known))
     t.strictSame(
-      kinds.map((kind) => kindOf({ apiVersion, kind })),
+      kinds.map((kind) => qualifiedKindName({ apiVersion, kind })),
       kinds,
     );
-  t.equal(kindOf({ apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy' }), 'NetworkPolicy.networking.k8s.io');
-  t.equal(kindOf({}), '');
+  t.equal(
+    qualifiedKindName({ apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy' }),
+    'NetworkPolicy.networking.k8s.io',
+  );
+  t.equal(qualifiedKindName({}), '');
   const knative = object('Service', { apiVersion: 'serving.knative.dev/v1' });
   t.strictSame([isKind(knative, 'Service'), isKind(object('Service'), 'Pod', 'Service')], [false, true]);
   t.strictSame(referenceTo(knative), { kind: 'Service.serving.knative.dev', namespace: 'shop', name: 'web' });
-  t.strictSame([keyOf(knative), keyOf({ metadata: { name: 'node' } })], ['shop/web', '/node']);
+  t.strictSame([objectKeyOf(knative), objectKeyOf({ metadata: { name: 'node' } })], ['shop/web', '/node']);
   t.strictSame(rollingKinds, ['Deployment', 'StatefulSet', 'DaemonSet']);
 });
 
@@ -83,8 +86,8 @@ void t.test('the pod spec is found in every kind that has one', async (t) => {
   t.equal(podSpecOf(object('Widget', { spec: { template: { spec } } })), undefined);
   for (const partial of [{}, { jobTemplate: {} }, { jobTemplate: { spec: {} } }])
     t.equal(podSpecOf(object('CronJob', { spec: partial })), undefined);
-  t.strictSame(containersOf(spec as never), [{ name: 'app' }, { name: 'init' }]);
-  t.strictSame(containersOf(podSpecOf(object('Job'))), []);
+  t.strictSame(allContainers(spec as never), [{ name: 'app' }, { name: 'init' }]);
+  t.strictSame(allContainers(podSpecOf(object('Job'))), []);
 });
 
 void t.test('every way in which a pod uses a claim, a ConfigMap, a Secret or a ServiceAccount is listed', async (t) => {
@@ -134,7 +137,7 @@ void t.test('every way in which a pod uses a claim, a ConfigMap, a Secret or a S
     'ServiceAccount shop/robot for API access',
   ];
   const uses = (kind: string, spec: object) =>
-    dependenciesOf(object(kind, { spec })).map(
+    findDependencies(object(kind, { spec })).map(
       ({ kind, namespace, name, how }) => `${kind} ${namespace}/${name} ${how}`,
     );
   t.strictSame(uses('Pod', spec), expected);
@@ -155,7 +158,7 @@ void t.test("the history has a workload's own revisions, newest first, as templa
     });
   const history = (sources: readonly unknown[]) =>
     asJson(
-      revisionsOf(object('Deployment', { metadata: { uid: 'web' } }), sources as Revision['source'][]).map(
+      listRevisions(object('Deployment', { metadata: { uid: 'web' } }), sources as Revision['source'][]).map(
         ({ number, template }) => [number, template],
       ),
     );

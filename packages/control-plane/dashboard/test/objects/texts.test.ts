@@ -1,7 +1,7 @@
 /** How the page prints amounts, ages and cells, how it sorts and filters them, and what it hides. */
 import t from 'tap';
 import {
-  amountOf,
+  parseAmount,
   amountText,
   capacityText,
   requested,
@@ -26,7 +26,7 @@ void t.test('a quantity is read in cores or bytes', async (t) => {
     ['1Ei', 2 ** 60],
     ['1e3', 1000],
   ] as const;
-  for (const [quantity, amount] of cases) t.equal(amountOf(quantity), amount, String(quantity));
+  for (const [quantity, amount] of cases) t.equal(parseAmount(quantity), amount, String(quantity));
 });
 
 void t.test('an amount is printed in a unit that suits it', async (t) => {

@@ -1,7 +1,7 @@
 /** How the page follows the address, discovers kinds, and reads from the server again and again. */
 import t from 'tap';
 import { linkTo, useRoute } from '../../dist/objects/route.js';
-import { pathOf, resourceOf, useDiscovery } from '../../dist/server/discovery.js';
+import { objectPath, findServedResource, useDiscovery } from '../../dist/server/discovery.js';
 import { getJson } from '../../dist/server/request.js';
 import { type Reader, useRepeated } from '../../dist/server/use-repeated.js';
 import { group, openBrowser, refusal, resource } from '../support/browser.ts';
@@ -55,7 +55,7 @@ void t.test('discovery keeps the preferred version of each kind that can be list
     first?.map(({ title }) => title),
     ['NetworkPolicies', 'Nodes', 'Person', 'Pods'],
   );
-  t.strictSame(resourceOf('Pod'), {
+  t.strictSame(findServedResource('Pod'), {
     kind: 'Pod',
     title: 'Pods',
     group: '',
@@ -66,13 +66,13 @@ void t.test('discovery keeps the preferred version of each kind that can be list
     verbs: ['list', 'watch'],
     subresources: ['log'],
   });
-  t.hasStrict(resourceOf('Node'), { isNamespaced: false });
-  t.strictSame([resourceOf('Node')?.shortNames, resourceOf('Node')?.subresources], [[], []]);
+  t.hasStrict(findServedResource('Node'), { isNamespaced: false });
+  t.strictSame([findServedResource('Node')?.shortNames, findServedResource('Node')?.subresources], [[], []]);
 
-  t.equal(pathOf({ kind: 'Pod' }), '/api/v1/pods');
-  t.equal(pathOf({ kind: 'Node', namespace: 'shop', name: 'a/b' }), '/api/v1/nodes/a%2Fb');
-  t.equal(pathOf({ kind: 'Person.example.com', namespace: 'shop' }), '/apis/example.com/v2/namespaces/shop/people');
-  t.throws(() => pathOf({ kind: 'Binding' }), { code: 404, message: 'The server does not have the kind Binding.' });
+  t.equal(objectPath({ kind: 'Pod' }), '/api/v1/pods');
+  t.equal(objectPath({ kind: 'Node', namespace: 'shop', name: 'a/b' }), '/api/v1/nodes/a%2Fb');
+  t.equal(objectPath({ kind: 'Person.example.com', namespace: 'shop' }), '/apis/example.com/v2/namespaces/shop/people');
+  t.throws(() => objectPath({ kind: 'Binding' }), { code: 404, message: 'The server does not have the kind Binding.' });
 
   await browser.advance(5_000);
   t.equal(discovery.drawn.value, first, 'the page is not drawn again for the same kinds');

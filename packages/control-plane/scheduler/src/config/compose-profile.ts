@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { OperatingError, importModule, messageOf } from '@flotilla/base';
+import { OperatingError, importModule, errorMessageOf } from '@flotilla/base';
 import { type Problem, pathText } from '@flotilla/base/schema';
 import type { AnyPlugin, PluginContext } from '../framework/plugin.ts';
 import { type Profile, type WeightedPlugin, createProfile } from '../framework/profile.ts';
@@ -116,7 +116,7 @@ async function makerOf(
     if (typeof createPlugin === 'function') return (context) => createPlugin(context, args) as AnyPlugin;
     problems.push({ path, message: 'must export a function createPlugin(context, args)' });
   } catch (error) {
-    problems.push({ path, message: messageOf(error) });
+    problems.push({ path, message: errorMessageOf(error) });
   }
   return undefined;
 }

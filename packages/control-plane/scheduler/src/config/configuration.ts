@@ -5,7 +5,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import {
   type Problem,
   type Schema,
@@ -175,7 +175,7 @@ export async function readConfiguration(path: string): Promise<SchedulerConfigur
   try {
     document = parse(await readFile(path, 'utf8'));
   } catch (error) {
-    throw new OperatingError('INVALID_OPTIONS', `${path}: ${messageOf(error)}`);
+    throw new OperatingError('INVALID_OPTIONS', `${path}: ${errorMessageOf(error)}`);
   }
   const read = schema(document, [], (at, message) => problems.push({ path: at, message }));
   if (new Set(read.profiles.map(({ schedulerName }) => schedulerName)).size < read.profiles.length) {

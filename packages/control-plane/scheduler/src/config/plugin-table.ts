@@ -32,7 +32,7 @@ import {
 } from '../plugins/node-resources/scoring-strategy.ts';
 import { nodeUnschedulable } from '../plugins/node-unschedulable/node-unschedulable.ts';
 import { nodeVolumeLimits } from '../plugins/node-volume-limits/node-volume-limits.ts';
-import { groupSelectorOf } from '../plugins/pod-topology-spread/pod-group.ts';
+import { createGroupSelector } from '../plugins/pod-topology-spread/pod-group.ts';
 import { podTopologySpread } from '../plugins/pod-topology-spread/pod-topology-spread.ts';
 import { prioritySort } from '../plugins/priority-sort/priority-sort.ts';
 import { schedulingGates } from '../plugins/scheduling-gates/scheduling-gates.ts';
@@ -167,7 +167,7 @@ export const pluginTable: readonly TableEntry[] = [
       },
       (context, { defaultConstraints, defaultingType }) =>
         podTopologySpread(
-          { groupSelector: groupSelectorOf(context) },
+          { groupSelector: createGroupSelector(context) },
           defaultingType === 'List' ? { defaultConstraints: defaultConstraints ?? [] } : {},
         ),
       ({ defaultConstraints = [], defaultingType }, path, report) => {

@@ -5,13 +5,13 @@ import { OperatingError, seededRandomness } from '@flotilla/base';
 import { composeProfile, planProfile } from '../config/compose-profile.ts';
 import { defaultConfiguration, readConfiguration } from '../config/configuration.ts';
 import type { Profile } from '../framework/profile.ts';
-import { type ClusterSnapshot, contextOf } from './snapshot.ts';
+import { type ClusterSnapshot, createReadOnlyContext } from './snapshot.ts';
 
 /** @param file a KubeSchedulerConfiguration; undefined for Kubernetes' defaults. @throws OperatingError `INVALID_OPTIONS` */
-export async function profilesOf(snapshot: ClusterSnapshot, file?: string): Promise<readonly Profile[]> {
+export async function loadProfiles(snapshot: ClusterSnapshot, file?: string): Promise<readonly Profile[]> {
   const { profiles, directory } = file === undefined ? defaultConfiguration : await readConfiguration(file);
   const plans = await Promise.all(profiles.map((profile) => planProfile(profile, directory)));
-  return plans.map((plan) => composeProfile(plan, contextOf(snapshot, seededRandomness(1))));
+  return plans.map((plan) => composeProfile(plan, createReadOnlyContext(snapshot, seededRandomness(1))));
 }
 
 /** The one of `profiles` that schedules the pod. @throws OperatingError `INVALID_OPTIONS` */

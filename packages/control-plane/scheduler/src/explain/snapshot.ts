@@ -28,7 +28,7 @@ export interface ClusterSnapshot {
 }
 
 /** Objects of other kinds are ignored. */
-export function snapshotOf(objects: Iterable<KubeObject>): ClusterSnapshot {
+export function buildSnapshot(objects: Iterable<KubeObject>): ClusterSnapshot {
   const caches = new Map(schedulingKinds.map(({ plural }) => [plural, createIndexer<KubeObject>({})]));
   for (const object of objects) {
     const { group } = parseApiVersion(object.apiVersion);
@@ -44,11 +44,11 @@ export async function readSnapshot(client: ApiClient, signal?: AbortSignal): Pro
   if (signal) setMaxListeners(0, signal);
   const list = async (kind: Kind): Promise<readonly KubeObject[]> =>
     (await client.resource(kind).list({ ...(signal && { signal }) })).items;
-  return snapshotOf((await Promise.all(schedulingKinds.map(list))).flat());
+  return buildSnapshot((await Promise.all(schedulingKinds.map(list))).flat());
 }
 
 /** All nodes, with the pods accounted to them. */
-export function tableOf({ caches }: ClusterSnapshot): NodeTable {
+export function buildNodeTable({ caches }: ClusterSnapshot): NodeTable {
   const table = new NodeTable();
   // Each cache holds only objects of its own kind.
   for (const node of caches.get(nodeKind.plural)?.list() ?? []) table.putNode(node as Node);
@@ -60,7 +60,7 @@ export function tableOf({ caches }: ClusterSnapshot): NodeTable {
 }
 
 /** The nominated nodes of pending pods. */
-export function nominationsOf({ caches }: ClusterSnapshot): Nominations {
+export function collectNominations({ caches }: ClusterSnapshot): Nominations {
   const nominations = new Nominations();
   for (const pod of (caches.get(podKind.plural)?.list() ?? []) as readonly Pod[]) {
     const node = pod.status?.nominatedNodeName ?? '';
@@ -77,7 +77,10 @@ const client = new Proxy({} as ApiClient, {
 });
 
 /** A context whose plugins can decide, but not act. */
-export function contextOf({ caches }: ClusterSnapshot, randomness: Randomness = systemRandomness): PluginContext {
+export function createReadOnlyContext(
+  { caches }: ClusterSnapshot,
+  randomness: Randomness = systemRandomness,
+): PluginContext {
   const cache = (plural: string): Indexer<KubeObject> => caches.get(plural) ?? createIndexer({});
   return {
     client,

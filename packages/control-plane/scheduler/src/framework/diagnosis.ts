@@ -2,7 +2,10 @@
 import type { NodeTable } from '../nodes/node-table.ts';
 import type { Diagnosis, PluginRejection } from './rejection.ts';
 
-export function diagnosisOf(nodes: NodeTable, rejectionOf: (row: number) => PluginRejection | undefined): Diagnosis {
+export function diagnoseRejections(
+  nodes: NodeTable,
+  rejectionOf: (row: number) => PluginRejection | undefined,
+): Diagnosis {
   const rejections: (PluginRejection | undefined)[] = [];
   const rejectedBy = new Set<string>();
   for (const row of nodes.rows()) {
@@ -15,7 +18,7 @@ export function diagnosisOf(nodes: NodeTable, rejectionOf: (row: number) => Plug
 
 /** The diagnosis of a pod that a preFilter refused. The cause lies in the pod, so the message counts no nodes for it. */
 export function diagnosisOfAll(nodes: NodeTable, rejection: PluginRejection): Diagnosis {
-  const diagnosis = diagnosisOf(nodes, () => rejection);
+  const diagnosis = diagnoseRejections(nodes, () => rejection);
   const { nodeCount } = nodes;
   return nodeCount === 0 ? diagnosis : { ...diagnosis, message: sentenceOf(nodeCount, rejection.rejection.reasons) };
 }

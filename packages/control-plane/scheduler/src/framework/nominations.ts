@@ -4,7 +4,7 @@
  */
 import { type Pod } from '@flotilla/api';
 import type { NodeTable, Place } from '../nodes/node-table.ts';
-import { requestsOf } from '../nodes/pod-requests.ts';
+import { computePodRequests } from '../nodes/pod-requests.ts';
 
 export const priorityOf = ({ spec }: Pod): number => spec?.priority ?? 0;
 
@@ -59,7 +59,7 @@ export class Nominations {
     if (this.#byNode.size === 0) return [];
     const places: Place[] = [];
     for (const { key, pod: other } of this.#byNode.get(nodes.nameOf(row)) ?? []) {
-      if (goesBefore(other, pod)) places.push({ key, pod: other, row, requests: requestsOf(other) });
+      if (goesBefore(other, pod)) places.push({ key, pod: other, row, requests: computePodRequests(other) });
     }
     return places;
   }

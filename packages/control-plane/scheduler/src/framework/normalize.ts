@@ -2,7 +2,7 @@
 import { maxNodeScore } from './plugin.ts';
 
 /** Scores that are NaN are left out. */
-export function boundsOf(scores: Float64Array): { readonly lowest: number; readonly highest: number } {
+export function findScoreBounds(scores: Float64Array): { readonly lowest: number; readonly highest: number } {
   let lowest = Infinity;
   let highest = -Infinity;
   for (let i = 0; i < scores.length; i++) {
@@ -15,7 +15,7 @@ export function boundsOf(scores: Float64Array): { readonly lowest: number; reado
 
 /** The highest raw score becomes 100, the others in proportion; all stay 0 when the highest is 0. */
 export function normalizeProportional(scores: Float64Array): void {
-  const { highest } = boundsOf(scores);
+  const { highest } = findScoreBounds(scores);
   if (highest <= 0) return;
   for (let i = 0; i < scores.length; i++) scores[i] = Math.trunc((maxNodeScore * (scores[i] ?? 0)) / highest);
 }

@@ -8,7 +8,7 @@ import { keyOf } from '@flotilla/api-client';
 import { type Randomness, createBoundedMap } from '@flotilla/base';
 import type { NodeTable } from '../nodes/node-table.ts';
 import { FeasibleNodes, drawBelow } from './feasible-nodes.ts';
-import { diagnosisOf, diagnosisOfAll } from './diagnosis.ts';
+import { diagnoseRejections, diagnosisOfAll } from './diagnosis.ts';
 import { type PreparedFilters, type ReadyFilter, ask, prepareFilters } from './filters.ts';
 import { NodeResultCache } from './node-result-cache.ts';
 import type { Nominations } from './nominations.ts';
@@ -91,7 +91,7 @@ export class SchedulingCycles {
     const diagnosis =
       prepared.outcome === 'rejected'
         ? diagnosisOfAll(nodes, prepared.rejection)
-        : diagnosisOf(
+        : diagnoseRejections(
             nodes,
             (at) => nominated.get(at) ?? answers?.rejection(at) ?? ask(prepared.filters, pod, nodes, at),
           );

@@ -13,7 +13,7 @@ import { assert, createBoundedMap } from '@flotilla/base';
 import { AffinityTerms } from './affinity-terms.ts';
 import { ImageIndex } from './image-index.ts';
 import { PodCounts, type PodSelection, UsedClaims } from './pod-counts.ts';
-import { type PodRequests, amountOf, requestsOf } from './pod-requests.ts';
+import { type PodRequests, toColumnAmount, computePodRequests } from './pod-requests.ts';
 import { type ResourceColumn, ResourceColumns } from './resource-columns.ts';
 import { RowChanges } from './row-changes.ts';
 import type { PodsByRow } from './row-counts.ts';
@@ -195,7 +195,7 @@ export class NodeTable {
     if (!old) this.#nodeCount++;
     else if (schedulesAlike(old, node)) return;
     const { pods: capacity = '0', ...allocatable } = node.status?.allocatable ?? {};
-    row.podCapacity = amountOf('pods', capacity);
+    row.podCapacity = toColumnAmount('pods', capacity);
     this.#resources.setAllocatable(number, allocatable);
     this.#resources.recount(number, row.places);
     this.#nodeChanged(number, node);
@@ -214,7 +214,7 @@ export class NodeTable {
   /** Accounts a pod to a node, moving it from any other. @internal @param key the pod's `namespace/name` */
   putPod(key: string, pod: Pod, node: string): void {
     this.removePod(key);
-    this.#count({ key, pod, row: this.#rowFor(node), requests: requestsOf(pod) }, 1);
+    this.#count({ key, pod, row: this.#rowFor(node), requests: computePodRequests(pod) }, 1);
   }
 
   /** @returns whether the pod was accounted to any node. @internal */

@@ -4,7 +4,7 @@
  */
 import { type LabelRequirements, type Pod, matchesLabels } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import { claimsOf } from '../volumes/pod-claims.ts';
+import { listPodClaims } from '../volumes/pod-claims.ts';
 import { type PodsByRow, RowCounts } from './row-counts.ts';
 import { SelectorIndex } from './selector-index.ts';
 import { createSmallKeyCache } from './small-key-cache.ts';
@@ -110,7 +110,8 @@ export class UsedClaims {
   /** Counts the claims of a pod that was placed, or removed. */
   count(pod: Pod, amount: 1 | -1): void {
     if (!pod.spec.volumes) return;
-    for (const { name } of claimsOf(pod)) this.#users.add(nameKey({ namespace: pod.metadata.namespace, name }), amount);
+    for (const { name } of listPodClaims(pod))
+      this.#users.add(nameKey({ namespace: pod.metadata.namespace, name }), amount);
   }
 
   /** @param key the claim's `namespace/name` */

@@ -42,7 +42,7 @@ const ofPods = new WeakMap<Pod, PodRequests>();
 /** The answers for all other pods. The pods of one template share their containers (`lean-pod.ts`), also once they are bound. */
 const ofTemplates = new WeakMap<readonly Container[], { readonly spec: PodSpec; readonly requests: PodRequests }>();
 
-export function requestsOf(pod: Pod): PodRequests {
+export function computePodRequests(pod: Pod): PodRequests {
   const { spec, status } = pod;
   if (status?.containerStatuses || status?.initContainerStatuses || !spec?.containers) {
     const requests = ofPods.get(pod) ?? sharedRequests(pod);
@@ -149,7 +149,9 @@ function containerRequests(lists: RequestLists, assumed: Requests): Requests {
 }
 
 function amountsOf(list: ResourceList | undefined): Map<string, number> {
-  return new Map(Object.entries(list ?? {}).map(([resource, quantity]) => [resource, amountOf(resource, quantity)]));
+  return new Map(
+    Object.entries(list ?? {}).map(([resource, quantity]) => [resource, toColumnAmount(resource, quantity)]),
+  );
 }
 
 function addTo(sums: Map<string, number>, amounts: Requests): void {
@@ -161,6 +163,6 @@ function raiseTo(sums: Map<string, number>, resource: string, amount: number): v
 }
 
 /** A quantity in the unit in which columns hold it: cpu in thousandths, everything else in whole units (bytes, devices). */
-export function amountOf(resource: string, quantity: string): number {
+export function toColumnAmount(resource: string, quantity: string): number {
   return resource === 'cpu' ? quantityMillis(quantity) : quantityUnits(quantity);
 }

@@ -5,7 +5,7 @@ import {
   type PodAffinityTerm,
   type StringMap,
   matchesLabels,
-  requirementsOf,
+  compileLabelSelector,
 } from '@flotilla/api';
 
 export interface PodTerm {
@@ -29,9 +29,9 @@ export function compileTerm(term: PodAffinityTerm, { metadata }: Pod): PodTerm {
   return {
     key: JSON.stringify([topologyKey, labelSelector, names, namespaceSelector]),
     topologyKey,
-    selector: requirementsOf(labelSelector),
+    selector: compileLabelSelector(labelSelector),
     namespaces: new Set(names),
-    namespaceSelector: namespaceSelector && requirementsOf(namespaceSelector),
+    namespaceSelector: namespaceSelector && compileLabelSelector(namespaceSelector),
   };
 }
 

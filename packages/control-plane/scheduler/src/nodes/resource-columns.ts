@@ -3,7 +3,7 @@
  * A request counts only on a node that offers the resource. A pod may name any number of resources, and must not make columns.
  */
 import type { ResourceList } from '@flotilla/api';
-import { type PodRequests, amountOf } from './pod-requests.ts';
+import { type PodRequests, toColumnAmount } from './pod-requests.ts';
 
 /** One resource across all nodes: CPU in millicores, everything else in whole units. */
 export interface ResourceColumn {
@@ -45,7 +45,7 @@ export class ResourceColumns {
   setAllocatable(row: number, allocatable: ResourceList): void {
     for (const column of this.#columns.values()) column.allocatable[row] = 0;
     for (const [resource, quantity] of Object.entries(allocatable)) {
-      this.#column(resource).allocatable[row] = amountOf(resource, quantity);
+      this.#column(resource).allocatable[row] = toColumnAmount(resource, quantity);
     }
   }
 

@@ -11,7 +11,7 @@ import { type Node, type Pod, namedNodes } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { Randomness } from '@flotilla/base';
 import { NodeTable } from '../nodes/node-table.ts';
-import { amountOf, requestsOf } from '../nodes/pod-requests.ts';
+import { toColumnAmount, computePodRequests } from '../nodes/pod-requests.ts';
 import { hostnameLabel } from '../plugins/pod-topology-spread/constraint.ts';
 import {
   type SchedulerSetup,
@@ -20,7 +20,7 @@ import {
   byPriority,
   dependsOnNeighbors,
 } from './simulated-scheduler.ts';
-import { type NodeUsage, usageOf } from './usage.ts';
+import { type NodeUsage, computeNodeUsage } from './usage.ts';
 
 const trialCount = 11;
 const pendingShare = 0.002;
@@ -93,7 +93,7 @@ export async function compact(input: CompactionInput): Promise<Compaction> {
 }
 
 /** Packs with the scheduler's own cycles, without preemption. */
-export function packerOf(setup: SchedulerSetup): Packer {
+export function createSchedulerPacker(setup: SchedulerSetup): Packer {
   return (machines, pods, tolerated) => {
     const scheduler = new SimulatedScheduler(tableWith(machines), setup);
     const pending: Pod[] = [];
@@ -109,7 +109,7 @@ export function packerOf(setup: SchedulerSetup): Packer {
       }
       [before, queue] = [queue.length, again];
     }
-    return Promise.resolve({ pending: [...pending, ...queue].map(keyOf), usage: usageOf(scheduler.nodes) });
+    return Promise.resolve({ pending: [...pending, ...queue].map(keyOf), usage: computeNodeUsage(scheduler.nodes) });
   };
 }
 
@@ -183,7 +183,7 @@ function nodesForSum(cell: readonly Machine[], pods: readonly Pod[]): number {
   const add = (resource: string, amount: number) => lacking.set(resource, (lacking.get(resource) ?? 0) + amount);
   const request = (pod: Pod): void => {
     add('pods', 1);
-    for (const [resource, amount] of requestsOf(pod).requests) add(resource, amount);
+    for (const [resource, amount] of computePodRequests(pod).requests) add(resource, amount);
   };
   pods.forEach(request);
   let count = 0;
@@ -192,7 +192,7 @@ function nodesForSum(cell: readonly Machine[], pods: readonly Pod[]): number {
     const { node, daemons } = machineAt(cell, count % cell.length);
     daemons.forEach(request);
     for (const [resource, quantity] of Object.entries(node.status?.allocatable ?? {})) {
-      add(resource, -amountOf(resource, quantity));
+      add(resource, -toColumnAmount(resource, quantity));
     }
   }
   return count;

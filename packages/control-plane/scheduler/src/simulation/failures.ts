@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Node, controllerOf } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { zoneLabel } from '../plugins/pod-topology-spread/constraint.ts';
-import { type SimulatedScheduler, belongsToNode, replacementOf } from './simulated-scheduler.ts';
+import { type SimulatedScheduler, belongsToNode, buildReplacementPod } from './simulated-scheduler.ts';
 
 export interface Failure {
   readonly kind: 'node' | 'zone';
@@ -45,7 +45,7 @@ function lose(lost: readonly Node[], scheduler: SimulatedScheduler): Pick<Failur
   for (const node of lost) nodes.putNode(dead(node));
   for (const { pod } of displaced) nodes.removePod(keyOf(pod));
   const work = displaced.map(({ pod }) => pod).filter((pod) => !belongsToNode(pod));
-  const { outcomes, evictions } = scheduler.settle(work.filter((pod) => controllerOf(pod)).map(replacementOf));
+  const { outcomes, evictions } = scheduler.settle(work.filter((pod) => controllerOf(pod)).map(buildReplacementPod));
 
   for (const key of outcomes.keys()) nodes.removePod(key);
   for (const node of lost) nodes.putNode(node);

@@ -9,18 +9,18 @@ import {
   pods as podKind,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { type ClusterSnapshot, nominationsOf, tableOf } from '../explain/snapshot.ts';
-import { type Compaction, compact, packerOf } from './compaction.ts';
+import { type ClusterSnapshot, collectNominations, buildNodeTable } from '../explain/snapshot.ts';
+import { type Compaction, compact, createSchedulerPacker } from './compaction.ts';
 import { type Failure, failures } from './failures.ts';
 import {
   type Outcome,
   type SchedulerSetup,
   SimulatedScheduler,
   belongsToNode,
-  replacementOf,
+  buildReplacementPod,
 } from './simulated-scheduler.ts';
 import { SimulatedVolumes } from './simulated-volumes.ts';
-import { type NodeUsage, usageOf } from './usage.ts';
+import { type NodeUsage, computeNodeUsage } from './usage.ts';
 
 /** A pod, and the claims that are created with it. */
 export interface ComingPod {
@@ -77,10 +77,10 @@ export async function simulate(input: SimulationInput): Promise<Simulation> {
   for (const claim of [...change.claims, ...change.pods.flatMap(({ claims }) => claims)]) volumes.addClaim(claim);
   // First, because placing a pod ties its new volumes to a node.
   const compaction = questions.includes('compaction')
-    ? await compact({ ...input, ...cellAfter(input), pack: packerOf(input) })
+    ? await compact({ ...input, ...cellAfter(input), pack: createSchedulerPacker(input) })
     : undefined;
 
-  const [nodes, nominations] = [tableOf(snapshot), nominationsOf(snapshot)];
+  const [nodes, nominations] = [buildNodeTable(snapshot), collectNominations(snapshot)];
   const ending = [...nodes.placed()].filter(({ pod }) => isTerminating(pod)).map(({ key }) => key);
   for (const key of [...ending, ...change.replaced]) {
     nodes.removePod(key);
@@ -90,7 +90,7 @@ export async function simulate(input: SimulationInput): Promise<Simulation> {
   const placed = (pod: Pod, node: string): void => volumes.placed(pod, nodes.node(nodes.rowOf(node) ?? -1));
   const answers = {
     ...placeAll(change.pods, scheduler, placed),
-    usage: usageOf(nodes),
+    usage: computeNodeUsage(nodes),
     compaction,
     failures: questions.includes('failures') ? await failures(scheduler, signal) : undefined,
   };
@@ -112,7 +112,7 @@ function cellAfter({ snapshot: { caches }, change }: SimulationInput) {
   // Each cache holds only objects of its own kind.
   const staying = ((caches.get(podKind.plural)?.list() ?? []) as readonly Pod[])
     .filter((pod) => !isFinished(pod) && !isTerminating(pod) && !replaced.has(keyOf(pod)))
-    .map((pod) => (belongsToNode(pod) ? pod : replacementOf(pod)));
+    .map((pod) => (belongsToNode(pod) ? pod : buildReplacementPod(pod)));
   const nodes = (caches.get(nodeKind.plural)?.list() ?? []) as readonly Node[];
   return { nodes, pods: [...staying, ...change.pods.map(({ pod }) => pod)] };
 }

@@ -45,7 +45,7 @@ export const dependsOnNeighbors = (plugin: string): boolean =>
   plugin === 'InterPodAffinity' || plugin === 'PodTopologySpread';
 
 /** The pod that a controller would create in place of this one. Its ephemeral volumes are new, so they tie it to no node. */
-export function replacementOf(pod: Pod): Pod {
+export function buildReplacementPod(pod: Pod): Pod {
   const { nodeName: _node, volumes = [], ...spec } = pod.spec;
   return leanPod({ ...pod, spec: { ...spec, volumes: volumes.filter(({ ephemeral }) => !ephemeral) } });
 }
@@ -95,7 +95,7 @@ export class SimulatedScheduler {
         placed?.(pod, outcome.node);
         for (const victim of victims) {
           evictions.push({ victim, node: outcome.node, preemptor: pod });
-          if (controllerOf(victim)) next.push(replacementOf(victim));
+          if (controllerOf(victim)) next.push(buildReplacementPod(victim));
           else outcomes.set(keyOf(victim), { outcome: 'gone' });
         }
       }

@@ -12,14 +12,14 @@ import {
   persistentVolumes,
   selectedNodeAnnotation,
   storageClassMarks,
-  storageClassOf,
+  storageClassNameOf,
   storageClasses,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { PluginContext } from '../framework/plugin.ts';
-import { claimStateOf } from '../plugins/volume-binding/claim-state.ts';
+import { computeClaimState } from '../plugins/volume-binding/claim-state.ts';
 import { hasProvisioner, volumeChooser } from '../plugins/volume-binding/node-volumes.ts';
-import { type ClusterSnapshot, contextOf } from '../explain/snapshot.ts';
+import { type ClusterSnapshot, createReadOnlyContext } from '../explain/snapshot.ts';
 
 export class SimulatedVolumes {
   readonly #snapshot: ClusterSnapshot;
@@ -28,7 +28,7 @@ export class SimulatedVolumes {
   /** The snapshot is changed in place. */
   constructor(snapshot: ClusterSnapshot) {
     this.#snapshot = snapshot;
-    this.#context = contextOf(snapshot);
+    this.#context = createReadOnlyContext(snapshot);
   }
 
   /**
@@ -41,7 +41,7 @@ export class SimulatedVolumes {
       written.spec.storageClassName ?? defaultClassAmong(cache(storageClasses).list(), storageClassMarks) ?? '';
     const claim = { ...written, spec: { ...written.spec, storageClassName } };
     this.#put(persistentVolumeClaims, claim);
-    const storageClass = cache(storageClasses).get(storageClassOf(claim));
+    const storageClass = cache(storageClasses).get(storageClassNameOf(claim));
     const { volumeName = '' } = claim.spec;
     if (volumeName === '' && storageClass?.volumeBindingMode === 'WaitForFirstConsumer') return;
     const offered = cache(persistentVolumes)
@@ -57,7 +57,7 @@ export class SimulatedVolumes {
 
   /** Gives the claims that waited for this pod their volumes, so that later pods find them taken. */
   placed(pod: Pod, node: Node): void {
-    const state = claimStateOf(pod, this.#context);
+    const state = computeClaimState(pod, this.#context);
     if (state.outcome === 'blocked') return;
     const choices = volumeChooser({ state, pending: [] }, this.#context)(node);
     if ('reasons' in choices) return;

@@ -15,7 +15,7 @@ export interface NodeUsage {
   readonly memory: ResourceUsage;
 }
 
-export function usageOf(nodes: NodeTable): readonly NodeUsage[] {
+export function computeNodeUsage(nodes: NodeTable): readonly NodeUsage[] {
   return [...nodes.rows()].map((row) => {
     const of = (resource: string): ResourceUsage => ({
       requested: nodes.resource(resource)?.requested[row] ?? 0,

@@ -47,7 +47,7 @@ function isMigrated(plugin: string, node: CSINode | undefined): boolean {
 }
 
 /** @returns undefined for a volume without a driver on that node */
-export function csiVolumeOf(source: PersistentVolumeSource, node: CSINode | undefined): CsiVolume | undefined {
+export function toCsiVolume(source: PersistentVolumeSource, node: CSINode | undefined): CsiVolume | undefined {
   if (source.csi) return { driver: source.csi.driver, handle: source.csi.volumeHandle };
   for (const { plugin, driver, handleOf } of migratedKinds) {
     const handle = handleOf(source);
@@ -57,7 +57,7 @@ export function csiVolumeOf(source: PersistentVolumeSource, node: CSINode | unde
 }
 
 /** The driver that makes volumes for a provisioner. */
-export function csiDriverOf(provisioner: string, node: CSINode | undefined): string | undefined {
+export function findCsiDriver(provisioner: string, node: CSINode | undefined): string | undefined {
   const migrated = migratedKinds.find(({ plugin }) => plugin === provisioner);
   if (!migrated) return provisioner;
   return isMigrated(provisioner, node) ? migrated.driver : undefined;

@@ -7,7 +7,7 @@ export interface NamedClaim {
   readonly isEphemeral: boolean;
 }
 
-export function claimsOf({ metadata, spec }: Pod): readonly NamedClaim[] {
+export function listPodClaims({ metadata, spec }: Pod): readonly NamedClaim[] {
   return (spec.volumes ?? []).flatMap(({ name, persistentVolumeClaim, ephemeral }): NamedClaim[] => {
     if (persistentVolumeClaim) return [{ name: persistentVolumeClaim.claimName, isEphemeral: false }];
     return ephemeral ? [{ name: `${metadata.name}-${name}`, isEphemeral: true }] : [];

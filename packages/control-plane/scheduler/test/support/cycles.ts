@@ -7,17 +7,17 @@ import {
   type Profile,
   SchedulingCycles,
   composeProfile,
-  contextOf,
+  createReadOnlyContext,
   defaultProfileConfiguration,
   planProfile,
-  snapshotOf,
+  buildSnapshot,
 } from '@flotilla/scheduler';
 
 const plan = await planProfile(defaultProfileConfiguration, '.');
 
 /** The standard's plugins with their defaults, over these objects. */
 export function standardProfile(objects: readonly KubeObject[], randomness?: Randomness): Profile {
-  return composeProfile(plan, contextOf(snapshotOf(objects), randomness));
+  return composeProfile(plan, createReadOnlyContext(buildSnapshot(objects), randomness));
 }
 
 export function cyclesOver(

@@ -2,13 +2,13 @@
 import type { KubeObject, Pod } from '@flotilla/api';
 import {
   composeProfile,
-  contextOf,
+  createReadOnlyContext,
   defaultProfileConfiguration,
   explainPod,
   leanPod,
   planProfile,
-  snapshotOf,
-  tableOf,
+  buildSnapshot,
+  buildNodeTable,
 } from '@flotilla/scheduler';
 import t from 'tap';
 
@@ -30,8 +30,12 @@ export function testRows(rows: readonly Row[]): void {
         '.',
       );
       const given = (kept: (whole: Pod) => Pod) => {
-        const snapshot = snapshotOf(cluster.map((object) => (object.kind === 'Pod' ? kept(object as Pod) : object)));
-        return explainPod(kept(coming), tableOf(snapshot), composeProfile(plan, contextOf(snapshot))).map((one) => {
+        const snapshot = buildSnapshot(cluster.map((object) => (object.kind === 'Pod' ? kept(object as Pod) : object)));
+        return explainPod(
+          kept(coming),
+          buildNodeTable(snapshot),
+          composeProfile(plan, createReadOnlyContext(snapshot)),
+        ).map((one) => {
           if (one.outcome === 'rejects') return [one.node, one.rejection.plugin === plugin ? false : one.rejection];
           return [one.node, answers[one.node] === true || one.scores.find((score) => score.plugin === plugin)?.score];
         });

@@ -2,7 +2,7 @@
  * The owner of background work. A component starts its loops in one group; closing the group aborts their
  * signal and waits for them. A loop that throws fails the group: nothing is swallowed.
  */
-import { markHandled, messageOf } from '../errors.ts';
+import { markHandled, errorMessageOf } from '../errors.ts';
 
 /**
  * The shape of every component: `start…(options): Promise<Running>`. The code that starts a component also closes it.
@@ -42,7 +42,7 @@ export function createTaskGroup(): TaskGroup {
     run(name, task) {
       const running = task(controller.signal).catch((error: unknown) => {
         if (controller.signal.aborted) return;
-        settle.reject(new Error(`${name} failed: ${messageOf(error)}`, { cause: error }));
+        settle.reject(new Error(`${name} failed: ${errorMessageOf(error)}`, { cause: error }));
         controller.abort();
       });
       tasks.add(running);

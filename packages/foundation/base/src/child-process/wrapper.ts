@@ -2,7 +2,7 @@
 import type { SpawnOptions } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { OperatingError, codeOf } from '../errors.ts';
+import { OperatingError, errorCodeOf } from '../errors.ts';
 import { readScript } from './script.ts';
 
 export type CommandOptions = Pick<SpawnOptions, 'env' | 'uid' | 'gid' | 'stdio'> & {
@@ -110,6 +110,6 @@ function check(path: string): Lookup {
     accessSync(path, constants.X_OK);
     return stats.isFile() ? 'found' : 'EACCES';
   } catch (error) {
-    return codeOf(error) === 'EACCES' ? 'EACCES' : 'ENOENT';
+    return errorCodeOf(error) === 'EACCES' ? 'EACCES' : 'ENOENT';
   }
 }

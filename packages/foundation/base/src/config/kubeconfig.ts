@@ -2,7 +2,7 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { OperatingError, messageOf } from '../errors.ts';
+import { OperatingError, errorMessageOf } from '../errors.ts';
 import { isRecord } from '../is-record.ts';
 import { type Timer, systemClock } from '../time/clock.ts';
 
@@ -39,7 +39,7 @@ export interface KubeconfigContent {
 }
 
 /** Builds a kubeconfig. Write it as JSON, which is valid YAML, so that components can start without a YAML parser. */
-export function kubeconfigOf(content: KubeconfigContent): object {
+export function buildKubeconfig(content: KubeconfigContent): object {
   const { clusterName, contextName = clusterName, server, authority, tlsServerName, user, credential } = content;
   const cluster = {
     server,
@@ -73,7 +73,7 @@ async function readFrom<T>(path: string, read: (config: Section) => T): Promise<
     if (!isRecord(config)) throw new Error('not a YAML or JSON object');
     return read(config);
   } catch (cause) {
-    throw new OperatingError('INVALID_KUBECONFIG', `kubeconfig ${path}: ${messageOf(cause)}`, { cause });
+    throw new OperatingError('INVALID_KUBECONFIG', `kubeconfig ${path}: ${errorMessageOf(cause)}`, { cause });
   }
 }
 

@@ -1,5 +1,5 @@
 /** The health and metrics endpoints of a component that has no other HTTP API. */
-import { type Metric, expositionOf, expositionType } from './exposition.ts';
+import { type Metric, formatExposition, expositionType } from './exposition.ts';
 import { type CheckResult, createHealthMetrics } from './health-metrics.ts';
 import type { Metrics } from './metrics.ts';
 
@@ -56,7 +56,7 @@ export function createEndpoints({ metrics, readiness, resources }: EndpointOptio
   if (resources)
     endpoints.set(
       '/metrics/resources',
-      scrape(() => expositionOf(resources())),
+      scrape(() => formatExposition(resources())),
     );
   return endpoints;
 }

@@ -21,15 +21,15 @@ export interface Metric {
 export const expositionType = 'text/plain; version=0.0.4; charset=utf-8';
 
 /** @param samples a number stands for one sample without labels */
-export function gaugeOf(name: string, help: string, samples: number | readonly Sample[]): Metric {
+export function buildGauge(name: string, help: string, samples: number | readonly Sample[]): Metric {
   return { name, help, type: 'gauge', samples: typeof samples === 'number' ? [{ value: samples }] : samples };
 }
 
-export function counterOf(name: string, help: string, samples: number | readonly Sample[]): Metric {
-  return { ...gaugeOf(name, help, samples), type: 'counter' };
+export function buildCounter(name: string, help: string, samples: number | readonly Sample[]): Metric {
+  return { ...buildGauge(name, help, samples), type: 'counter' };
 }
 
-export function expositionOf(metrics: readonly Metric[]): string {
+export function formatExposition(metrics: readonly Metric[]): string {
   return metrics
     .map(({ name, help, type, samples }) => {
       const lines = samples.map((sample) => lineOf(name, sample));

@@ -1,6 +1,6 @@
 /** Prometheus metrics, as `@flotilla/base/metrics`. Each component has its own `Metrics`, so that several fit in one process. */
 export { type Endpoint, type EndpointOptions, type PlainResponse, createEndpoints } from './endpoints.ts';
-export { type Metric, type Sample, counterOf, expositionOf, expositionType, gaugeOf } from './exposition.ts';
+export { type Metric, type Sample, buildCounter, formatExposition, expositionType, buildGauge } from './exposition.ts';
 export { type CheckResult, type HealthMetrics, createHealthMetrics } from './health-metrics.ts';
 export {
   type Distribution,

@@ -2,7 +2,7 @@
  * The metrics of one component. A series is created by its first use, an observation only adds to numbers, and all
  * else happens at scrape time. There are no timers. See docs/decisions/own-metrics-registry.md.
  */
-import { type Labels, type Metric, type Sample, boundText, expositionOf } from './exposition.ts';
+import { type Labels, type Metric, type Sample, boundText, formatExposition } from './exposition.ts';
 
 /** The choices that the text format leaves open. Scrapers store the labels as text, so a component must not change its layout. */
 export interface Layout {
@@ -132,7 +132,7 @@ export class Metrics {
     const collected = await Promise.all(this.#collectors.map(async (collect) => collect()));
     return collected
       .flat()
-      .map((metric) => expositionOf([metric]))
+      .map((metric) => formatExposition([metric]))
       .join(this.#layout.metricSeparator);
   }
 

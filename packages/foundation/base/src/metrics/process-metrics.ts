@@ -1,7 +1,7 @@
 /** The standard Prometheus process metrics, computed at scrape time. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { maxFileDescriptors } from '../file-descriptors.ts';
-import { type Metric, gaugeOf } from './exposition.ts';
+import { type Metric, buildGauge } from './exposition.ts';
 
 interface ProcessMetric extends Omit<Metric, 'samples'> {
   read(): number;
@@ -16,7 +16,7 @@ const counter = (name: string, help: string, read: () => number): ProcessMetric 
 });
 
 const startedSeconds = Math.round(performance.timeOrigin / 1000);
-export const processStartTime = gaugeOf(
+export const processStartTime = buildGauge(
   'process_start_time_seconds',
   'Start time of the process since unix epoch in seconds.',
   startedSeconds,
@@ -52,7 +52,7 @@ export function processMetrics(): readonly Metric[] {
 export function buildInfo(gitVersion: string): Metric {
   const [major = '', minor = ''] = gitVersion.slice(1).split('.');
   const labels = { git_version: gitVersion, major, minor, platform: `${process.platform}/${process.arch}` };
-  return gaugeOf('kubernetes_build_info', 'Always 1; the labels name the version.', [{ labels, value: 1 }]);
+  return buildGauge('kubernetes_build_info', 'Always 1; the labels name the version.', [{ labels, value: 1 }]);
 }
 
 function cpuSeconds(): number {

@@ -1,5 +1,5 @@
 /** The metrics of client-go's work queues. */
-import { gaugeOf } from './exposition.ts';
+import { buildGauge } from './exposition.ts';
 import { type Metrics, exponentialBuckets } from './metrics.ts';
 
 /** Follows the keys through a queue, for metrics. */
@@ -45,17 +45,17 @@ export function workQueueMetrics(metrics: Metrics): WorkQueueMetrics {
   const each = (read: (queue: QueueState) => number) =>
     [...queues].map(([name, queue]) => ({ labels: { name }, value: read(queue) }));
   metrics.collect(() => [
-    gaugeOf(
+    buildGauge(
       'workqueue_depth',
       'Current depth of the work queue.',
       each(({ size }) => size),
     ),
-    gaugeOf(
+    buildGauge(
       'workqueue_unfinished_work_seconds',
       'Total time spent on the keys that are being processed.',
       each((queue) => queue.workingMs().reduce((sum, ms) => sum + ms, 0) / 1000),
     ),
-    gaugeOf(
+    buildGauge(
       'workqueue_longest_running_processor_seconds',
       'Longest time spent on a key that is being processed.',
       each((queue) => Math.max(0, ...queue.workingMs()) / 1000),

@@ -35,7 +35,7 @@ export const dialTcp: Dial = ({ host, port }, options) => connected(connect({ ho
 
 /** Dials a host that somebody else has named. The name is resolved once, so it can't change after the check. */
 export const dialRemote: Dial = async (target, options) =>
-  dialResolved(target, await remoteAddressesOf(target.host), options);
+  dialResolved(target, await resolveRemoteAddresses(target.host), options);
 
 /** Dials a host at the given addresses, without resolving its name again. */
 export function dialResolved(
@@ -48,7 +48,7 @@ export function dialResolved(
 }
 
 /** Resolves a name. Rejects with the code `ADDRESS_FORBIDDEN` if it leads to this machine's loopback or link */
-export async function remoteAddressesOf(host: string): Promise<readonly LookupAddress[]> {
+export async function resolveRemoteAddresses(host: string): Promise<readonly LookupAddress[]> {
   const addresses = await lookup(host, { all: true });
   const forbidden = addresses.find(({ address }) => isForbiddenTarget(address, { onLoopback: false }));
   if (!forbidden) return addresses;

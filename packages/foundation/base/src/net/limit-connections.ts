@@ -47,7 +47,7 @@ export function limitConnections(server: Server, options: ConnectionLimitOptions
     else counts.set(client, sum);
   };
   const admit = (socket: Socket, maxPerClient: number | undefined): void => {
-    const [client, peer] = [clientOf(socket.remoteAddress), peerOf(socket)];
+    const [client, peer] = [clientKeyForAddress(socket.remoteAddress), peerOf(socket)];
     if (maxPerClient !== undefined && (counts.get(client) ?? 0) >= maxPerClient) {
       warn('rejected a connection: the client has too many', { listener: name, client, limit: maxPerClient });
       return void socket.resetAndDestroy();
@@ -90,7 +90,7 @@ export function limitConnections(server: Server, options: ConnectionLimitOptions
 }
 
 /** The client behind a source address. A local user can connect from any loopback address, so they count as one. */
-export function clientOf(address = 'local'): string {
+export function clientKeyForAddress(address = 'local'): string {
   return /^(::ffff:)?127\.|^::1$/.test(address) ? 'local' : address;
 }
 

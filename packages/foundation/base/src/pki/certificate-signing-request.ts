@@ -1,6 +1,6 @@
 /** Generates a key and a certificate signing request (PKCS #10). The X.509 library is loaded on first use. */
 import { createPublicKey, generateKeyPairSync, webcrypto } from 'node:crypto';
-import { type Subject, algorithms, hostNames, importKey, nameOf } from './certificate.ts';
+import { type Subject, algorithms, hostNames, importKey, toDistinguishedName } from './certificate.ts';
 
 /** PEM-encoded CSR and private key. */
 export interface SigningRequest {
@@ -33,7 +33,7 @@ export async function makeSigningRequest(
     publicKey: await webcrypto.subtle.importKey('spki', spki, algorithm, true, ['verify']),
   };
   const request = await x509.Pkcs10CertificateRequestGenerator.create({
-    name: nameOf(subject),
+    name: toDistinguishedName(subject),
     keys,
     signingAlgorithm: algorithm,
     extensions: hosts.length === 0 ? [] : [hostNames(x509, hosts)],

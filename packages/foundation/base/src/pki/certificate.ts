@@ -50,8 +50,8 @@ export async function makeCertificate(request: CertificateRequest, issuer?: KeyP
   const issuerCertificate = issuer && new x509.X509Certificate(issuer.certificate);
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: serialNumber(),
-    subject: nameOf(subject),
-    issuer: issuerCertificate?.subjectName ?? nameOf(subject),
+    subject: toDistinguishedName(subject),
+    issuer: issuerCertificate?.subjectName ?? toDistinguishedName(subject),
     notBefore,
     notAfter,
     publicKey: keys.publicKey,
@@ -74,7 +74,7 @@ function keyPem(key: webcrypto.CryptoKey): string {
   return KeyObject.from(key).export({ type: 'sec1', format: 'pem' }).toString();
 }
 
-export function nameOf({ commonName, organization }: Subject): { [type: string]: string[] }[] {
+export function toDistinguishedName({ commonName, organization }: Subject): { [type: string]: string[] }[] {
   return [
     ...(organization === undefined ? [] : [{ O: [organization] }]),
     ...(commonName === undefined ? [] : [{ CN: [commonName] }]),

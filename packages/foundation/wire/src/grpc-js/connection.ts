@@ -11,7 +11,7 @@ import type { Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { type Timer, startTimer } from '@flotilla/base';
 import type * as grpcjs from '@grpc/grpc-js';
-import { statusCodeOf } from '../grpc/answer-status.ts';
+import { toStatusCode } from '../grpc/answer-status.ts';
 import type { AnswerTaker } from '../grpc/answer.ts';
 import {
   type CallConnection,
@@ -235,7 +235,7 @@ const neverSentText = /^(Stream refused by server$|Failed to start HTTP\/2 strea
 const brokenConnectionText = /^Received RST_STREAM with code 2 triggered by internal client error/;
 
 function errorOf({ code, details, metadata }: grpcjs.StatusObject): RpcError | undefined {
-  const status = statusCodeOf(code);
+  const status = toStatusCode(code);
   if (status === StatusCode.OK) return undefined;
   metadata.remove('content-type');
   const wasNeverSent = neverSentText.test(details);

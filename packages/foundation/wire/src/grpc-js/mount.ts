@@ -7,9 +7,9 @@
  */
 import type { EventEmitter } from 'node:events';
 import type * as grpcjs from '@grpc/grpc-js';
-import { messageOf } from '@flotilla/base';
-import { type ClientCertificate, clientCertificateOf } from '../sockets/tls-socket.ts';
-import { pushFormOf, runPushed } from '../rpc/push-form.ts';
+import { errorMessageOf } from '@flotilla/base';
+import { type ClientCertificate, readClientCertificate } from '../sockets/tls-socket.ts';
+import { toPushHandler, runPushed } from '../rpc/push-form.ts';
 import {
   type BidiHandler,
   type CallContext,
@@ -97,9 +97,9 @@ function implementationOf(method: Method, handler: AnyHandler, options: MountOpt
     case 'unary':
       return unaryImplementation(handler as UnaryHandler<unknown, unknown>, mounted);
     case 'serverStream':
-      return streamImplementation(pushFormOf(handler as ServerStreamHandler<unknown, unknown>), mounted);
+      return streamImplementation(toPushHandler(handler as ServerStreamHandler<unknown, unknown>), mounted);
     case 'bidi':
-      return bidiImplementation(pushFormOf(handler as BidiHandler<unknown, unknown>), mounted);
+      return bidiImplementation(toPushHandler(handler as BidiHandler<unknown, unknown>), mounted);
   }
 }
 
@@ -284,7 +284,7 @@ class ServerCallContext implements CallContext {
 
   get clientCertificate(): ClientCertificate | undefined {
     const certificate = this.#call.getAuthContext().sslPeerCertificate;
-    return certificate ? clientCertificateOf(certificate) : undefined;
+    return certificate ? readClientCertificate(certificate) : undefined;
   }
 
   metadata(key: string): string | undefined {
@@ -298,7 +298,7 @@ function contextOf(call: ServerCall, requestBytes: Uint8Array): CallContext {
 
 function statusOf(error: unknown): grpcjs.ServiceError {
   const code: StatusCode = error instanceof RpcError ? error.status : StatusCode.INTERNAL;
-  const details = messageOf(error);
+  const details = errorMessageOf(error);
   const metadata = metadataOf(error instanceof RpcError ? error.trailers : {});
   return Object.assign(new Error(details), { code: code as grpcjs.status, details, metadata });
 }

@@ -7,10 +7,10 @@ const ownNames: ReadonlySet<string> = new Set(['grpc-status', 'grpc-message', 'c
 
 /** The status that trailers tell; undefined for OK. */
 export function statusOfTrailers(fields: readonly HeaderField[], httpStatus: string): RpcError | undefined {
-  const text = valueOf(fields, 'grpc-status');
+  const text = findHeaderValue(fields, 'grpc-status');
   if (text === undefined) return withoutStatus(httpStatus);
   if (text === '0') return undefined;
-  return new RpcError(statusCodeOf(Number(text)), percentDecode(valueOf(fields, 'grpc-message') ?? ''), {
+  return new RpcError(toStatusCode(Number(text)), percentDecode(findHeaderValue(fields, 'grpc-message') ?? ''), {
     trailers: trailersOf(fields),
   });
 }
@@ -27,7 +27,7 @@ export function statusOfReset(code: number): RpcError {
   return new RpcError(statusesOfResets[code] ?? StatusCode.INTERNAL, `grpc: the server reset the stream (${code})`);
 }
 
-export function valueOf(fields: readonly HeaderField[], key: string): string | undefined {
+export function findHeaderValue(fields: readonly HeaderField[], key: string): string | undefined {
   return fields.find(({ name }) => name === key)?.value;
 }
 
@@ -53,7 +53,7 @@ const statusesOfResets: Readonly<Record<number, StatusCode>> = {
 const knownStatuses: ReadonlySet<number> = new Set(Object.values(StatusCode));
 
 /** UNKNOWN for a code that gRPC does not define. */
-export function statusCodeOf(code: number): StatusCode {
+export function toStatusCode(code: number): StatusCode {
   return knownStatuses.has(code) ? (code as StatusCode) : StatusCode.UNKNOWN;
 }
 

@@ -1,11 +1,11 @@
 /** How a client reads the answer to a call: its messages, and the one status with which it ends. */
 import type { Duplex } from 'node:stream';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { AnswerReceiver, ClientConnection, OpenRequest } from '../http2/client-connection.ts';
 import type { HeaderField } from '../http2/static-table.ts';
 import type { Ending } from '../http2/stream.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
-import { statusOfReset, statusOfTrailers, valueOf, withoutStatus } from './answer-status.ts';
+import { statusOfReset, statusOfTrailers, findHeaderValue, withoutStatus } from './answer-status.ts';
 import { type Encoding, isEncoding } from './compression.ts';
 import { MessageReader, wholeMessage } from './message-reader.ts';
 
@@ -64,13 +64,13 @@ class Answer implements AnswerReceiver {
       if (!ends) return taker.ended(new RpcError(StatusCode.INTERNAL, 'grpc: received trailers without END_STREAM'));
       return this.#endWith(fields);
     }
-    const status = valueOf(fields, ':status') ?? '';
+    const status = findHeaderValue(fields, ':status') ?? '';
     // An informational (1xx) response. The real headers are still to come.
     if (status.startsWith('1') && !ends) return;
     this.#httpStatus = status;
     if (ends) return taker.ended(statusOfTrailers(fields, status));
     if (status !== '200') return taker.ended(withoutStatus(status));
-    const encoding = valueOf(fields, 'grpc-encoding') ?? 'identity';
+    const encoding = findHeaderValue(fields, 'grpc-encoding') ?? 'identity';
     if (isEncoding(encoding)) {
       this.#encoding = encoding;
       return;
@@ -147,5 +147,5 @@ function errorOf(ending: Ending): RpcError {
  * address.
  */
 export function textOfLoss(error: Error): string {
-  return error instanceof AggregateError ? error.errors.map(messageOf).join(', ') : error.message;
+  return error instanceof AggregateError ? error.errors.map(errorMessageOf).join(', ') : error.message;
 }

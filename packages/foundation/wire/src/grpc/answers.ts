@@ -2,7 +2,7 @@
 import { encodeHeaderBlock } from '../http2/header-writer.ts';
 import type { Trailers } from '../rpc/status.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 
 type Field = readonly [name: string, value: string];
 
@@ -33,7 +33,7 @@ export function httpRejection(httpStatus: number, error: RpcError): Buffer {
 
 /** Returns the status for an error of a handler; anything but an RpcError is INTERNAL. */
 export function toRpcError(error: unknown): RpcError {
-  return error instanceof RpcError ? error : new RpcError(StatusCode.INTERNAL, messageOf(error), { cause: error });
+  return error instanceof RpcError ? error : new RpcError(StatusCode.INTERNAL, errorMessageOf(error), { cause: error });
 }
 
 function statusFields({ status, message }: RpcError): readonly Field[] {

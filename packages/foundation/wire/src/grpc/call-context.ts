@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream';
 import { type ClientCertificate, isTlsSocket, shownCertificate } from '../sockets/tls-socket.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import type { CallContext } from '../rpc/service.ts';
-import { type Route, metadataOf } from './route.ts';
+import { type Route, readMetadataValue } from './route.ts';
 
 const noBytes = new Uint8Array(0);
 /**
@@ -47,7 +47,7 @@ export class ServerCallContext implements CallContext {
   }
 
   metadata(key: string): string | undefined {
-    return metadataOf(this.#route, key);
+    return readMetadataValue(this.#route, key);
   }
 
   abort(): void {

@@ -5,7 +5,7 @@
  */
 import net from 'node:net';
 import type { Duplex } from 'node:stream';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { ClientConnection, type OpenRequest } from '../http2/client-connection.ts';
 import { defaultLimits } from '../http2/limits.ts';
 import type { BidiMethod } from '../rpc/service.ts';
@@ -147,7 +147,7 @@ class StreamCaller<ReqIn, Res> implements ClientStream<ReqIn>, AnswerTaker {
   ended(error: unknown): void {
     if (this.#over) return;
     this.close();
-    this.#options.onEnd(error === undefined || error instanceof Error ? error : new Error(messageOf(error)));
+    this.#options.onEnd(error === undefined || error instanceof Error ? error : new Error(errorMessageOf(error)));
   }
 
   onWritable(): void {

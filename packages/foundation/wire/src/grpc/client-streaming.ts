@@ -2,7 +2,7 @@
  * A call with a stream of responses, at its client, for callers that iterate. Responses are read only as fast as they are taken:
  * what waits is bounded by the window of the stream.
  */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { ErrorCode } from '../http2/protocol.ts';
 import { RpcError } from '../rpc/status.ts';
 import type { AnswerTaker } from './answer.ts';
@@ -87,7 +87,7 @@ class StreamingCall implements WaitingCall, AnswerTaker {
     if (error !== undefined) this.#stream?.reset(ErrorCode.CANCEL);
     this.#stopRequests();
     this.#onWritable();
-    this.responses.end(error === undefined || error instanceof Error ? error : new Error(messageOf(error)));
+    this.responses.end(error === undefined || error instanceof Error ? error : new Error(errorMessageOf(error)));
   }
 
   /** The caller no longer wants the answer. */

@@ -1,7 +1,7 @@
 /** Decompresses received messages, within limits. Flotilla itself sends no compressed messages. */
 import type { Duplex } from 'node:stream';
 import { gunzipSync, inflateSync } from 'node:zlib';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { RpcError, StatusCode } from '../rpc/status.ts';
 import { RateLimit } from '../http2/limits.ts';
 import { largestMessageBytes } from '../rpc/message-size.ts';
@@ -50,7 +50,7 @@ export function decompress(bytes: Buffer, { encoding, maxBytes, socket }: Decomp
   } catch (error) {
     // A message can fail at its very end, after all the work.
     budget.take(Math.min(maxBytes, highestRatio * bytes.length));
-    if (codeOf(error) === 'ERR_BUFFER_TOO_LARGE') {
+    if (errorCodeOf(error) === 'ERR_BUFFER_TOO_LARGE') {
       const text = `grpc: received message after decompression larger than max ${maxBytes}`;
       throw new RpcError(StatusCode.RESOURCE_EXHAUSTED, text, { cause: error });
     }

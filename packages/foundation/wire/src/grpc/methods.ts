@@ -1,5 +1,5 @@
 /** The methods that are mounted on a server, by path. */
-import { pushFormOf } from '../rpc/push-form.ts';
+import { toPushHandler } from '../rpc/push-form.ts';
 import type { CallObserver, RpcServerOptions } from '../rpc/server.ts';
 import {
   type Handlers,
@@ -51,7 +51,7 @@ export class MethodTable {
   #mounted(method: Method, handler: Function | Pushed<unknown, unknown>): MountedMethod {
     const observer = this.#observe?.(method);
     const { kind } = method;
-    if (kind !== 'unary') return { method, observer, kind, handler: pushFormOf(handler as PushHandlerSource) };
+    if (kind !== 'unary') return { method, observer, kind, handler: toPushHandler(handler as PushHandlerSource) };
     return { method, observer, kind, handler: handler as UnaryHandler<unknown, unknown> };
   }
 
@@ -65,7 +65,7 @@ export class MethodTable {
   }
 }
 
-type PushHandlerSource = Parameters<typeof pushFormOf>[0];
+type PushHandlerSource = Parameters<typeof toPushHandler>[0];
 
 function serviceOf(path: string): string {
   return path.slice(1, Math.max(1, path.lastIndexOf('/')));

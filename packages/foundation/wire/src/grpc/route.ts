@@ -59,7 +59,7 @@ export function readRoute(head: RequestHead, methods: MethodTable): Route {
 }
 
 /** The first value of a metadata key, bytes as UTF-8 text. */
-export function metadataOf({ fields }: Route, key: string): string | undefined {
+export function readMetadataValue({ fields }: Route, key: string): string | undefined {
   const value = valueOf(fields, key);
   return value !== undefined && key.endsWith('-bin') ? Buffer.from(value, 'base64').toString() : value;
 }

@@ -5,7 +5,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
-import { OperatingError, type OptionTable, type OptionValues, messageOf } from '@flotilla/base';
+import { OperatingError, type OptionTable, type OptionValues, errorMessageOf } from '@flotilla/base';
 import { type DistinctHeaders, headerExtra } from './header-extra.ts';
 
 /** Settings for authenticating proxies, which pass the user in request headers. Header names are in lower case. */
@@ -100,7 +100,7 @@ function certificatesOf(pem: string, flag: string): readonly X509Certificate[] {
     if (blocks.length === 0) throw new Error('no certificate in the file');
     return blocks.map((block) => new X509Certificate(block));
   } catch (error) {
-    throw new OperatingError('INVALID_OPTIONS', `--${flag}: ${messageOf(error)}`, { cause: error });
+    throw new OperatingError('INVALID_OPTIONS', `--${flag}: ${errorMessageOf(error)}`, { cause: error });
   }
 }
 

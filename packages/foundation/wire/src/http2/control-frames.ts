@@ -74,7 +74,7 @@ export function takeWindowUpdate({ streamId }: FrameHeader, bytes: Buffer, start
 }
 
 /** The padding of a padded DATA frame `bytes[start, end)`, without the byte that tells it. */
-export function paddingOf(bytes: Buffer, start: number, end: number): number {
+export function readPaddingLength(bytes: Buffer, start: number, end: number): number {
   if (end === start) throw frameSizeError('padded DATA');
   const padding = bytes[start] ?? 0;
   if (padding >= end - start) throw protocolError('padding exceeds the frame payload');

@@ -2,7 +2,7 @@
  * The rules for arriving frames that are the same for a client and a server: their order, the connection's window, pings, and the signs
  * of life of the peer. A broken rule throws a ConnectionError. The frames of streams mean different things to the two sides, and are not here.
  */
-import { paddingOf, takePing, writeSettings } from './control-frames.ts';
+import { readPaddingLength, takePing, writeSettings } from './control-frames.ts';
 import type { FrameHeader } from './frame-reader.ts';
 import { HeaderAssembly } from './header-assembly.ts';
 import { KeepAlive, type KeepAliveOptions } from './keep-alive.ts';
@@ -77,7 +77,7 @@ export class Inbound {
 
   /** Counts the padded DATA frame `bytes[start, end)`. @returns the length of its padding */
   paddedData(bytes: Buffer, start: number, end: number): number {
-    const padding = paddingOf(bytes, start, end);
+    const padding = readPaddingLength(bytes, start, end);
     this.#window.arrived(end - start);
     return padding;
   }

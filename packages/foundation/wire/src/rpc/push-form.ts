@@ -20,7 +20,7 @@ type IterableHandler = (
 ) => AsyncIterable<unknown>;
 
 /** Adapts any streaming handler to the push form. */
-export function pushFormOf(handler: StreamHandler): PushHandler<unknown, unknown> {
+export function toPushHandler(handler: StreamHandler): PushHandler<unknown, unknown> {
   if (handler instanceof Pushed) return handler.handler as PushHandler<unknown, unknown>;
   const iterate = handler as IterableHandler;
   return async (input, sink, context) => {

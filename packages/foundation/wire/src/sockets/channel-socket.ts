@@ -33,9 +33,9 @@ export type SocketAddress = { readonly host: string; readonly port: number } | {
  * @param target `host:port`, or `unix:PATH`
  */
 export function connectorTo(target: string, tls: ChannelTls | ChannelContext | undefined): () => Socket {
-  const address = socketAddressOf(target);
+  const address = parseSocketAddress(target);
   if (!tls) return () => connectPlain({ ...address, noDelay: true });
-  const options = { ...address, ...tlsOptionsOf(address, tls) };
+  const options = { ...address, ...channelTlsOptions(address, tls) };
   return () => {
     const socket = connectTls(options);
     return socket.once('secureConnect', () => socket.setNoDelay(true));
@@ -43,7 +43,7 @@ export function connectorTo(target: string, tls: ChannelTls | ChannelContext | u
 }
 
 /** The options of `tls.connect` for a channel to `address`, without the address itself. */
-export function tlsOptionsOf(address: SocketAddress, tls: ChannelTls | ChannelContext): ConnectionOptions {
+export function channelTlsOptions(address: SocketAddress, tls: ChannelTls | ChannelContext): ConnectionOptions {
   const { context, check, serverName, verifies } = 'context' in tls ? ofContext(tls) : ofMaterial(tls);
   const host = serverName ?? ('host' in address ? address.host : 'localhost');
   return {
@@ -76,7 +76,7 @@ function bytes(pem: string | Uint8Array | undefined): Buffer | undefined {
   return pem === undefined ? undefined : Buffer.from(pem);
 }
 
-export function socketAddressOf(target: string): SocketAddress {
+export function parseSocketAddress(target: string): SocketAddress {
   if (target.startsWith('unix:')) return { path: target.slice('unix:'.length).replace(/^\/\/(?=\/)/, '') };
   const at = target.lastIndexOf(':');
   const host = target.slice(0, at);

@@ -20,12 +20,12 @@ const known = new WeakMap<TLSSocket, ClientCertificate | undefined>();
  * The subject of the client's certificate, whether or not it was verified (`socket.authorized`). Cached per connection.
  */
 export function shownCertificate(socket: TLSSocket): ClientCertificate | undefined {
-  if (!known.has(socket)) known.set(socket, clientCertificateOf(socket.getPeerCertificate()));
+  if (!known.has(socket)) known.set(socket, readClientCertificate(socket.getPeerCertificate()));
   return known.get(socket);
 }
 
 /** The names in the subject of a peer certificate, as Node reports it; undefined when there is none. */
-export function clientCertificateOf(
+export function readClientCertificate(
   certificate: ReturnType<TLSSocket['getPeerCertificate']>,
 ): ClientCertificate | undefined {
   // Node returns an empty object if the client sent no certificate.

@@ -189,7 +189,7 @@ export interface Answer {
   readonly reset: number | undefined;
 }
 
-export function answerOf(frames: readonly Frame[]): Answer {
+export function framesToAnswer(frames: readonly Frame[]): Answer {
   const ofType = (type: number): readonly Frame[] => frames.filter((each) => each.type === type);
   const fields = Object.assign({}, ...ofType(FrameType.HEADERS).map(({ payload }) => readBlock(payload))) as Fields;
   return {

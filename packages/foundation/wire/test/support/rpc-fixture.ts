@@ -72,7 +72,7 @@ export async function serve(
 }
 
 /** Returns the status of a failed call, or the call's other outcome. */
-export async function statusOf(call: Promise<unknown>): Promise<unknown> {
+export async function awaitCallStatus(call: Promise<unknown>): Promise<unknown> {
   try {
     return await call;
   } catch (error) {

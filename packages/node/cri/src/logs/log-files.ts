@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync, rmSync, watch } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 
 export interface LogLimits {
   /** The size in bytes at which a log file is rotated. */
@@ -57,7 +57,7 @@ export function watchDirectory(directory: string, changed: (file: string | null)
     return { works: true, close: () => watcher.close() };
   } catch (error) {
     // The system's limit of watches (ENOSPC, EMFILE), or a directory that is already gone.
-    if (codeOf(error) === undefined) throw error;
+    if (errorCodeOf(error) === undefined) throw error;
     return noWatch;
   }
 }

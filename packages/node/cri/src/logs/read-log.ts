@@ -4,7 +4,7 @@
  */
 import { type FileHandle, open, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
-import { type Clock, codeOf } from '@flotilla/base';
+import { type Clock, errorCodeOf } from '@flotilla/base';
 import { type LogEntry, type LogStream, parseEntry } from './cri-log.ts';
 import { closedLogFiles, watchDirectory } from './log-files.ts';
 
@@ -185,7 +185,7 @@ async function isReplaced(path: string, current: FileHandle | undefined): Promis
     const { ino } = await stat(path);
     return current === undefined || (await current.stat()).ino !== ino;
   } catch (error) {
-    if (codeOf(error) !== 'ENOENT') throw error;
+    if (errorCodeOf(error) !== 'ENOENT') throw error;
     return false;
   }
 }
@@ -198,7 +198,7 @@ async function openIfThere(path: string): Promise<FileHandle | undefined> {
   try {
     return await open(path, 'r');
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (errorCodeOf(error) === 'ENOENT') return undefined;
     throw error;
   }
 }

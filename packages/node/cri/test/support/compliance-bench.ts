@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
-import { codeOf, type DialTarget } from '@flotilla/base';
+import { errorCodeOf, type DialTarget } from '@flotilla/base';
 import type { ContainerConfig, ContainerState, NodeRuntime, PodSandboxConfig, RuntimeService } from '@flotilla/cri';
 
 export interface ComplianceOptions {
@@ -121,7 +121,7 @@ export function greeting(node: NodeRuntime, target: DialTarget): Promise<string>
     try {
       return (await text(await node.dial(target))).trim();
     } catch (error) {
-      if (codeOf(error) === 'ECONNREFUSED') return false;
+      if (errorCodeOf(error) === 'ECONNREFUSED') return false;
       throw error;
     }
   });

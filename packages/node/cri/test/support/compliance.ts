@@ -6,7 +6,7 @@ import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
 import { readFile, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import type { ContainerConfig, ContainerEventResponse, RuntimeService } from '@flotilla/cri';
 import {
   type Bench,
@@ -136,7 +136,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     });
     await rejects(
       bench.runtime.startContainer({ container_id: id }),
-      (error) => codeOf(error) === 'CONTAINER_START_FAILED',
+      (error) => errorCodeOf(error) === 'CONTAINER_START_FAILED',
     );
     const { status } = await bench.runtime.containerStatus({ container_id: id });
     equal(status.state, 'CONTAINER_EXITED');
@@ -153,7 +153,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal(Buffer.from(result.stderr).toString(), 'oops\n');
     equal(result.exit_code, 4);
     const endless = { container_id: id, cmd: options.shell('sleep 3600'), timeout: 0.1 };
-    await rejects(bench.runtime.execSync(endless), (error) => codeOf(error) === 'EXEC_TIMEOUT');
+    await rejects(bench.runtime.execSync(endless), (error) => errorCodeOf(error) === 'EXEC_TIMEOUT');
   });
 
   test('a command has its streams or a terminal, for as long as somebody is there', async (bench) => {
@@ -251,7 +251,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal((await text(within)).trimEnd(), 'hello');
     within.destroy();
     await bench.runtime.stopContainer({ container_id: id, timeout: 0 });
-    await rejects(bench.opened.node.dial(target), (error) => codeOf(error) === 'ECONNREFUSED');
+    await rejects(bench.opened.node.dial(target), (error) => errorCodeOf(error) === 'ECONNREFUSED');
   });
 
   test('what a container uses is counted while it runs', async (bench) => {
@@ -329,7 +329,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal(await bench.stateOf(id), 'CONTAINER_EXITED');
     const { status } = await bench.runtime.podSandboxStatus({ pod_sandbox_id: sandboxId });
     equal(status.state, 'SANDBOX_NOTREADY');
-    await rejects(bench.create(sandboxId, 'true'), (error) => codeOf(error) === 'SANDBOX_NOT_READY');
+    await rejects(bench.create(sandboxId, 'true'), (error) => errorCodeOf(error) === 'SANDBOX_NOT_READY');
   });
 
   test('removing a sandbox removes all of it; stop and remove may be repeated', async (bench) => {
@@ -340,9 +340,12 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await runtime.removePodSandbox({ pod_sandbox_id: sandboxId });
     deepEqual((await runtime.listPodSandbox({})).items, []);
     deepEqual((await runtime.listContainers({})).containers, []);
-    await rejects(runtime.containerStatus({ container_id: id }), (error) => codeOf(error) === 'CONTAINER_NOT_FOUND');
+    await rejects(
+      runtime.containerStatus({ container_id: id }),
+      (error) => errorCodeOf(error) === 'CONTAINER_NOT_FOUND',
+    );
     const request = { pod_sandbox_id: sandboxId };
-    await rejects(runtime.podSandboxStatus(request), (error) => codeOf(error) === 'SANDBOX_NOT_FOUND');
+    await rejects(runtime.podSandboxStatus(request), (error) => errorCodeOf(error) === 'SANDBOX_NOT_FOUND');
     await runtime.stopContainer({ container_id: id, timeout: 1 });
     await runtime.removeContainer({ container_id: id });
     await runtime.stopPodSandbox(request);

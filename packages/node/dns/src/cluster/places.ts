@@ -11,7 +11,7 @@ export interface Place {
   readonly hostname: string;
 }
 
-export function endpointsOf(slices: readonly EndpointSlice[]): readonly Place[] {
+export function listEndpointPlaces(slices: readonly EndpointSlice[]): readonly Place[] {
   return slices
     .filter(({ addressType }) => addressType !== 'FQDN')
     .flatMap(({ endpoints }) =>
@@ -32,7 +32,7 @@ export function endpointsAt(
     const { namespace = '', labels = {} } = slice.metadata;
     const service = records.service(namespace, labels['kubernetes.io/service-name'] ?? '');
     if (service?.spec.clusterIP !== 'None') return [];
-    const place = endpointsOf([slice]).find(({ address }) => address === wanted);
+    const place = listEndpointPlaces([slice]).find(({ address }) => address === wanted);
     return place ? [{ service, hostname: place.hostname }] : [];
   });
   return [...new Map(found.map((one) => [`${one.service.metadata.uid} ${one.hostname}`, one])).values()];

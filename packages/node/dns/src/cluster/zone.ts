@@ -13,7 +13,7 @@ import { isIP } from 'node:net';
 import type { EndpointSlice, Service } from '@flotilla/api';
 import { memoizedWeakly } from '@flotilla/base';
 import type { Answer } from 'dns-packet';
-import { type Place, addressFromDashes, addressFromReverse, endpointsAt, endpointsOf } from './places.ts';
+import { type Place, addressFromDashes, addressFromReverse, endpointsAt, listEndpointPlaces } from './places.ts';
 import type { ClusterRecords } from './records.ts';
 
 export interface NameQuestion {
@@ -160,7 +160,7 @@ function serviceNames(suffix: string, records: ClusterRecords) {
       if (number === undefined) return [];
       const targets =
         'addressType' in object
-          ? endpointsOf([object]).map(({ address, hostname }) => ({
+          ? listEndpointPlaces([object]).map(({ address, hostname }) => ({
               address,
               target: `${hostname}.${nameOf(service)}`,
             }))
@@ -197,7 +197,7 @@ function serviceNames(suffix: string, records: ClusterRecords) {
   }
 
   function placesOf({ metadata }: Service): readonly Place[] {
-    return endpointsOf(records.slicesOf(metadata.namespace ?? '', metadata.name));
+    return listEndpointPlaces(records.slicesOf(metadata.namespace ?? '', metadata.name));
   }
 
   function nameOf({ metadata }: Service): string {

@@ -2,7 +2,7 @@
 import { type Socket as DatagramSocket, type SocketOptions, createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { type Server, type Socket, createServer } from 'node:net';
-import { type EndStep, type Logger, codeOf, limitConnections, messageOf } from '@flotilla/base';
+import { type EndStep, type Logger, errorCodeOf, limitConnections, errorMessageOf } from '@flotilla/base';
 import { type Client, readMessages, withLength } from '../protocol/transports.ts';
 import type { Responder } from './responder.ts';
 
@@ -39,7 +39,7 @@ export function serve(
   { responder, logger }: Pick<ListenOptions, 'responder' | 'logger'>,
 ): EndStep {
   /** An unexpected form of a question must not end the server. */
-  const fail = (error: unknown): void => logger.warn('failed to answer a query', { reason: messageOf(error) });
+  const fail = (error: unknown): void => logger.warn('failed to answer a query', { reason: errorMessageOf(error) });
   const answer = (message: Buffer, client: Client, send: (reply: Buffer | undefined) => void): void => {
     try {
       const reply = responder.respond(message, client);
@@ -50,7 +50,7 @@ export function serve(
       fail(error);
     }
   };
-  datagrams.on('error', (error) => logger.warn('UDP socket error', { reason: messageOf(error) }));
+  datagrams.on('error', (error) => logger.warn('UDP socket error', { reason: errorMessageOf(error) }));
   let closed = false;
   datagrams.on('message', (message, from) => {
     // A raw socket can send from port 0. Node throws when it is told to answer there.
@@ -102,7 +102,7 @@ async function takePort(wanted: number, address: string): Promise<Sockets> {
     return { server, datagrams: await bindUdp(port, address) };
   } catch (error) {
     await closeServer(server);
-    if (wanted === 0 && codeOf(error) === 'EADDRINUSE') return takePort(wanted, address);
+    if (wanted === 0 && errorCodeOf(error) === 'EADDRINUSE') return takePort(wanted, address);
     throw error;
   }
 }

@@ -19,9 +19,9 @@ import {
   type Dial,
   type DialTarget,
   type Logger,
-  codeOf,
+  errorCodeOf,
   joinSockets,
-  messageOf,
+  errorMessageOf,
   limitInterimResponses,
 } from '@flotilla/base';
 import { requestTarget } from '../routes/request-target.ts';
@@ -83,9 +83,12 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       });
       upstream.once('response', (answer) => resolve({ type: 'answered', answer }));
       upstream.on('error', (error) => {
-        logger.debug('backend pod did not respond', { pod: `${target.host}:${target.port}`, reason: messageOf(error) });
+        logger.debug('backend pod did not respond', {
+          pod: `${target.host}:${target.port}`,
+          reason: errorMessageOf(error),
+        });
         const isOutdated = upstream.reusedSocket && mayRepeat(request);
-        if (!isOutdated && codeOf(error)?.startsWith('HPE_'))
+        if (!isOutdated && errorCodeOf(error)?.startsWith('HPE_'))
           return resolve({ type: 'malformed', reason: error.message });
         resolve({ type: 'failed', isFinal: isGiven && !isOutdated });
       });
@@ -116,7 +119,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       request.on('error', () => response.destroy());
       // Node throws for what it cannot write, such as a status or a path of the other version of HTTP.
       serve(request, response).catch((error: unknown) => {
-        logger.debug('failed to proxy a request', { reason: messageOf(error) });
+        logger.debug('failed to proxy a request', { reason: errorMessageOf(error) });
         breakOff(response);
       });
     },
@@ -129,7 +132,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
         else endWith(socket, '404 Not Found');
       } catch (error) {
         // An old Node reads paths that it refuses to write, such as one with a tab.
-        logger.debug('failed to proxy a request', { reason: messageOf(error) });
+        logger.debug('failed to proxy a request', { reason: errorMessageOf(error) });
         endWith(socket, '400 Bad Request');
       }
       return true;

@@ -8,8 +8,8 @@ import type { SecureContext } from 'node:tls';
 import {
   type Clock,
   type EndStep,
-  clientOf,
-  codeOf,
+  clientKeyForAddress,
+  errorCodeOf,
   connectionBudget,
   endAfter,
   endAll,
@@ -101,7 +101,7 @@ export async function listen({
 
 /** Each HTTP/2 stream costs a connection to a backend. */
 function limitStreams(session: ServerHttp2Session): void {
-  const client = `ingress ${clientOf(session.socket.remoteAddress)}`;
+  const client = `ingress ${clientKeyForAddress(session.socket.remoteAddress)}`;
   session.on('stream', (stream) => {
     const lease = connectionBudget().admit({ client, descriptors: 1, evict: () => stream.destroy() });
     stream.once('close', () => lease.release());
@@ -138,7 +138,7 @@ async function bind(server: Server, { address, port }: Place): Promise<number> {
   try {
     return await attempt(port);
   } catch (error) {
-    if (codeOf(error) !== 'EACCES') throw error;
+    if (errorCodeOf(error) !== 'EACCES') throw error;
     return await attempt(port + substituteOffset);
   }
 }

@@ -20,7 +20,7 @@ function aliasesOf({ metadata }: IngressClass): readonly string[] {
 }
 
 /** Undefined if the Ingress's class does not exist, or if it names none and there is no default. */
-export function classOf(ingress: Ingress, classes: readonly IngressClass[]): IngressClass | undefined {
+export function findIngressClass(ingress: Ingress, classes: readonly IngressClass[]): IngressClass | undefined {
   const name = classNameOf(ingress);
   if (name === undefined) {
     const defaults = classes.filter(({ metadata }) => metadata.annotations?.[defaultAnnotation] === 'true');
@@ -31,12 +31,12 @@ export function classOf(ingress: Ingress, classes: readonly IngressClass[]): Ing
 }
 
 export function ownIngresses(ingresses: readonly Ingress[], classes: readonly IngressClass[]): readonly Ingress[] {
-  return ingresses.filter((ingress) => classOf(ingress, classes)?.spec.controller === controllerName);
+  return ingresses.filter((ingress) => findIngressClass(ingress, classes)?.spec.controller === controllerName);
 }
 
 /** Tells the user what to do about an Ingress that is not ours and has no address. */
 export function unservedMessage(ingress: Ingress, classes: readonly IngressClass[]): string {
-  const [name, found, own] = [classNameOf(ingress), classOf(ingress, classes), classes.find(isOwnClass)];
+  const [name, found, own] = [classNameOf(ingress), findIngressClass(ingress, classes), classes.find(isOwnClass)];
   if (found)
     return `Controller ${found.spec.controller} of IngressClass "${found.metadata.name}" has not published an address: check that it runs`;
   if (name === undefined) return 'There is no default IngressClass: set spec.ingressClassName';

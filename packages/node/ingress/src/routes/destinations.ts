@@ -17,7 +17,11 @@ export interface Destinations {
   readonly areEndpoints: boolean;
 }
 
-export function destinationsOf({ namespace, backend }: Backend, lookup: ServiceLookup, turn: number): Destinations {
+export function resolveDestinations(
+  { namespace, backend }: Backend,
+  lookup: ServiceLookup,
+  turn: number,
+): Destinations {
   const { name = '', port: wanted = {} } = backend.service ?? {};
   const service = lookup.service(namespace, name);
   const port = service?.spec.ports?.find((one) =>

@@ -114,7 +114,7 @@ export interface Conflict {
 }
 
 /** The Ingresses that lose a route in `routeTable`. */
-export function conflictsOf(ingresses: readonly Ingress[], owners: HostOwners): ReadonlyMap<Ingress, Conflict> {
+export function findRouteConflicts(ingresses: readonly Ingress[], owners: HostOwners): ReadonlyMap<Ingress, Conflict> {
   const winners = new Map<string, Backend>();
   const conflicts = new Map<Ingress, Conflict>();
   for (const ingress of [...ingresses].sort(byAge)) {

@@ -1,7 +1,7 @@
 /** The certificates of Ingresses, from Secrets, by the name that a client asks for. */
 import { type SecureContext, createSecureContext } from 'node:tls';
 import type { Ingress, Secret } from '@flotilla/api';
-import { type Logger, messageOf } from '@flotilla/base';
+import { type Logger, errorMessageOf } from '@flotilla/base';
 import { byAge, wildcardFor } from '../hosts/claims.ts';
 
 export interface CertificateInput {
@@ -14,7 +14,7 @@ export interface CertificateInput {
 export type Certificates = ReadonlyMap<string, ReadonlyMap<string, SecureContext>>;
 
 /** If two Ingresses have a certificate for the same host, that of the older one is shown. */
-export function certificatesOf({ ingresses, secret, logger }: CertificateInput): Certificates {
+export function collectCertificates({ ingresses, secret, logger }: CertificateInput): Certificates {
   const found = new Map<string, Map<string, SecureContext>>();
   for (const { metadata, spec } of [...ingresses].sort(byAge)) {
     const { namespace = '' } = metadata;
@@ -44,7 +44,7 @@ function contextOf(secret: Secret, logger: Logger): SecureContext | undefined {
   try {
     return createSecureContext({ cert, key });
   } catch (error) {
-    logger.warn('invalid TLS certificate', { secret: secret.metadata.name, reason: messageOf(error) });
+    logger.warn('invalid TLS certificate', { secret: secret.metadata.name, reason: errorMessageOf(error) });
     return undefined;
   }
 }

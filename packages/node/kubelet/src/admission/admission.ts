@@ -8,7 +8,7 @@ import {
   podResources,
   requiredNodeMatcher,
   fitRejection,
-  shortageOf,
+  findResourceShortage,
   tolerates,
   type Node,
   type Pod,
@@ -19,7 +19,7 @@ import { isNotFound, type ApiClient } from '@flotilla/api-client';
 import { nodeOperatingSystem } from '@flotilla/linux';
 import type { Capacity } from '../node/allocatable.ts';
 import type { NodeDescription } from '../node/node-description.ts';
-import { identityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 import { isStatic } from '../pod/pod-source.ts';
 import { sharedLimits } from '../pod/pod-limits.ts';
 import type { PodFailure } from '../pod/pod-events.ts';
@@ -48,9 +48,9 @@ export function createPodAdmission(options: PodAdmissionOptions): PodAdmission {
   /** Keyed by UID. A pod holds its resources from admission on, even before its status has a start time. */
   let admitted: ReadonlySet<string> = new Set();
   const holdsResources = (pod: Pod): boolean =>
-    (wasAdmitted(pod) || admitted.has(identityOf(pod).uid)) && !isFinished(pod);
+    (wasAdmitted(pod) || admitted.has(podIdentityOf(pod).uid)) && !isFinished(pod);
   const othersOf = (pod: Pod): readonly Pod[] =>
-    options.pods().filter((one) => identityOf(one).uid !== identityOf(pod).uid && holdsResources(one));
+    options.pods().filter((one) => podIdentityOf(one).uid !== podIdentityOf(pod).uid && holdsResources(one));
 
   return {
     async admit(pod, signal) {
@@ -64,7 +64,7 @@ export function createPodAdmission(options: PodAdmissionOptions): PodAdmission {
       const rejection =
         options.pressureRejectionOf(pod) ?? mismatch ?? fitRejectionOf({ pod, others, allocatable: available });
       const holders = rejection || isStatic(pod) ? others : [...others, pod];
-      admitted = new Set(holders.map((one) => identityOf(one).uid));
+      admitted = new Set(holders.map((one) => podIdentityOf(one).uid));
       return rejection;
     },
     admitResize: (pod) => resizeRejectionOf({ pod, others: othersOf(pod), allocatable }),
@@ -148,6 +148,6 @@ function resizeRejectionOf(question: FitCheck): PodFailure | undefined {
   const [shared] = sharedLimits(question.pod);
   if (shared !== undefined)
     return { reason: 'Infeasible', message: `Containers can't share the pod's limit of ${shared}` };
-  const shortage = shortageOf('cpu', question) ?? shortageOf('memory', question);
+  const shortage = findResourceShortage('cpu', question) ?? findResourceShortage('memory', question);
   return shortage && { reason: shortage.isTooLarge ? 'Infeasible' : 'Deferred', message: shortage.rejection.message };
 }

@@ -7,11 +7,11 @@ import { existsSync } from 'node:fs';
 import {
   type ApiClientOptions,
   createApiClient,
-  kubeconfigOf,
+  buildKubeconfig,
   loadKubeconfig,
   type KubeconfigOptions,
 } from '@flotilla/api-client';
-import { OperatingError, messageOf, systemClock, systemRandomness, type Logger } from '@flotilla/base';
+import { OperatingError, errorMessageOf, systemClock, systemRandomness, type Logger } from '@flotilla/base';
 import { writeJson } from '@flotilla/linux';
 import type { NodeCertificate } from './node-certificate.ts';
 import { getCertificate } from './renewal.ts';
@@ -43,7 +43,7 @@ export async function joinCluster(options: JoinOptions): Promise<KubeconfigOptio
   } finally {
     client.close();
   }
-  const content = kubeconfigOf({
+  const content = buildKubeconfig({
     clusterName: 'default',
     server,
     authority: String(tls.ca),
@@ -64,7 +64,7 @@ async function goodCredential(kubeconfig: string, logger: Logger): Promise<Kubec
     if (cert === undefined || Date.parse(new X509Certificate(cert).validTo) > Date.now()) return known;
     logger.warn('the client certificate has expired; bootstrapping again', { kubeconfig });
   } catch (error) {
-    logger.warn('the kubeconfig is unusable; bootstrapping again', { kubeconfig, reason: messageOf(error) });
+    logger.warn('the kubeconfig is unusable; bootstrapping again', { kubeconfig, reason: errorMessageOf(error) });
   }
   return undefined;
 }

@@ -1,7 +1,7 @@
 /** A certificate with its key in one file, as Kubernetes' kubelet keeps them: `kubelet-client-current.pem`. */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { codeOf, writeFileAtomically } from '@flotilla/base';
+import { errorCodeOf, writeFileAtomically } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 
 export function writePair(file: string, { certificate, key }: KeyPair): void {
@@ -15,7 +15,7 @@ export function readPair(file: string): KeyPair | undefined {
     const text = readFileSync(file, 'utf8');
     return { certificate: text, key: text };
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (errorCodeOf(error) === 'ENOENT') return undefined;
     throw error;
   }
 }

@@ -1,7 +1,7 @@
 /** The metrics of a certificate that the kubelet rotates. */
 import { X509Certificate } from 'node:crypto';
 import type { Clock } from '@flotilla/base';
-import { type Metrics, gaugeOf } from '@flotilla/base/metrics';
+import { type Metrics, buildGauge } from '@flotilla/base/metrics';
 import type { RenewalOptions } from './renewal.ts';
 
 export type Renewal = Pick<RenewalOptions, 'certificate' | 'kept' | 'onRenewed' | 'onFailed'>;
@@ -24,7 +24,7 @@ export function withRenewalMetrics(renewal: Renewal, { use, metrics, clock }: Re
     const untilMs = current === undefined ? Infinity : Date.parse(new X509Certificate(current).validTo);
     const help = 'Seconds until the certificate expires; +Inf while there is none';
     return [
-      gaugeOf(`kubelet_certificate_manager_${use}_ttl_seconds`, help, Math.trunc((untilMs - clock.wallMs()) / 1000)),
+      buildGauge(`kubelet_certificate_manager_${use}_ttl_seconds`, help, Math.trunc((untilMs - clock.wallMs()) / 1000)),
     ];
   });
   return {

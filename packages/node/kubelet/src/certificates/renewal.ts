@@ -5,7 +5,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import type { ApiClient } from '@flotilla/api-client';
-import { createBackoff, messageOf, sleep, type Clock, type Logger, type Randomness } from '@flotilla/base';
+import { createBackoff, errorMessageOf, sleep, type Clock, type Logger, type Randomness } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 import type { NodeCertificate } from './node-certificate.ts';
 import { writePair } from './pair-file.ts';
@@ -56,7 +56,7 @@ export async function getCertificate(
     } catch (error) {
       if (signal.aborted) return undefined;
       onFailed?.();
-      logger.warn('failed to obtain a certificate', { signer, reason: messageOf(error) });
+      logger.warn('failed to obtain a certificate', { signer, reason: errorMessageOf(error) });
       await sleep(clock, backoff.nextMs(), signal);
     }
   }

@@ -1,7 +1,7 @@
 /** Starts the sandbox and the containers of a pod: image pull, CRI calls, postStart hook, and an event for each step. */
 import { missingImageVolumes, runtimeClasses, type Container, type Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { codeOf, messageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import { unmountedImageVolumes } from '../pod/docker-annotations.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
@@ -41,7 +41,7 @@ export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
       const { status } = await runtime.podSandboxStatus({ pod_sandbox_id: id });
       return sandboxView(status);
     } catch (error) {
-      const message = `Failed to create pod sandbox: ${messageOf(error)}`;
+      const message = `Failed to create pod sandbox: ${errorMessageOf(error)}`;
       recordEvent(pod, { type: 'Warning', reason: 'FailedCreatePodSandBox', message });
       return undefined;
     }
@@ -103,10 +103,10 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
         });
       return created.container_id;
     } catch (error) {
-      const reason = createFailures[codeOf(error) ?? ''];
+      const reason = createFailures[errorCodeOf(error) ?? ''];
       if (reason === undefined) throw error;
-      recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${messageOf(error)}` });
-      return { retry: { reason, message: messageOf(error) } };
+      recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${errorMessageOf(error)}` });
+      return { retry: { reason, message: errorMessageOf(error) } };
     }
   };
 
@@ -138,8 +138,8 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
     } catch (thrown) {
       const error = withoutSecrets(thrown, container);
       // The runtime reports the container as exited, so the restart policy decides what happens next.
-      if (codeOf(error) !== 'CONTAINER_START_FAILED') throw error;
-      recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${messageOf(error)}` });
+      if (errorCodeOf(error) !== 'CONTAINER_START_FAILED') throw error;
+      recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${errorMessageOf(error)}` });
       return 'started';
     }
     recordEvent(pod, { type: 'Normal', reason: 'Started', message: `Started container ${container.name}` });

@@ -3,7 +3,7 @@
  * period. A container that is asked to stop twice is stopped once, by the earlier deadline.
  */
 import type { Container, Pod } from '@flotilla/api';
-import { messageOf, type Clock, type Logger } from '@flotilla/base';
+import { errorMessageOf, type Clock, type Logger } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import type { RunHook } from '../probe/check.ts';
@@ -105,7 +105,7 @@ function beginStop(options: ContainerStopsOptions, request: StopRequest, signal:
       shortened.abort();
       if (!isSignaled) return;
       stopContainer(seconds).catch((error: unknown) =>
-        logger.warn('failed to shorten the grace period', { container: containerId, reason: messageOf(error) }),
+        logger.warn('failed to shorten the grace period', { container: containerId, reason: errorMessageOf(error) }),
       );
     },
   };

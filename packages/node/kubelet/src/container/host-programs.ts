@@ -7,7 +7,7 @@
  */
 import type { Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type NodeRuntime, hostImage } from '@flotilla/cri';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { readEnforcedLevel } from '../pod/pod-security.ts';
@@ -61,6 +61,6 @@ async function refusalOf(client: ApiClient, pod: Pod, signal: AbortSignal): Prom
     return `namespace "${pod.metadata.namespace}" enforces the Pod Security level "${level}"; use a real image`;
   } catch (error) {
     if (signal.aborted) throw error;
-    return `the Pod Security level of its namespace is unknown: ${messageOf(error)}`;
+    return `the Pod Security level of its namespace is unknown: ${errorMessageOf(error)}`;
   }
 }

@@ -1,7 +1,7 @@
 /** Pulls a container's image according to its pull policy, with Kubernetes' events and waiting reasons. */
 import type { Container, Pod } from '@flotilla/api';
 import type { ApiClient, EventDraft } from '@flotilla/api-client';
-import { OperatingError, codeOf, messageOf, redact, type Clock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, redact, type Clock } from '@flotilla/base';
 import type { AuthConfig, Image, ImageService, PodSandboxConfig } from '@flotilla/cri';
 import {
   type Credentials,
@@ -122,8 +122,8 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     } catch (error) {
       if (request.signal.aborted) throw error;
       const delayMs = failed ? Math.min(maxDelayMs, failed.delayMs * 2) : initialDelayMs;
-      const reason = codeOf(error) === 'IMAGE_NAME_INVALID' ? 'InvalidImageName' : 'ErrImagePull';
-      const retry = { reason, message: messageOf(error) };
+      const reason = errorCodeOf(error) === 'IMAGE_NAME_INVALID' ? 'InvalidImageName' : 'ErrImagePull';
+      const retry = { reason, message: errorMessageOf(error) };
       failures.set(key, { delayMs, failedAtMs: clock.monotonicMs(), retry });
       const message = `Failed to pull image "${image}": ${retry.message}`;
       return fail(request, retry, { type: 'Warning', reason: 'Failed', message });
@@ -139,9 +139,9 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
         shared = await sharedImages?.find(image, request.pod, request.signal);
         present = (await images?.imageStatus({ image: { image }, verbose: needsDockerSettings(request.pod) }))?.image;
       } catch (error) {
-        const reason = inspectFailures[codeOf(error) ?? ''];
+        const reason = inspectFailures[errorCodeOf(error) ?? ''];
         if (reason === undefined) throw error;
-        const message = messageOf(error);
+        const message = errorMessageOf(error);
         const event = { type: 'Warning', reason: 'InspectFailed', message } as const;
         return fail(request, { reason, message }, event);
       }
@@ -182,13 +182,13 @@ export async function ensureVolumeImages(
 /** A registry or a runtime may quote the credentials that it rejects. */
 function withoutCredentials(error: unknown, auth: AuthConfig): OperatingError {
   const { username, password, identity_token: identityToken, registry_token: registryToken } = auth;
-  const message = redact(messageOf(error), [
+  const message = redact(errorMessageOf(error), [
     password && `${username}:${password}`,
     password,
     identityToken,
     registryToken,
   ]);
-  return new OperatingError(codeOf(error) ?? 'IMAGE_PULL_FAILED', message);
+  return new OperatingError(errorCodeOf(error) ?? 'IMAGE_PULL_FAILED', message);
 }
 
 /** The keys of the two Secret types that hold a Docker config. */
@@ -243,7 +243,7 @@ async function pullWith(options: ImagePullerOptions, service: ImageService, requ
       return pulled.image_ref;
     } catch (error) {
       failure = auth ? withoutCredentials(error, auth) : error;
-      if (signal.aborted || codeOf(error) !== 'IMAGE_PULL_FAILED') break;
+      if (signal.aborted || errorCodeOf(error) !== 'IMAGE_PULL_FAILED') break;
     }
   }
   throw failure;

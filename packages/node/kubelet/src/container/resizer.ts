@@ -3,10 +3,10 @@
  * pending, and a pod condition says so. One that needs a container restart is left to the caller.
  */
 import { type Container, type Pod, type ResourceRequirements, deepEqual, quantityUnits } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { RuntimeService, StatsService } from '@flotilla/cri';
 import type { PodFailure } from '../pod/pod-events.ts';
-import { containerOf } from '../pod/pod-spec.ts';
+import { findContainer } from '../pod/pod-spec.ts';
 import { linuxResources } from './config/linux-resources.ts';
 import type { ContainerView, PodView } from '../pod/pod-view.ts';
 import type { ResizeCondition } from '../status/pod-status.ts';
@@ -51,7 +51,7 @@ export function createResizer(options: ResizerOptions): Resizer {
       resized.set(view.id, resources);
       return undefined;
     } catch (error) {
-      return messageOf(error);
+      return errorMessageOf(error);
     }
   };
 
@@ -63,7 +63,7 @@ export function createResizer(options: ResizerOptions): Resizer {
     async run(pod, view) {
       condition = undefined;
       const changes = view.containers.flatMap((one) => {
-        const container = containerOf(pod, one.name);
+        const container = findContainer(pod, one.name);
         if (one.state !== 'CONTAINER_RUNNING' || !one.createdFrom || !container) return [];
         const changed = changedResources(resourcesOf(one), container.resources);
         return changed.length > 0 ? [{ view: one, container, changed }] : [];

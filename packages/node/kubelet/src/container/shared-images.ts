@@ -1,7 +1,7 @@
 /** Looks up which digest an administrator has shared under an image's name (docs/machines.md). */
 import { type Pod, configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, messageOf, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import type { ImageServers } from '@flotilla/cri';
 import { type SharedImage, formatImageName, parseImageName, parseSharedImages, sharedImagesMap } from '@flotilla/oci';
 import { isStatic } from '../pod/pod-source.ts';
@@ -33,7 +33,7 @@ export function createSharedImages(client: ApiClient, servers: SharedImages['ser
       } catch (error) {
         // A registry may have something else under the same name.
         if (known === undefined && !isStatic(pod)) {
-          throw new OperatingError('IMAGE_PULL_FAILED', `failed to list the shared images: ${messageOf(error)}`, {
+          throw new OperatingError('IMAGE_PULL_FAILED', `failed to list the shared images: ${errorMessageOf(error)}`, {
             cause: error,
           });
         }

@@ -4,9 +4,9 @@
  */
 import { type Node, deepEqual, nodes, volumeAttachments } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { type Clock, type Logger, OperatingError, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
 import { createKeyedLock } from './keyed-lock.ts';
-import { type VolumeId, sha256, uniqueNameOf } from './layout.ts';
+import { type VolumeId, sha256, uniqueVolumeName } from './layout.ts';
 import type { VolumeRecords } from './volume-records.ts';
 
 export interface Attachments {
@@ -45,7 +45,7 @@ export function createAttachments(options: AttachmentOptions): Attachments {
         records
           .list()
           .filter(({ needsAttachment }) => needsAttachment)
-          .map(uniqueNameOf),
+          .map(uniqueVolumeName),
       ),
     ].sort();
   const reportInUse = (): Promise<Node> =>
@@ -57,7 +57,7 @@ export function createAttachments(options: AttachmentOptions): Attachments {
     reportInUse,
     async waitFor(volume, signal) {
       const isListed = ({ status }: Node): boolean =>
-        status?.volumesAttached?.some((one) => one.name === uniqueNameOf(volume)) === true;
+        status?.volumesAttached?.some((one) => one.name === uniqueVolumeName(volume)) === true;
       let node = await reportInUse();
       for (const pauseMs of pausesMs) {
         if (isListed(node)) break;
@@ -80,7 +80,7 @@ export function createAttachments(options: AttachmentOptions): Attachments {
         const node = options.currentNode();
         if (node && !deepEqual(node.status?.volumesInUse ?? [], inUse())) {
           await reportInUse().catch((error: unknown) =>
-            logger.warn('failed to report the volumes in use', { reason: messageOf(error) }),
+            logger.warn('failed to report the volumes in use', { reason: errorMessageOf(error) }),
           );
         }
         await sleep(clock, repairMs, closing);

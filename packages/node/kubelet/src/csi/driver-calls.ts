@@ -6,7 +6,7 @@ import { csi } from '@flotilla/wire/csi';
 import { readConfigObject } from '../pod/config-objects.ts';
 import type { PodTokens } from '../volume/service-account-tokens.ts';
 import type { DriverClient } from './driver-client.ts';
-import { type VolumeSpec, capabilityOf, podInfoOf } from './volume-spec.ts';
+import { type VolumeSpec, buildVolumeCapability, podInfoVolumeContext } from './volume-spec.ts';
 
 export interface VolumeCall {
   readonly client: ApiClient;
@@ -52,7 +52,7 @@ export async function publish(call: VolumeCall, publishContext: Strings, tokens:
     // These come last, so that the attributes of an inline volume can't pose as another pod.
     volume_context: {
       ...spec.attributes,
-      ...(settings.podInfoOnMount === true && podInfoOf(pod, spec)),
+      ...(settings.podInfoOnMount === true && podInfoVolumeContext(pod, spec)),
       ...(!areTokensSecret && tokenEntry),
     },
   };
@@ -95,7 +95,7 @@ export async function groupForDriver({ driver, pod }: VolumeCall): Promise<numbe
 }
 
 async function capabilityFor({ driver, spec }: VolumeCall, group: number | undefined) {
-  return capabilityOf(spec, { countsWriters: await driver.supports('SINGLE_NODE_MULTI_WRITER'), group });
+  return buildVolumeCapability(spec, { countsWriters: await driver.supports('SINGLE_NODE_MULTI_WRITER'), group });
 }
 
 async function readSecret({ client, signal }: VolumeCall, reference: SecretReference | undefined): Promise<Strings> {

@@ -1,5 +1,5 @@
 /** Calls to a plugin's Unix socket. As in Kubernetes each call has its own connection, so a driver may restart at any time. */
-import { OperatingError, messageOf, redact } from '@flotilla/base';
+import { OperatingError, errorMessageOf, redact } from '@flotilla/base';
 import {
   type CallOptions,
   RpcError,
@@ -54,7 +54,7 @@ export function createDriverClient(socket: string, signal: AbortSignal): DriverC
       const code = Object.entries(StatusCode).find(([, status]) => isRpcError(error, status))?.[0] ?? 'UNKNOWN';
       // A driver may quote the Secret that it was given. The cause is logged too, so it gets the same message.
       const { secrets } = request as { readonly secrets?: Readonly<Record<string, string>> | null };
-      const message = redact(messageOf(error), Object.values(secrets ?? {}));
+      const message = redact(errorMessageOf(error), Object.values(secrets ?? {}));
       const cause = isRpcError(error) ? new RpcError(error.status, message) : error;
       throw new OperatingError('CSI_CALL_FAILED', `${method} failed with ${code}: ${message}`, { cause });
     });

@@ -3,7 +3,7 @@
  * the kubelet then grows the file system, and writes the new capacity to the claim's status.
  */
 import { type PersistentVolumeClaim, persistentVolumeClaims, quantityUnits, timestamp } from '@flotilla/api';
-import { type Clock, OperatingError, messageOf } from '@flotilla/base';
+import { type Clock, OperatingError, errorMessageOf } from '@flotilla/base';
 import type { BoundClaim } from '../volume/claims.ts';
 import { type VolumeCall, expand } from './driver-calls.ts';
 import { failedWith } from './driver-client.ts';
@@ -18,7 +18,7 @@ type ClaimStatus = NonNullable<PersistentVolumeClaim['status']>;
 
 const resizeConditions = ['Resizing', 'FileSystemResizePending', 'ControllerResizeError', 'NodeResizeError'];
 
-export function capacityOf({ status }: PersistentVolumeClaim): number {
+export function claimCapacityOf({ status }: PersistentVolumeClaim): number {
   return quantityUnits(status?.capacity?.['storage'] ?? '0');
 }
 
@@ -32,7 +32,7 @@ export async function expandIfPending(call: VolumeCall, expansion: Expansion): P
   const size = allocatedResources?.['storage'] ?? volumeSize;
   const state = allocatedResourceStatuses?.['storage'];
   const bytes = quantityUnits(size);
-  if (capacityOf(claim) >= bytes) {
+  if (claimCapacityOf(claim) >= bytes) {
     // Another node has finished the claim, but each node must expand its own mount of a shared volume.
     const isNeeded =
       bytes > knownBytes &&
@@ -76,7 +76,7 @@ async function expandClaim(call: VolumeCall, { claim, clock }: Expansion, size: 
       type: 'NodeResizeError',
       status: 'True',
       lastTransitionTime: timestamp(clock.wallMs()),
-      message: messageOf(error),
+      message: errorMessageOf(error),
     };
     await write(isInfeasible ? 'NodeResizeInfeasible' : 'NodeResizeInProgress', {
       conditions: [...conditionsWithout([condition.type]), condition],

@@ -22,7 +22,7 @@ export function sha256(text: string): string {
 }
 
 /** The name of a volume in the status of a Node. */
-export function uniqueNameOf({ driver, handle }: VolumeId): string {
+export function uniqueVolumeName({ driver, handle }: VolumeId): string {
   return `kubernetes.io/csi/${driver}^${handle}`;
 }
 

@@ -7,15 +7,15 @@
  */
 import { mkdirSync, rmdirSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError, codeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
-import { identityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 import { giveToGroup } from '../volume/ownership.ts';
 import type { PodTokens } from '../volume/service-account-tokens.ts';
 import type { Attachments } from './attachments.ts';
 import { type VolumeCall, groupForDriver, publish, stage } from './driver-calls.ts';
 import { isUncertain } from './driver-client.ts';
-import { uniqueNameOf } from './layout.ts';
+import { uniqueVolumeName } from './layout.ts';
 import type { PluginRegistry } from './plugin-registry.ts';
 import type { VolumeRecord, VolumeRecords } from './volume-records.ts';
 import { takesGroup } from './volume-spec.ts';
@@ -53,7 +53,7 @@ export function createMounter({ records, attachments, plugins, runtime }: Mounte
       const { pod, spec, settings, targetPath, stagingPath, signal } = call;
       const { driver, handle } = spec;
       const needsAttachment = spec.lifecycle === 'Persistent' && settings.attachRequired !== false;
-      const { uid } = identityOf(pod);
+      const { uid } = podIdentityOf(pod);
       const begun = records.get(targetPath) ?? {
         uid,
         name,
@@ -96,7 +96,7 @@ export function createMounter({ records, attachments, plugins, runtime }: Mounte
           (other) =>
             other.targetPath !== targetPath &&
             other.stagingPath !== undefined &&
-            uniqueNameOf(other) === uniqueNameOf(record),
+            uniqueVolumeName(other) === uniqueVolumeName(record),
         );
       if (stagingPath !== undefined && !isShared) {
         staged.delete(stagingPath);
@@ -130,7 +130,7 @@ function removeMountPoint(path: string, parents: number): void {
     try {
       rmdirSync(directory);
     } catch (error) {
-      if (!tolerated.includes(codeOf(error) ?? '')) throw error;
+      if (!tolerated.includes(errorCodeOf(error) ?? '')) throw error;
     }
   };
   remove(path, ['ENOENT']);

@@ -11,7 +11,7 @@ import {
   type Logger,
   OperatingError,
   createBackoff,
-  messageOf,
+  errorMessageOf,
   sleep,
   systemRandomness,
 } from '@flotilla/base';
@@ -122,7 +122,7 @@ export function createPluginRegistry(options: PluginRegistryOptions): PluginRegi
         const isSettled =
           node !== undefined &&
           (await scan(node, signal).catch((error: unknown) => {
-            if (!signal.aborted) logger.warn('failed to register CSI drivers', { reason: messageOf(error) });
+            if (!signal.aborted) logger.warn('failed to register CSI drivers', { reason: errorMessageOf(error) });
             return false;
           }));
         if (node) markScanned();
@@ -140,7 +140,7 @@ function tryWatch({ directory, logger }: PluginRegistryOptions, changed: () => v
   try {
     return watch(directory, changed).on('error', changed);
   } catch (error) {
-    logger.debug('failed to watch the plugin registry', { reason: messageOf(error) });
+    logger.debug('failed to watch the plugin registry', { reason: errorMessageOf(error) });
     return undefined;
   }
 }
@@ -202,10 +202,10 @@ async function describe(
 function pluginProtocol(options: PluginRegistryOptions) {
   const { clock, logger } = options;
   const warn = (socket: Socket, error: unknown): void =>
-    logger.warn('failed to register a plugin', { socket: socket.path, reason: messageOf(error) });
+    logger.warn('failed to register a plugin', { socket: socket.path, reason: errorMessageOf(error) });
   const notify = (socket: Socket, error: unknown, signal: AbortSignal): Promise<unknown> =>
     withService(socket.path, registrationService, (plugin) => {
-      const status = error === undefined ? { plugin_registered: true } : { error: messageOf(error) };
+      const status = error === undefined ? { plugin_registered: true } : { error: errorMessageOf(error) };
       return plugin.NotifyRegistrationStatus(status, { signal, timeoutMs: registrationTimeoutMs });
     });
 

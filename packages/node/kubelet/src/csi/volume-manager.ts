@@ -11,25 +11,25 @@ import {
   OperatingError,
   type TaskGroup,
   allEnded,
-  messageOf,
+  errorMessageOf,
   systemRandomness,
   unlessAborted,
 } from '@flotilla/base';
 import { unmountBelow } from '@flotilla/linux';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
-import { identityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 import { readClaim } from '../volume/claims.ts';
 import type { CsiVolume, CsiVolumes } from '../volume/csi-volumes.ts';
 import { type PodTokens, createPodTokens } from '../volume/service-account-tokens.ts';
 import { createAttachments } from './attachments.ts';
 import { type VolumeCall, measure, publish } from './driver-calls.ts';
-import { capacityOf, expandIfPending } from './expansion.ts';
+import { claimCapacityOf, expandIfPending } from './expansion.ts';
 import { createKeyedLock } from './keyed-lock.ts';
-import { registryName, stagingPathOf, targetPathOf, uniqueNameOf } from './layout.ts';
+import { registryName, stagingPathOf, targetPathOf, uniqueVolumeName } from './layout.ts';
 import { type Mounter, type MounterOptions, createMounter } from './mounter.ts';
 import { type PluginRegistry, createPluginRegistry } from './plugin-registry.ts';
 import { type VolumeRecord, type VolumeRecords, openVolumeRecords } from './volume-records.ts';
-import { type VolumeSpec, checkLifecycle, volumeSpecOf } from './volume-spec.ts';
+import { type VolumeSpec, checkLifecycle, buildVolumeSpec } from './volume-spec.ts';
 
 export interface CsiOptions {
   /** The absolute path that drivers know as the kubelet's directory. */
@@ -89,17 +89,17 @@ class VolumeManager implements CsiVolumes {
   }
 
   async setUp(pod: Pod, volume: CsiVolume, signal: AbortSignal): Promise<string> {
-    const spec = volumeSpecOf(pod, volume);
+    const spec = buildVolumeSpec(pod, volume);
     const targetPath = this.#targetPathOf(pod, spec);
     const record = this.#options.records.get(targetPath);
-    if (record && uniqueNameOf(record) !== uniqueNameOf(spec)) {
+    if (record && uniqueVolumeName(record) !== uniqueVolumeName(spec)) {
       throw new OperatingError(
         'MOUNT_FAILED',
         `an inline volume and a PersistentVolume of the pod are both named ${spec.name}`,
       );
     }
     if (this.#mounted.has(targetPath)) return targetPath;
-    const mounting = this.#exclusively(uniqueNameOf(spec), async () => {
+    const mounting = this.#exclusively(uniqueVolumeName(spec), async () => {
       if (!this.#mounted.has(targetPath)) await this.#mount(await this.#callOf(pod, spec, signal), volume);
     });
     await unlessAborted(mounting, signal);
@@ -107,7 +107,7 @@ class VolumeManager implements CsiVolumes {
   }
 
   refresh(pod: Pod): void {
-    const { uid } = identityOf(pod);
+    const { uid } = podIdentityOf(pod);
     const running = this.#refreshes.get(uid);
     if (running) running.next = pod;
     if (running || this.#recordsOf(uid).length === 0) return;
@@ -127,12 +127,12 @@ class VolumeManager implements CsiVolumes {
     const { records, mounter } = this.#options;
     this.#refreshes.get(uid)?.abort.abort();
     const unmounts = this.#recordsOf(uid).map((listed) =>
-      this.#exclusively(uniqueNameOf(listed), async () => {
+      this.#exclusively(uniqueVolumeName(listed), async () => {
         this.#mounted.delete(listed.targetPath);
         const record = records.get(listed.targetPath);
         if (record) await mounter.unmount(record);
       }).catch((error: unknown) => {
-        const message = `UnmountVolume.TearDown failed for volume "${listed.name}" : ${messageOf(error)}`;
+        const message = `UnmountVolume.TearDown failed for volume "${listed.name}" : ${errorMessageOf(error)}`;
         throw new OperatingError('UNMOUNT_FAILED', message, { cause: error });
       }),
     );
@@ -144,7 +144,7 @@ class VolumeManager implements CsiVolumes {
     const uids = (): ReadonlySet<string> => new Set(records.list().map(({ uid }) => uid));
     for (const uid of [...uids()].filter(isOrphan)) {
       await this.tearDown(uid).catch((error: unknown) =>
-        logger.warn('failed to unmount the volumes of an orphaned pod', { uid, reason: messageOf(error) }),
+        logger.warn('failed to unmount the volumes of an orphaned pod', { uid, reason: errorMessageOf(error) }),
       );
     }
     return uids();
@@ -170,7 +170,7 @@ class VolumeManager implements CsiVolumes {
   }
 
   #targetPathOf(pod: Pod, { name }: VolumeSpec): string {
-    return targetPathOf(this.#options.directory, { uid: identityOf(pod).uid, name });
+    return targetPathOf(this.#options.directory, { uid: podIdentityOf(pod).uid, name });
   }
 
   /** Rejects once the signal is aborted: an operation that has waited for the lock must not follow the pod's teardown. */
@@ -190,7 +190,7 @@ class VolumeManager implements CsiVolumes {
     checkLifecycle(call.spec, call.settings);
     const tokens = createPodTokens({ client, clock, randomness: systemRandomness, logger });
     const publishContext = await mounter.mount(call, volume.name, tokens);
-    const mounted = { publishContext, tokens, knownBytes: bound ? capacityOf(bound.claim) : 0, stats: undefined };
+    const mounted = { publishContext, tokens, knownBytes: bound ? claimCapacityOf(bound.claim) : 0, stats: undefined };
     this.#mounted.set(call.targetPath, mounted);
     await this.#expand(call, { volume, bound }, mounted);
     return mounted;
@@ -203,15 +203,15 @@ class VolumeManager implements CsiVolumes {
     if (!volume) return;
     try {
       const source = { volume, bound: await readClaim({ client, pod, volume, signal }) };
-      await this.#exclusively(uniqueNameOf(record), async () => {
-        const call = await this.#callOf(pod, volumeSpecOf(pod, source), signal);
+      await this.#exclusively(uniqueVolumeName(record), async () => {
+        const call = await this.#callOf(pod, buildVolumeSpec(pod, source), signal);
         const known = this.#mounted.get(record.targetPath);
         if (known && call.settings.requiresRepublish === true) await publish(call, known.publishContext, known.tokens);
         if (known) await this.#expand(call, source, known);
         await this.#measure(call, source, known ?? (await this.#mount(call, source)));
       });
     } catch (error) {
-      const message = `MountVolume.SetUp failed for volume "${volume.name}" : ${messageOf(error)}`;
+      const message = `MountVolume.SetUp failed for volume "${volume.name}" : ${errorMessageOf(error)}`;
       if (!signal.aborted) recordEvent(pod, { type: 'Warning', reason: 'FailedMount', message });
     }
   }
@@ -228,16 +228,16 @@ class VolumeManager implements CsiVolumes {
       const message = `MountVolume.NodeExpandVolume succeeded for volume "${spec.name}" ${nodeName}`;
       recordEvent(pod, { type: 'Normal', reason: 'FileSystemResizeSuccessful', message });
     } catch (error) {
-      const message = `MountVolume.NodeExpandVolume failed for volume "${spec.name}" : ${messageOf(error)}`;
+      const message = `MountVolume.NodeExpandVolume failed for volume "${spec.name}" : ${errorMessageOf(error)}`;
       if (!signal.aborted) recordEvent(pod, { type: 'Warning', reason: 'VolumeResizeFailed', message });
     }
   }
 
   async #measure(call: VolumeCall, { volume: { name }, bound }: CsiVolume, mounted: Mounted): Promise<void> {
     const { clock, logger } = this.#options;
-    const pod = identityOf(call.pod);
+    const pod = podIdentityOf(call.pod);
     const usage = await measure(call, clock.wallMs()).catch((error: unknown) =>
-      logger.debug('failed to measure a volume', { ...pod, volume: name, reason: messageOf(error) }),
+      logger.debug('failed to measure a volume', { ...pod, volume: name, reason: errorMessageOf(error) }),
     );
     const claim = bound && { pvcRef: { name: bound.claim.metadata.name, namespace: pod.namespace } };
     mounted.stats = usage ? { ...usage, name, ...claim } : undefined;

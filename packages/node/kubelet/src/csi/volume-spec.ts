@@ -2,7 +2,7 @@
 import type { CSIDriverSpec, Pod, SecretReference } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import { csi } from '@flotilla/wire/csi';
-import { identityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { CsiVolume } from '../volume/csi-volumes.ts';
 import { type VolumeId, sha256 } from './layout.ts';
 
@@ -22,8 +22,8 @@ export interface VolumeSpec extends VolumeId {
 }
 
 /** @throws OperatingError `VOLUME_UNSUPPORTED` */
-export function volumeSpecOf(pod: Pod, { volume, bound }: CsiVolume): VolumeSpec {
-  const { uid, namespace } = identityOf(pod);
+export function buildVolumeSpec(pod: Pod, { volume, bound }: CsiVolume): VolumeSpec {
+  const { uid, namespace } = podIdentityOf(pod);
   if (volume.csi) {
     const {
       driver,
@@ -83,7 +83,7 @@ export interface CapabilityOptions {
 }
 
 /** Only the first access mode counts. */
-export function capabilityOf(
+export function buildVolumeCapability(
   { fsType, mountOptions, accessModes }: VolumeSpec,
   { countsWriters, group }: CapabilityOptions,
 ) {
@@ -101,8 +101,8 @@ export function capabilityOf(
 }
 
 /** The volume context of `podInfoOnMount`. */
-export function podInfoOf(pod: Pod, { lifecycle }: VolumeSpec): Readonly<Record<string, string>> {
-  const { name, namespace, uid } = identityOf(pod);
+export function podInfoVolumeContext(pod: Pod, { lifecycle }: VolumeSpec): Readonly<Record<string, string>> {
+  const { name, namespace, uid } = podIdentityOf(pod);
   return {
     'csi.storage.k8s.io/pod.name': name,
     'csi.storage.k8s.io/pod.namespace': namespace,

@@ -4,16 +4,22 @@
  */
 import { deepEqual, isFinished, tolerates, qosClassOf, type Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
-import { messageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
+import { errorMessageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import { isCritical } from '../pod/pod-source.ts';
-import { identityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { KillRequest, PodFailure } from '../pod/pod-events.ts';
-import { podDiskOf, type PodDisk, type PodDiskOptions } from '../stats/pod-disk.ts';
+import { measurePodDisk, type PodDisk, type PodDiskOptions } from '../stats/pod-disk.ts';
 import { podUsages, type ContainerUsage, type Usage } from '../stats/usage.ts';
 import { evictionMessage } from './message.ts';
 import { evictionOrder } from './order.ts';
 import { Pressure } from './pressure.ts';
-import { observationsOf, signals, type Observations, type PressureCondition, type StarvedResource } from './signals.ts';
+import {
+  observeEvictionSignals,
+  signals,
+  type Observations,
+  type PressureCondition,
+  type StarvedResource,
+} from './signals.ts';
 import { brokenLimit, hasStorageLimit } from './storage-limits.ts';
 import type { EvictionSettings, Threshold } from './thresholds.ts';
 
@@ -88,7 +94,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
   let readContainersAtMs = 0;
 
   const evict = async ({ pod, message, graceSeconds, isDisruption }: Eviction): Promise<void> => {
-    logger.warn('evicting a pod', { ...identityOf(pod), reason: message });
+    logger.warn('evicting a pod', { ...podIdentityOf(pod), reason: message });
     const timeout = new AbortController();
     const terminated = options.evict(pod, { failure: { reason, message, isDisruption }, graceSeconds });
     await Promise.race([terminated, sleep(clock, terminationTimeoutMs, timeout.signal)]).finally(() => timeout.abort());
@@ -128,7 +134,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
   const activePods = async (): Promise<readonly ActivePod[]> => {
     readContainersAtMs = clock.monotonicMs() + readContainersEveryMs;
     const current = await usage.read();
-    const byUid = new Map(options.pods().map((pod) => [identityOf(pod).uid, pod]));
+    const byUid = new Map(options.pods().map((pod) => [podIdentityOf(pod).uid, pod]));
     return podUsages(current).flatMap(({ pod: { uid }, containers }): ActivePod[] => {
       const pod = byUid.get(uid);
       return pod ? [{ pod, containers }] : [];
@@ -136,7 +142,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
   };
 
   const synchronize = async (): Promise<number> => {
-    const observations = observationsOf(await usage.totals());
+    const observations = observeEvictionSignals(await usage.totals());
     const verdict = pressure?.observe(observations, clock.monotonicMs());
     if (verdict && !deepEqual([...conditions], [...verdict.conditions])) {
       ({ conditions } = verdict);
@@ -159,7 +165,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
       group.run('evictions', async (signal) => {
         while (!signal.aborted) {
           const delayMs = await synchronize().catch((error: unknown) => {
-            logger.warn('failed to check for node pressure', { reason: messageOf(error) });
+            logger.warn('failed to check for node pressure', { reason: errorMessageOf(error) });
             return monitoringIntervalMs;
           });
           await sleep(clock, delayMs, signal);
@@ -184,7 +190,7 @@ async function measured(disk: PodDiskOptions, active: ActivePod, resource: Starv
       return { ...active, used: sum(({ processes }) => processes), usedBy: () => undefined };
     case 'ephemeral-storage':
     case 'inodes': {
-      const use: PodDisk = await podDiskOf(disk, pod, containers);
+      const use: PodDisk = await measurePodDisk(disk, pod, containers);
       if (resource === 'inodes') return { ...active, used: use.total.inodes, usedBy: () => undefined };
       return { ...active, used: use.total.bytes, usedBy: (name) => use.containers.get(name)?.bytes };
     }
@@ -202,7 +208,7 @@ function storageLimitEnforcer(options: EvictionsOptions, evict: (eviction: Evict
     // A container that writes and exits between two checks must not escape them.
     for (const pod of options.pods().filter((one) => hasStorageLimit(one) && !isCritical(one) && !isFinished(one))) {
       const containers = active.find((one) => one.pod.metadata.uid === pod.metadata.uid)?.containers ?? [];
-      const message = brokenLimit(pod, await podDiskOf(disk, pod, containers));
+      const message = brokenLimit(pod, await measurePodDisk(disk, pod, containers));
       if (message !== undefined) broken.push({ pod, message, graceSeconds: hardGraceSeconds, isDisruption: false });
     }
     const endedMs = clock.monotonicMs();

@@ -36,7 +36,7 @@ export interface Observation {
 export type Observations = Partial<Readonly<Record<Signal, Observation>>>;
 
 /** Resources whose amounts are not known are absent. */
-export function observationsOf({ machine, disk, imageDisk }: NodeTotals): Observations {
+export function observeEvictionSignals({ machine, disk, imageDisk }: NodeTotals): Observations {
   const { memory, processes } = machine;
   return {
     'memory.available': memory,

@@ -3,7 +3,7 @@
  * `nodefs.available<10%`.
  */
 import { quantityUnits } from '@flotilla/api';
-import { OperatingError, durationMs, messageOf } from '@flotilla/base';
+import { OperatingError, durationMs, errorMessageOf } from '@flotilla/base';
 import { signalNames, type Observation, type Signal } from './signals.ts';
 
 /** A number of bytes, files or processes, or a fraction of the capacity. */
@@ -58,7 +58,7 @@ export function evictionSettings(flags: EvictionFlags): EvictionSettings {
         if (!signal) throw new Error(`"${name}" is not one of ${signalNames.join(', ')}`);
         values.set(signal, valueOf(value));
       } catch (error) {
-        problems.push(`--${flag}: ${text}: ${messageOf(error)}`);
+        problems.push(`--${flag}: ${text}: ${errorMessageOf(error)}`);
       }
     }
     return values;

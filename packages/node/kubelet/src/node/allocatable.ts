@@ -24,7 +24,7 @@ const signalOf: Partial<Readonly<Record<Reservable, Signal>>> = {
 };
 const nanosPerUnit = 1_000_000_000n;
 
-export function allocatableOf(
+export function computeAllocatable(
   capacity: Capacity,
   { reserved, thresholds }: { readonly reserved: readonly Reserved[]; readonly thresholds: readonly Threshold[] },
 ): Capacity {

@@ -5,7 +5,15 @@
  * An image that was built or loaded is the user's data, and is never removed while it has a tag: on this node, or in the
  * cluster's list of shared images.
  */
-import { OperatingError, durationMs, messageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
+import {
+  OperatingError,
+  durationMs,
+  errorMessageOf,
+  sleep,
+  type Clock,
+  type Logger,
+  type TaskGroup,
+} from '@flotilla/base';
 import type { EventDraft } from '@flotilla/api-client';
 import type { ImageService, RuntimeService } from '@flotilla/cri';
 import { diskUsage } from '../stats/machine-usage.ts';
@@ -130,8 +138,8 @@ async function collectImages(options: ImageGcOptions, signal: AbortSignal): Prom
     try {
       known = await collectOnce(options, known);
     } catch (error) {
-      logger.warn('image garbage collection failed', { reason: messageOf(error) });
-      record({ type: 'Warning', reason: 'ImageGCFailed', message: messageOf(error) });
+      logger.warn('image garbage collection failed', { reason: errorMessageOf(error) });
+      record({ type: 'Warning', reason: 'ImageGCFailed', message: errorMessageOf(error) });
     }
     await sleep(clock, periodMs, signal);
   }

@@ -6,7 +6,7 @@ import type { RuntimeService } from '@flotilla/cri';
 import { nodeArchitecture, nodeOperatingSystem, readBootId } from '@flotilla/linux';
 import type { Threshold } from '../eviction/thresholds.ts';
 import { diskUsage } from '../stats/machine-usage.ts';
-import { allocatableOf, type Capacity, type Reserved } from './allocatable.ts';
+import { computeAllocatable, type Capacity, type Reserved } from './allocatable.ts';
 
 export interface NodeDescription {
   readonly nodeName: string;
@@ -52,7 +52,7 @@ export async function describeNode(runtime: RuntimeService, settings: NodeSettin
     },
     hostAddresses,
     capacity,
-    allocatable: allocatableOf(capacity, settings),
+    allocatable: computeAllocatable(capacity, settings),
     memoryBytes: quantityUnits(capacity.memory),
     runtimeName,
     nodeInfo: systemInfo(`${runtimeName}://${runtimeVersion}${advice}`),

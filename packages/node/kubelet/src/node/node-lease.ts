@@ -1,7 +1,7 @@
 /** The node's heartbeat: its Lease in kube-node-lease, renewed every quarter of its duration. */
 import { leases, microTimestamp, type Lease, type Node } from '@flotilla/api';
 import { isAlreadyExists, isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
-import { messageOf, sleep, untilSharedMoment, type Clock, type Logger } from '@flotilla/base';
+import { errorMessageOf, sleep, untilSharedMoment, type Clock, type Logger } from '@flotilla/base';
 
 export interface NodeLeaseOptions {
   readonly client: ApiClient;
@@ -32,7 +32,7 @@ export async function keepNodeLease(options: NodeLeaseOptions, signal: AbortSign
       held = undefined;
       // Someone else wrote it: read it again.
       if (!isConflict(error))
-        logger.warn('the node lease was not renewed', { node: nodeName, reason: messageOf(error) });
+        logger.warn('the node lease was not renewed', { node: nodeName, reason: errorMessageOf(error) });
       await sleep(clock, Math.min(retryMs, periodMs), signal);
       continue;
     }

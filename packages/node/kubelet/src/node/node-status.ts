@@ -10,7 +10,7 @@ import {
   type TaskGroup,
   createBackoff,
   isRecord,
-  messageOf,
+  errorMessageOf,
   sleep,
   systemRandomness,
 } from '@flotilla/base';
@@ -85,7 +85,7 @@ export function createNodeStatusUpdater(options: NodeStatusOptions): NodeStatusU
       } catch (error) {
         if (signal.aborted) return;
         delayMs = retry.nextMs();
-        logger.warn('failed to update the node status', { node: name, reason: messageOf(error) });
+        logger.warn('failed to update the node status', { node: name, reason: errorMessageOf(error) });
       }
       await sleep(clock, delayMs, AbortSignal.any([signal, nudge.signal]));
     }
@@ -206,7 +206,7 @@ function fixedStatusOf({ node, kubeletPort }: NodeStatusOptions): NodeStatus {
 /** The largest images, as Kubernetes lists them. Undefined if the runtime has no images, or does not answer. */
 async function imagesOf({ images: service, logger }: NodeStatusOptions): Promise<NodeStatus['images']> {
   const listed = await service?.listImages({}).catch((error: unknown) => {
-    logger.debug('failed to list images', { reason: messageOf(error) });
+    logger.debug('failed to list images', { reason: errorMessageOf(error) });
   });
   return listed?.images
     .toSorted((a, b) => b.size - a.size || a.id.localeCompare(b.id))
@@ -220,7 +220,7 @@ async function imagesOf({ images: service, logger }: NodeStatusOptions): Promise
 
 /** Why the runtime cannot start containers, in Kubernetes' wording. */
 async function runtimeProblem(runtime: RuntimeService): Promise<string | undefined> {
-  const answer = await runtime.status().catch((error: unknown) => messageOf(error));
+  const answer = await runtime.status().catch((error: unknown) => errorMessageOf(error));
   if (typeof answer === 'string') return `container runtime is down: ${answer}`;
   const problem = answer.status.conditions.find((condition) => !condition.status);
   if (!problem) return undefined;

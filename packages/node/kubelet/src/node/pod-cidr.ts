@@ -1,7 +1,7 @@
 /** The pod CIDR that the controller manager allocates to a Node. The runtime needs it before the kubelet starts. */
 import { type Node, nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, type Logger, createBackoff, messageOf, sleep, systemRandomness } from '@flotilla/base';
+import { type Clock, type Logger, createBackoff, errorMessageOf, sleep, systemRandomness } from '@flotilla/base';
 
 interface PodCidrOptions {
   readonly client: ApiClient;
@@ -21,7 +21,7 @@ export async function awaitPodCidr({ client, nodeName: name, clock, logger }: Po
       const { spec } = (await unlessNotFound(resource.get({ name }))) ?? (await resource.create(bare));
       if (spec.podCIDRs?.[0] !== undefined) return spec.podCIDRs[0];
     } catch (error) {
-      reason = messageOf(error);
+      reason = errorMessageOf(error);
     }
     if (attempt % 10 === 0) logger.warn("waiting for the node's pod CIDR", { node: name, reason });
     await sleep(clock, backoff.nextMs());

@@ -16,7 +16,7 @@ function listOf({ metadata }: Pod, annotation: string): readonly string[] {
 }
 
 /** A user who is not sure to be other than root must not get past `runAsNonRoot`, so that setting wins, as `runAsUser` does. */
-export function namedUserOf({ metadata, spec }: Pod, { securityContext }: Container): string | undefined {
+export function annotatedUserName({ metadata, spec }: Pod, { securityContext }: Container): string | undefined {
   const { runAsUser, runAsNonRoot } = { ...spec.securityContext, ...securityContext };
   return runAsUser === undefined && runAsNonRoot !== true
     ? metadata.annotations?.[dockerAnnotations.user] || undefined
@@ -82,7 +82,11 @@ export function isFirst({ spec }: Pod, { name }: Container): boolean {
  * The probes of the image's HEALTHCHECK, if the pod asks for them and the container has none.
  * @throws OperatingError `CONTAINER_CONFIG`
  */
-export function imageProbesOf(pod: Pod, container: Container, image: Image | undefined): Probes | undefined {
+export function probesFromImageHealthcheck(
+  pod: Pod,
+  container: Container,
+  image: Image | undefined,
+): Probes | undefined {
   const text = pod.metadata.annotations?.[dockerAnnotations.healthcheck];
   const check = image?.healthcheck;
   if (text === undefined || !check || (container.startupProbe ?? container.livenessProbe ?? container.readinessProbe))

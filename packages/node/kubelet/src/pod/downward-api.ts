@@ -1,7 +1,7 @@
 /** The downward API: resolves `fieldRef` and `resourceFieldRef` for environment variables and volumes. */
 import { quantityMillis, quantityUnits, type Container, type Pod, type ResourceFieldSelector } from '@flotilla/api';
 import { OperatingError, memoizedWeakly } from '@flotilla/base';
-import { containerOf } from './pod-spec.ts';
+import { findContainer } from './pod-spec.ts';
 
 export interface DownwardNode {
   readonly nodeName: string;
@@ -60,7 +60,7 @@ export function resourceValue(
   { resource: path, containerName, divisor = '0' }: ResourceFieldSelector,
   { placement, own }: { readonly placement: PodPlacement; readonly own?: Container },
 ): string {
-  const container = (containerName === undefined ? undefined : containerOf(pod, containerName)) ?? own;
+  const container = (containerName === undefined ? undefined : findContainer(pod, containerName)) ?? own;
   const [, kind, resource = ''] = /^(limits|requests)\.(cpu|memory|ephemeral-storage|hugepages-.+)$/.exec(path) ?? [];
   if (kind === undefined) {
     throw new OperatingError('CONTAINER_CONFIG', `unsupported container resource: ${path}`);

@@ -14,7 +14,7 @@ export interface PodIdentity {
   readonly uid: string;
 }
 
-export function identityOf({ metadata }: Pick<Pod, 'metadata'>): PodIdentity {
+export function podIdentityOf({ metadata }: Pick<Pod, 'metadata'>): PodIdentity {
   return { namespace: metadata.namespace ?? 'default', name: metadata.name, uid: metadata.uid ?? '' };
 }
 
@@ -23,6 +23,6 @@ export function podLabels({ namespace, name, uid }: PodIdentity): Readonly<Recor
 }
 
 export function podLogDirectory(logsDirectory: string, pod: Pick<Pod, 'metadata'>): string {
-  const { namespace, name, uid } = identityOf(pod);
+  const { namespace, name, uid } = podIdentityOf(pod);
   return join(logsDirectory, `${namespace}_${name}_${uid}`);
 }

@@ -3,7 +3,7 @@
  * descriptors and watches that are charged to nobody.
  */
 import type { Container, Pod } from '@flotilla/api';
-import { containersOf } from './pod-spec.ts';
+import { allContainers } from './pod-spec.ts';
 
 const maxContainers = 64;
 const maxVolumes = 256;
@@ -15,7 +15,7 @@ const maxVolumes = 256;
 export function exceededLimit(pod: Pod, starting?: Container): string | undefined {
   const { ephemeralContainers = [], volumes = [] } = pod.spec;
   const later = ephemeralContainers.length - 1 - ephemeralContainers.findIndex(({ name }) => name === starting?.name);
-  const containers = containersOf(pod).slice(0, -later || undefined);
+  const containers = allContainers(pod).slice(0, -later || undefined);
   if (containers.length > maxContainers) return `${maxContainers} containers`;
   const sources = volumes.reduce((sum, { projected }) => sum + (projected?.sources.length || 1), 0);
   if (sources > maxVolumes) return `${maxVolumes} volumes and projected sources`;

@@ -3,13 +3,13 @@ import type { Container, Pod } from '@flotilla/api';
 import { execBudget } from './size-budget.ts';
 
 /** All containers in start order: init, regular, ephemeral. */
-export function containersOf({ spec }: Pod): readonly Container[] {
+export function allContainers({ spec }: Pod): readonly Container[] {
   const { initContainers = [], containers, ephemeralContainers = [] } = spec;
   return [...initContainers, ...containers, ...ephemeralContainers];
 }
 
-export function containerOf(pod: Pod, name: string): Container | undefined {
-  return containersOf(pod).find((container) => container.name === name);
+export function findContainer(pod: Pod, name: string): Container | undefined {
+  return allContainers(pod).find((container) => container.name === name);
 }
 
 /** Applies to init containers only. */

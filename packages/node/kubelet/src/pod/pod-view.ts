@@ -96,7 +96,7 @@ export function readySandbox({ sandboxes }: PodView): SandboxView | undefined {
 }
 
 /** All attempts of one container, newest first. */
-export function attemptsOf({ containers }: PodView, name: string): readonly ContainerView[] {
+export function containerAttempts({ containers }: PodView, name: string): readonly ContainerView[] {
   return containers.filter((container) => container.name === name);
 }
 

@@ -6,7 +6,7 @@
  * holds after the Secret has changed or the kubelet has restarted.
  */
 import type { Container } from '@flotilla/api';
-import { OperatingError, codeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
 import { referencedVariables } from './pod-spec.ts';
 
 /** Returns the message to show in place of a set-up error of this container, or undefined if such an error can't quote a Secret. */
@@ -28,7 +28,7 @@ export function withheldErrorMessage(container: Container): string | undefined {
 /** Returns `error`, or an error with the same code and without the text and the cause that may quote a Secret. */
 export function withoutSecrets(error: unknown, container: Container): unknown {
   const message = withheldErrorMessage(container);
-  return message === undefined ? error : new OperatingError(codeOf(error) ?? 'CONTAINER_CONFIG', message);
+  return message === undefined ? error : new OperatingError(errorCodeOf(error) ?? 'CONTAINER_CONFIG', message);
 }
 
 /** The keys of an `envFrom` Secret are not in the spec, so any variable that `env` does not define may be one of them. */

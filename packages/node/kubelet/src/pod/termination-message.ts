@@ -5,11 +5,11 @@
 import { chmodSync, closeSync, fstatSync, mkdirSync, openSync, readSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { type Mount, parseEntry } from '@flotilla/cri';
 import { withheldErrorMessage } from './secret-references.ts';
-import { containerOf } from './pod-spec.ts';
-import { identityOf } from './pod-identity.ts';
+import { findContainer } from './pod-spec.ts';
+import { podIdentityOf } from './pod-identity.ts';
 import type { ContainerView } from './pod-view.ts';
 
 const fileMaxBytes = 4096;
@@ -25,12 +25,12 @@ interface Attempt {
 }
 
 /** The directory with the termination logs of all attempts of a container. */
-export function terminationLogsOf(podsDirectory: string, pod: Pod, name: string): string {
-  return join(podsDirectory, identityOf(pod).uid, 'containers', name);
+export function terminationLogDirectory(podsDirectory: string, pod: Pod, name: string): string {
+  return join(podsDirectory, podIdentityOf(pod).uid, 'containers', name);
 }
 
 function fileOf(podsDirectory: string, { pod, name, attempt }: Attempt): string {
-  return join(terminationLogsOf(podsDirectory, pod, name), String(attempt));
+  return join(terminationLogDirectory(podsDirectory, pod, name), String(attempt));
 }
 
 /** Makes the file that the container finds at its path; any of its users may write there. */
@@ -45,7 +45,7 @@ export function terminationMount(podsDirectory: string, container: Container, of
 /** The runtime's own message comes first, if it has one. */
 export function withTerminationMessage(podsDirectory: string, pod: Pod, view: ContainerView): ContainerView {
   if (view.state !== 'CONTAINER_EXITED') return view;
-  const container = containerOf(pod, view.name);
+  const container = findContainer(pod, view.name);
   const policy = container?.terminationMessagePolicy;
   const written = endOf(fileOf(podsDirectory, { pod, ...view }), fileMaxBytes).toString();
   const mayUseLog = written === '' && policy === 'FallbackToLogsOnError' && view.exitCode !== 0;
@@ -73,7 +73,7 @@ function endOf(path: string, maxBytes: number): Buffer {
     fd = openSync(path, 'r');
   } catch (error) {
     // The container may have taken all rights from its file.
-    if (['ENOENT', 'EACCES'].includes(codeOf(error) ?? '')) return Buffer.alloc(0);
+    if (['ENOENT', 'EACCES'].includes(errorCodeOf(error) ?? '')) return Buffer.alloc(0);
     throw error;
   }
   try {

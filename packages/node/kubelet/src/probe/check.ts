@@ -10,7 +10,7 @@ import {
   type TCPSocketAction,
   kubernetesVersion,
 } from '@flotilla/api';
-import { type Dial, OperatingError, checkedDial, messageOf, sleep, type Clock } from '@flotilla/base';
+import { type Dial, OperatingError, checkedDial, errorMessageOf, sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import { connectService, grpc, healthService, openChannel } from '@flotilla/wire';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
@@ -82,7 +82,7 @@ export async function check(action: Partial<Probe> & LifecycleHandler, target: C
     if (action.grpc) return await checkGrpc(action.grpc, target);
     return { success: false, message: 'the probe or hook has no handler' };
   } catch (error) {
-    return { success: false, message: messageOf(error) };
+    return { success: false, message: errorMessageOf(error) };
   }
 }
 

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { ApiClient } from '@flotilla/api-client';
 import { anonymousUser, createDelegatedAccess } from '@flotilla/api-client/monitoring';
-import { messageOf, type Clock, type Logger } from '@flotilla/base';
+import { errorMessageOf, type Clock, type Logger } from '@flotilla/base';
 import { HttpProblem } from './http-problem.ts';
 import { rightsFor } from './request-rights.ts';
 
@@ -35,8 +35,8 @@ export function createAccess(options: AccessOptions): Access {
     try {
       return await answer;
     } catch (error) {
-      logger.warn('delegated authentication or authorization failed', { about: what, reason: messageOf(error) });
-      throw new HttpProblem(500, `${what} error: ${messageOf(error)}`);
+      logger.warn('delegated authentication or authorization failed', { about: what, reason: errorMessageOf(error) });
+      throw new HttpProblem(500, `${what} error: ${errorMessageOf(error)}`);
     }
   };
 

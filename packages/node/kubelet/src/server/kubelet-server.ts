@@ -8,13 +8,20 @@ import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import type { Pod } from '@flotilla/api';
-import { type Clock, type Logger, codeOf, limitConnections, messageOf, tlsHandshakeTimeoutMs } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  errorCodeOf,
+  limitConnections,
+  errorMessageOf,
+  tlsHandshakeTimeoutMs,
+} from '@flotilla/base';
 import { type HealthMetrics, type Metrics, expositionType } from '@flotilla/base/metrics';
 import type { RuntimeService, StatsService, StreamingService } from '@flotilla/cri';
 import { oneHandshake } from '@flotilla/wire';
 import { cadvisorMetrics, resourceMetrics } from '../stats/exposition.ts';
 import { probeMetrics, type PodProbeCount } from '../stats/own-metrics.ts';
-import { summaryOf } from '../stats/summary.ts';
+import { buildStatsSummary } from '../stats/summary.ts';
 import type { Usage } from '../stats/usage.ts';
 import type { VolumeService } from '../volume/local-volumes.ts';
 import type { Access } from './access.ts';
@@ -122,13 +129,14 @@ async function answer(
   } catch (error) {
     if (response.headersSent) {
       // The client has left, or the rest cannot be read. Cutting off the answer signals that.
-      if (codeOf(error) !== 'ABORT_ERR') options.logger.warn('log stream interrupted', { reason: messageOf(error) });
+      if (errorCodeOf(error) !== 'ABORT_ERR')
+        options.logger.warn('log stream interrupted', { reason: errorMessageOf(error) });
       response.destroy();
       return;
     }
     const status = error instanceof HttpProblem ? error.status : 500;
     if (status === 500) options.logger.error('a request failed', { url: request.url, err: error });
-    response.writeHead(status, { 'Content-Type': 'text/plain' }).end(messageOf(error));
+    response.writeHead(status, { 'Content-Type': 'text/plain' }).end(errorMessageOf(error));
   }
 }
 
@@ -140,7 +148,7 @@ async function upgrade(options: KubeletServerOptions, asked: Upgrade): Promise<v
     await options.access.check(request);
     await answerUpgrade(options, asked);
   } catch (error) {
-    options.logger.debug('streaming connection closed', { url: request.url, reason: messageOf(error) });
+    options.logger.debug('streaming connection closed', { url: request.url, reason: errorMessageOf(error) });
     if ((socket as TLSSocket).bytesWritten === before) refuseUpgrade(socket, error);
     else socket.destroy();
   }
@@ -159,7 +167,7 @@ const documents: Readonly<Record<string, (options: KubeletServerOptions) => Serv
       return { type: 'text/plain', text: 'ok' };
     },
     '/pods': ({ pods }) => json({ kind: 'PodList', apiVersion: 'v1', metadata: {}, items: pods() }),
-    '/stats/summary': async ({ nodeName, usage }) => json(summaryOf(nodeName, await usage.read())),
+    '/stats/summary': async ({ nodeName, usage }) => json(buildStatsSummary(nodeName, await usage.read())),
     '/configz': ({ configuration }) => json({ kubeletconfig: configuration }),
     '/metrics': async ({ metrics }) => ({ type: expositionType, text: await metrics.text() }),
     '/metrics/slis': async ({ slis }) => ({ type: expositionType, text: await slis.text() }),

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { type Pod, queryFlag } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import { type LogRequest, type LogStream, readLog, type RuntimeService } from '@flotilla/cri';
-import { containerOf } from '../pod/pod-spec.ts';
+import { findContainer } from '../pod/pod-spec.ts';
 import { startedContainers, type ContainerTarget } from './containers.ts';
 import { HttpProblem } from './http-problem.ts';
 
@@ -55,7 +55,7 @@ function absence({ target, previous, pods }: Absence): HttpProblem {
   const where = `container "${container}" in pod "${name}"`;
   const pod = pods.find(({ metadata }) => metadata.name === name && metadata.namespace === namespace);
   if (!pod) return new HttpProblem(404, `pod "${name}" not found`);
-  const known = containerOf(pod, container) !== undefined;
+  const known = findContainer(pod, container) !== undefined;
   if (!known) return new HttpProblem(404, `container ${container} is not valid for pod ${name}`);
   if (previous) return new HttpProblem(400, `previous terminated ${where} not found`);
   const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = pod.status ?? {};

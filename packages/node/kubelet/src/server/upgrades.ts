@@ -5,7 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer, createWebSocketStream } from 'ws';
-import { messageOf, type Clock, type Logger } from '@flotilla/base';
+import { errorMessageOf, type Clock, type Logger } from '@flotilla/base';
 import {
   type ConnectedProgram,
   type RuntimeService,
@@ -143,7 +143,7 @@ function headerWords(field: string | readonly string[] | undefined): readonly st
 /** Refuses an upgrade with a plain HTTP answer, and closes the connection. */
 export function refuseUpgrade(socket: Duplex, error: unknown): void {
   const status = error instanceof HttpProblem ? error.status : 500;
-  const text = messageOf(error);
+  const text = errorMessageOf(error);
   const fields = ['Connection: close', 'Content-Type: text/plain', `Content-Length: ${Buffer.byteLength(text)}`];
   socket.end(`${[`HTTP/1.1 ${status} Refused`, ...fields].join('\r\n')}\r\n\r\n${text}`);
 }

@@ -7,7 +7,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type VolumeAnswers, type VolumeFrame, encodeVolumeFrame, maxPieceBytes } from '@flotilla/api-client';
-import { type Clock, type Timer, messageOf, readBytes } from '@flotilla/base';
+import { type Clock, type Timer, errorMessageOf, readBytes } from '@flotilla/base';
 import { HttpProblem } from './http-problem.ts';
 import type { VolumeService } from '../volume/local-volumes.ts';
 import type { VolumeFiles } from '../volume/volume-files.ts';
@@ -91,7 +91,7 @@ export async function serveVolumes(
     const result = await operations[name]({ files, usersOf, directory, query, body, send, signal });
     write('result', Buffer.from(JSON.stringify(result)));
   } catch (error) {
-    write('error', Buffer.from(messageOf(error)));
+    write('error', Buffer.from(errorMessageOf(error)));
   } finally {
     stopKeepalive();
     response.end();

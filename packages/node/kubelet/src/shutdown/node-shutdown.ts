@@ -4,7 +4,15 @@
  * priority, the lowest first, each group has its own time limit, and the pods end as Failed.
  */
 import { isFinished, type Pod } from '@flotilla/api';
-import { OperatingError, durationMs, messageOf, sleep, timeoutSignal, type Clock, type Logger } from '@flotilla/base';
+import {
+  OperatingError,
+  durationMs,
+  errorMessageOf,
+  sleep,
+  timeoutSignal,
+  type Clock,
+  type Logger,
+} from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { KillRequest } from '../pod/pod-events.ts';
 import { systemCriticalPriority } from '../pod/pod-source.ts';
@@ -115,7 +123,7 @@ export function createNodeShutdown(options: NodeShutdownOptions): NodeShutdown {
           (await runningPods()).flatMap(({ pod }) => pod ?? []),
         );
       } catch (error) {
-        logger.warn('failed to record the pods that keep running', { reason: messageOf(error) });
+        logger.warn('failed to record the pods that keep running', { reason: errorMessageOf(error) });
       }
     },
   };

@@ -6,7 +6,7 @@ import type { Pod } from '@flotilla/api';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { ContainerStops } from '../container/container-stops.ts';
-import { identityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 import { systemCriticalPriority } from '../pod/pod-source.ts';
 import { defaultGraceSeconds, graceSecondsOf } from '../pod/pod-spec.ts';
 import { createPodTermination, stopSandbox } from '../worker/pod-termination.ts';
@@ -59,7 +59,7 @@ const killedExitCode = 137;
 export async function listRunningPods(runtime: RuntimeService, specs: readonly Pod[]): Promise<PodInRuntime[]> {
   const { items } = await runtime.listPodSandbox({});
   const { containers } = await runtime.listContainers({ filter: { state: 'CONTAINER_RUNNING' } });
-  const byUid = new Map(specs.map((pod) => [identityOf(pod).uid, pod]));
+  const byUid = new Map(specs.map((pod) => [podIdentityOf(pod).uid, pod]));
   return items.flatMap(({ id: sandboxId, metadata: { uid, namespace, name } }) => {
     const containerIds = containers.filter((one) => one.pod_sandbox_id === sandboxId).map(({ id }) => id);
     if (containerIds.length === 0) return [];

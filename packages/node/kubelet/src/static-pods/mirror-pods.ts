@@ -4,9 +4,9 @@
  */
 import { pods, type Node, type Pod } from '@flotilla/api';
 import { isAlreadyExists, isNotFound, type ApiClient } from '@flotilla/api-client';
-import { messageOf, sleep, type Clock, type Logger } from '@flotilla/base';
+import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import { staticUidOf } from '../pod/pod-source.ts';
-import { mirrorOf } from './static-pods.ts';
+import { buildMirrorPod } from './static-pods.ts';
 
 export interface MirrorPodsOptions {
   readonly client: ApiClient;
@@ -51,7 +51,7 @@ export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
       else await remove(mirror, signal);
     }
     for (const pod of wanted.values()) {
-      await resource.create(mirrorOf(pod, nodeUid), { signal }).catch((error: unknown) => {
+      await resource.create(buildMirrorPod(pod, nodeUid), { signal }).catch((error: unknown) => {
         // The previous mirror may not be gone yet, or the watch is late.
         if (!isAlreadyExists(error)) throw error;
       });
@@ -71,7 +71,7 @@ export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
         } catch (error) {
           if (signal.aborted) return;
           delayMs = retryMs;
-          logger.warn('failed to sync mirror pods', { reason: messageOf(error) });
+          logger.warn('failed to sync mirror pods', { reason: errorMessageOf(error) });
         }
         await sleep(clock, delayMs, AbortSignal.any([signal, nudge.signal]));
       }

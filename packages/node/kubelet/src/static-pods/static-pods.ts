@@ -7,7 +7,7 @@ import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { decodeObject, pods, timestamp, type Pod, mirrorPodAnnotation } from '@flotilla/api';
-import { messageOf, sleep, type Clock, type Logger } from '@flotilla/base';
+import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import { watchDirectory } from '@flotilla/cri';
 import { sourceAnnotation } from '../pod/pod-source.ts';
 
@@ -44,7 +44,7 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
         known.set(name, { text, pod: readStaticPod(text, options) });
         hasChanged = true;
       } catch (error) {
-        logger.error('invalid static pod manifest', { file: join(directory, name), reason: messageOf(error) });
+        logger.error('invalid static pod manifest', { file: join(directory, name), reason: errorMessageOf(error) });
       }
     }
     if (hasChanged) options.changed([...known.values()].flatMap(({ pod }) => pod ?? []));
@@ -88,7 +88,7 @@ export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPods
 }
 
 /** The mirror pod, which shows a static pod in the API server. Changing it does not affect the static pod. */
-export function mirrorOf({ metadata, ...pod }: Pod, nodeUid: string): Pod {
+export function buildMirrorPod({ metadata, ...pod }: Pod, nodeUid: string): Pod {
   const { name, namespace, labels, annotations, uid = '' } = metadata;
   const owner = { apiVersion: 'v1', kind: 'Node', name: pod.spec.nodeName ?? '', uid: nodeUid, controller: true };
   return {

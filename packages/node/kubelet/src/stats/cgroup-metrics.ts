@@ -1,8 +1,8 @@
 /** The metrics of cAdvisor that CRI does not report. They are read from the cgroups, and absent for a container without one. */
 import { basename } from 'node:path';
-import { type Metric, counterOf } from '@flotilla/base/metrics';
+import { type Metric, buildCounter } from '@flotilla/base/metrics';
 import type { StatsService } from '@flotilla/cri';
-import { type Cgroup, blockIoOf, cgroupOf, readCgroupFile } from '@flotilla/linux';
+import { type Cgroup, readBlockIo, readProcessCgroup, readCgroupFile } from '@flotilla/linux';
 
 interface LabeledContainer {
   readonly id: string;
@@ -19,7 +19,7 @@ const ioCounters = [
 export function cgroupMetrics(containers: readonly LabeledContainer[], stats: StatsService): readonly Metric[] {
   const read = containers.map(({ id, labels }) => {
     const cgroup = ownCgroup(id, stats);
-    return { labels, figures: figuresOf(cgroup), devices: blockIoOf(cgroup) };
+    return { labels, figures: figuresOf(cgroup), devices: readBlockIo(cgroup) };
   });
   const ioSamples = (figure: (typeof ioCounters)[number][1]) =>
     read.flatMap(({ labels, devices }) =>
@@ -40,7 +40,7 @@ export function cgroupMetrics(containers: readonly LabeledContainer[], stats: St
       type: 'counter',
       samples: samples('throttled'),
     },
-    ...ioCounters.map(([name, figure, help]) => counterOf(name, help, ioSamples(figure))),
+    ...ioCounters.map(([name, figure, help]) => buildCounter(name, help, ioSamples(figure))),
     { name: 'container_memory_cache', help: 'Page cache in bytes', type: 'gauge', samples: samples('cache') },
     { name: 'container_memory_swap', help: 'Swap usage in bytes', type: 'gauge', samples: samples('swap') },
   ];
@@ -49,7 +49,7 @@ export function cgroupMetrics(containers: readonly LabeledContainer[], stats: St
 /** In a hierarchy where the container has no cgroup, its processes are in one that says nothing about it. */
 function ownCgroup(id: string, stats: StatsService): Cgroup {
   const [pid] = stats.processesOf({ container_id: id });
-  return pid === undefined ? [] : cgroupOf(pid).filter(({ path }) => basename(path).includes(id));
+  return pid === undefined ? [] : readProcessCgroup(pid).filter(({ path }) => basename(path).includes(id));
 }
 
 function figuresOf(cgroup: Cgroup) {

@@ -1,6 +1,6 @@
 /** Usage as Prometheus reads it: `/metrics/resource`, and `/metrics/cadvisor` with cAdvisor's names. */
 import { availableParallelism } from 'node:os';
-import { type Metric, type Sample, expositionOf } from '@flotilla/base/metrics';
+import { type Metric, type Sample, formatExposition } from '@flotilla/base/metrics';
 import type { StatsService } from '@flotilla/cri';
 import type { NetworkInterfaceUsage } from '@flotilla/linux';
 import { cgroupMetrics } from './cgroup-metrics.ts';
@@ -21,7 +21,7 @@ export function resourceMetrics(usage: NodeUsage): string {
     }));
   const cpu = { type: 'counter', help: 'Cumulative CPU time consumed in seconds' } as const;
   const workingSet = { type: 'gauge', help: 'Current working set in bytes' } as const;
-  return expositionOf([
+  return formatExposition([
     { name: 'container_cpu_usage_seconds_total', ...cpu, samples: ofContainers(cpuSeconds) },
     { name: 'container_memory_working_set_bytes', ...workingSet, samples: ofContainers(workingSetBytes) },
     {
@@ -59,7 +59,7 @@ export function cadvisorMetrics(usages: NodeUsage, stats: StatsService): string 
     const samples = containers.map((usage) => ({ labels: identityOf(usage), value: value(usage), atMs: usage.atMs }));
     return { name, help, type: 'gauge', samples };
   };
-  return expositionOf([
+  return formatExposition([
     {
       name: 'container_cpu_usage_seconds_total',
       help: 'Cumulative CPU time consumed in seconds',

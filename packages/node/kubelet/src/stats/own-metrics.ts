@@ -5,10 +5,10 @@ import {
   type Metric,
   type Metrics,
   buildInfo,
-  counterOf,
+  buildCounter,
   defaultBuckets,
-  expositionOf,
-  gaugeOf,
+  formatExposition,
+  buildGauge,
   processMetrics,
 } from '@flotilla/base/metrics';
 import type { RuntimeService } from '@flotilla/cri';
@@ -32,7 +32,7 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
   metrics.collect(() => [
     ...processMetrics(),
     buildInfo(gitVersion),
-    gaugeOf('kubelet_node_name', 'Always 1; the label names the node', [{ labels: { node: nodeName }, value: 1 }]),
+    buildGauge('kubelet_node_name', 'Always 1; the label names the node', [{ labels: { node: nodeName }, value: 1 }]),
   ]);
   // A runtime that is down shows in its error counter, which must still be served.
   metrics.collect(() => runningMetrics(runtime).catch(() => []));
@@ -87,8 +87,8 @@ async function runningMetrics(runtime: RuntimeService): Promise<readonly Metric[
     value: containers.filter(({ state }) => state === `CONTAINER_${name.toUpperCase()}`).length,
   }));
   return [
-    gaugeOf('kubelet_running_containers', 'Containers by their state', byState),
-    gaugeOf('kubelet_running_pods', 'Pods that have a running sandbox', running.size),
+    buildGauge('kubelet_running_containers', 'Containers by their state', byState),
+    buildGauge('kubelet_running_pods', 'Pods that have a running sandbox', running.size),
   ];
 }
 
@@ -112,7 +112,7 @@ export function volumeMetrics(volumes: readonly VolumeStats[]): readonly Metric[
   if (claims.size === 0) return [];
   return volumeGauges.map(([name, field, help]) => {
     const samples = [...claims.values()].map(({ labels, stats }) => ({ labels, value: stats[field] }));
-    return gaugeOf(`kubelet_volume_stats_${name}`, help, samples);
+    return buildGauge(`kubelet_volume_stats_${name}`, help, samples);
   });
 }
 
@@ -121,5 +121,5 @@ export function probeMetrics(counts: readonly PodProbeCount[]): string {
     labels: { container, namespace: pod.namespace, pod: pod.name, pod_uid: pod.uid, probe_type: kind, result },
     value: count,
   }));
-  return expositionOf([counterOf('prober_probe_total', 'Cumulative number of probes by result', samples)]);
+  return formatExposition([buildCounter('prober_probe_total', 'Cumulative number of probes by result', samples)]);
 }

@@ -9,14 +9,14 @@ import type { StatsService } from '@flotilla/cri';
 import {
   addUsage,
   type DirectoryUsage,
-  directoryUsageOf,
-  mountOf,
+  measureDirectoryUsage,
+  findContainingMount,
   noUsage,
   type UnlinkedFile,
-  unlinkedFilesOf,
+  findUnlinkedFiles,
 } from '@flotilla/linux';
-import { identityOf, podLogDirectory } from '../pod/pod-identity.ts';
-import { terminationLogsOf } from '../pod/termination-message.ts';
+import { podIdentityOf, podLogDirectory } from '../pod/pod-identity.ts';
+import { terminationLogDirectory } from '../pod/termination-message.ts';
 import { csiMountsName } from '../volume/csi-volumes.ts';
 import type { ContainerUsage } from './usage.ts';
 
@@ -36,26 +36,26 @@ export interface PodDiskOptions {
 }
 
 /** @param running the pod's containers */
-export async function podDiskOf(
+export async function measurePodDisk(
   { stats, podsDirectory, logsDirectory }: PodDiskOptions,
   pod: Pod,
   running: readonly ContainerUsage[],
 ): Promise<PodDisk> {
-  const { uid } = identityOf(pod);
+  const { uid } = podIdentityOf(pod);
   const logs = podLogDirectory(logsDirectory, pod);
   const containers = new Map<string, DirectoryUsage>();
   const unlinked = new Map<string, UnlinkedFile>();
   // The pod's directory has only links to the volumes in memory.
-  const own = await directoryUsageOf(join(podsDirectory, uid), join(podsDirectory, uid, 'volumes', csiMountsName));
-  let total = addUsage(own, await directoryUsageOf(logs));
+  const own = await measureDirectoryUsage(join(podsDirectory, uid), join(podsDirectory, uid, 'volumes', csiMountsName));
+  let total = addUsage(own, await measureDirectoryUsage(logs));
   for (const { id, name } of running) {
-    const held = await unlinkedFilesOf(stats.processesOf({ container_id: id }));
+    const held = await findUnlinkedFiles(stats.processesOf({ container_id: id }));
     for (const file of held) unlinked.set(file.id, file);
     const inLayer = held.filter((file) => isFrom(file, id) || isOnRoot(file, podsDirectory));
     const layer = addUsage(await stats.writableLayer({ container_id: id }), unlinkedUsage(inLayer));
     containers.set(
       name,
-      addUsage(layer, await usageOf([join(logs, name), terminationLogsOf(podsDirectory, pod, name)])),
+      addUsage(layer, await usageOf([join(logs, name), terminationLogDirectory(podsDirectory, pod, name)])),
     );
     total = addUsage(total, layer);
   }
@@ -68,14 +68,14 @@ export async function podDiskOf(
     const inVolume = [...unlinked.values()].filter((file) =>
       isFrom(file, isOnDisk ? `${uid}/volumes/${name}` : `${uid}/${name}`),
     );
-    emptyDirs.set(name, addUsage(await directoryUsageOf(realpathSync(path)), unlinkedUsage(inVolume)));
+    emptyDirs.set(name, addUsage(await measureDirectoryUsage(realpathSync(path)), unlinkedUsage(inVolume)));
     if (isOnDisk) total = addUsage(total, unlinkedUsage(inVolume));
   }
   return { containers, emptyDirs, total };
 }
 
 async function usageOf(directories: readonly string[]): Promise<DirectoryUsage> {
-  return (await Promise.all(directories.map((path) => directoryUsageOf(path)))).reduce(addUsage, noUsage);
+  return (await Promise.all(directories.map((path) => measureDirectoryUsage(path)))).reduce(addUsage, noUsage);
 }
 
 /** True if the file lay in a directory of the node whose path ends with `directory`: it is mounted, or used as it is. */
@@ -88,7 +88,7 @@ function isOnRoot({ mount, path, isInMemory }: UnlinkedFile, podsDirectory: stri
   if (!mount) return !isInMemory;
   if (mount.type !== 'overlay' || mount.point !== '/') return false;
   // A plain process has the node's root, and its volumes may lie there.
-  return !path.startsWith(podsDirectory) || mount.id !== mountOf('/')?.id;
+  return !path.startsWith(podsDirectory) || mount.id !== findContainingMount('/')?.id;
 }
 
 function unlinkedUsage(files: readonly UnlinkedFile[]): DirectoryUsage {

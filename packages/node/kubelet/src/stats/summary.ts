@@ -14,7 +14,7 @@ import type { CpuRate } from './cpu-rate.ts';
 import type { DiskUsage } from './machine-usage.ts';
 import { podUsages, type ContainerUsage, type NodeUsage, type PodUsage } from './usage.ts';
 
-export function summaryOf(nodeName: string, usage: NodeUsage): StatsSummary {
+export function buildStatsSummary(nodeName: string, usage: NodeUsage): StatsSummary {
   const pods = podUsages(usage).map((one) => {
     const volume = usage.volumesOf(one.pod.uid);
     return { ...podStats(one), ...(volume.length > 0 && { volume }) };

@@ -7,7 +7,7 @@ import {
   type Pod,
   type ResourceRequirements,
 } from '@flotilla/api';
-import { attemptsOf, type ContainerView, type PodView } from '../pod/pod-view.ts';
+import { containerAttempts, type ContainerView, type PodView } from '../pod/pod-view.ts';
 
 export interface Waiting {
   readonly reason: string;
@@ -40,7 +40,7 @@ export function containerStatuses(
 
 function containerStatus(container: Container, sources: StatusSources, kind: ContainerKind): ContainerStatus {
   const { pod, view, runtimeName } = sources;
-  const attempts = attemptsOf(view, container.name).filter(({ state }) => state !== 'CONTAINER_CREATED');
+  const attempts = containerAttempts(view, container.name).filter(({ state }) => state !== 'CONTAINER_CREATED');
   const [latest, previous] = attempts;
   const known = knownStatus(pod, container.name);
   const waiting = sources.waitingOf(container.name);

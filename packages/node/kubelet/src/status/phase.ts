@@ -1,6 +1,6 @@
 /** The phase of a pod, from its containers' states, by Kubernetes' own rules. */
 import { type ContainerStatus, type Pod, restartsAfter } from '@flotilla/api';
-import { containerOf, isSidecar } from '../pod/pod-spec.ts';
+import { findContainer, isSidecar } from '../pod/pod-spec.ts';
 
 export type PodPhase = 'Pending' | 'Running' | 'Succeeded' | 'Failed';
 
@@ -14,9 +14,9 @@ export interface PhaseInput {
   readonly awaitsReplacement?: boolean;
 }
 
-export function phaseOf({ pod, init, main, terminating, awaitsReplacement = false }: PhaseInput): PodPhase {
+export function computePodPhase({ pod, init, main, terminating, awaitsReplacement = false }: PhaseInput): PodPhase {
   const restarts = ({ name, state }: ContainerStatus): boolean => {
-    const container = containerOf(pod, name);
+    const container = findContainer(pod, name);
     return (
       container !== undefined &&
       state?.terminated !== undefined &&

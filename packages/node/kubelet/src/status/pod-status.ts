@@ -8,8 +8,8 @@ import {
   qosClassOf,
 } from '@flotilla/api';
 import { containerStatuses, type StatusSources } from './container-statuses.ts';
-import { phaseOf, type PodPhase } from './phase.ts';
-import { attemptsOf, readySandbox, type PodView } from '../pod/pod-view.ts';
+import { computePodPhase, type PodPhase } from './phase.ts';
+import { containerAttempts, readySandbox, type PodView } from '../pod/pod-view.ts';
 import { isSidecar } from '../pod/pod-spec.ts';
 import type { PodFailure } from '../pod/pod-events.ts';
 
@@ -36,7 +36,7 @@ export interface PodStatusInput extends PodProgress, StatusSources {
   readonly resize: ResizeCondition | undefined;
 }
 
-export function podStatusOf(input: PodStatusInput): PodStatus {
+export function computePodStatus(input: PodStatusInput): PodStatus {
   const { pod, view, hostAddresses, nowMs } = input;
   const old = pod.status ?? {};
   const init = containerStatuses(pod.spec.initContainers ?? [], input, 'init');
@@ -70,11 +70,11 @@ function verdictOf(
   const { phase, reason, message } = pod.status ?? {};
   if (phase === 'Succeeded' || phase === 'Failed') return { phase, reason, message };
   const isRunning = statuses.main.some(({ state }) => state?.running);
-  const awaitsReplacement = statuses.main.some(({ name }) => isReplaced(attemptsOf(view, name)[0]?.id ?? ''));
+  const awaitsReplacement = statuses.main.some(({ name }) => isReplaced(containerAttempts(view, name)[0]?.id ?? ''));
   return {
     reason: failure?.reason,
     message: failure?.message,
-    phase: failure && !isRunning ? 'Failed' : phaseOf({ pod, terminating, awaitsReplacement, ...statuses }),
+    phase: failure && !isRunning ? 'Failed' : computePodPhase({ pod, terminating, awaitsReplacement, ...statuses }),
   };
 }
 

@@ -6,7 +6,7 @@ import { deepEqual, pods, type Pod, type PodStatus } from '@flotilla/api';
 import {
   createWorkQueue,
   isNotFound,
-  revisionOf,
+  parseResourceVersion,
   runWorkers,
   type ApiClient,
   type Patch,
@@ -14,7 +14,7 @@ import {
 } from '@flotilla/api-client';
 import type { Logger, TaskGroup } from '@flotilla/base';
 import { isStatic } from '../pod/pod-source.ts';
-import { identityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 
 export interface StatusManager {
   start(group: TaskGroup): void;
@@ -49,13 +49,16 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
     waiters.delete(uid);
   };
   const newest = (pod: Pod): Pod => {
-    const response = entries.get(identityOf(pod).uid)?.response;
-    if (!response || revisionOf(response.metadata.resourceVersion) <= revisionOf(pod.metadata.resourceVersion))
+    const response = entries.get(podIdentityOf(pod).uid)?.response;
+    if (
+      !response ||
+      parseResourceVersion(response.metadata.resourceVersion) <= parseResourceVersion(pod.metadata.resourceVersion)
+    )
       return pod;
     return { ...pod, status: response.status };
   };
   const send = async ({ pod, wanted }: Entry, signal: AbortSignal): Promise<Pod | undefined> => {
-    const { namespace, name, uid } = identityOf(pod);
+    const { namespace, name, uid } = podIdentityOf(pod);
     const apiUid = isStatic(pod) ? undefined : uid;
     const patch = statusPatch({ uid: apiUid, before: newest(pod).status ?? {}, wanted });
     if (!patch) return undefined;
@@ -84,7 +87,7 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
       group.signal.addEventListener('abort', () => queue.close(), { once: true });
     },
     set(pod, wanted) {
-      const { uid } = identityOf(pod);
+      const { uid } = podIdentityOf(pod);
       const before = entries.get(uid);
       // The first start time stays. A second one, taken before the first was written, could flap with it forever.
       const startTime = before?.wanted.startTime ?? wanted.startTime;
@@ -93,7 +96,7 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
     },
     newest,
     async delivered(pod, signal) {
-      const { uid } = identityOf(pod);
+      const { uid } = podIdentityOf(pod);
       const entry = entries.get(uid);
       if (!entry || entry.delivered || signal.aborted) return;
       await new Promise<void>((resolve) => {

@@ -11,7 +11,7 @@ import {
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
-import { identityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 import { prepareHostPath } from './host-path.ts';
 
 export interface ClaimRequest {
@@ -31,7 +31,7 @@ export interface BoundClaim {
  * @throws OperatingError `MOUNT_FAILED` while it is not bound
  */
 export async function readClaim({ client, pod, volume, signal }: ClaimRequest): Promise<BoundClaim | undefined> {
-  const { namespace, name: podName, uid } = identityOf(pod);
+  const { namespace, name: podName, uid } = podIdentityOf(pod);
   const name = volume.ephemeral ? `${podName}-${volume.name}` : volume.persistentVolumeClaim?.claimName;
   if (name === undefined) return undefined;
   const claim = await client.resource(persistentVolumeClaims).get({ namespace, name }, { signal });

@@ -14,9 +14,9 @@ import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Pod, type Service, dockerAnnotations, isFinished, podResources, quantityUnits } from '@flotilla/api';
 import { type Clock, OperatingError, isRecord, writeFileAtomically } from '@flotilla/base';
-import { type DirectoryUsage, directoryUsageOf, readJson, removeTree } from '@flotilla/linux';
+import { type DirectoryUsage, measureDirectoryUsage, readJson, removeTree } from '@flotilla/linux';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
-import { identityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 import { type IdleLayer, findExcessLayers } from './kept-layer-limits.ts';
 
 export interface KeptLayers {
@@ -77,7 +77,7 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
       .sort((a, b) => b.usedAtMs - a.usedAtMs);
   /** Returns a test for the node's pods as they are now. */
   const useTest = (): ((layer: Layer) => boolean) => {
-    const active = new Set(listPods().flatMap((pod) => (isFinished(pod) ? [] : identityOf(pod).uid)));
+    const active = new Set(listPods().flatMap((pod) => (isFinished(pod) ? [] : podIdentityOf(pod).uid)));
     return ({ podUid, isReleased }) => active.has(podUid) && !isReleased;
   };
 
@@ -89,7 +89,7 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
     for (const layer of readLayers().filter((one) => !isInUse(one) && (one.isTenant || one.limitBytes))) {
       const [known, atMs] = [measurements.get(measurementKey(layer)), clock.monotonicMs()];
       const isFresh = known && atMs - known.atMs < measurementMaxAgeMs;
-      next.set(measurementKey(layer), isFresh ? known : { usage: await directoryUsageOf(layer.path), atMs });
+      next.set(measurementKey(layer), isFresh ? known : { usage: await measureDirectoryUsage(layer.path), atMs });
     }
     measurements = next;
   }
@@ -118,7 +118,7 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
   return {
     async acquire(pod, imageId, signal) {
       const request = parseRequest(pod);
-      const { namespace, name: podName, uid: podUid } = identityOf(pod);
+      const { namespace, name: podName, uid: podUid } = podIdentityOf(pod);
       const isOwn = (layer: Layer): boolean => layer.podUid === podUid && !layer.isReleased;
       // As with admission, a label that is added later does not affect the pod.
       const isTenant = request && (readLayers().find(isOwn)?.isTenant ?? (await options.isTenantPod(pod, signal)));

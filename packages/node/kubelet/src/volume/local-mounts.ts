@@ -23,7 +23,7 @@ import {
 import { type ApiClient, keyOf, nameKey } from '@flotilla/api-client';
 import { type Clock, OperatingError, sleep, syncDirectory } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
-import { identityOf, podUidLabel } from '../pod/pod-identity.ts';
+import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
 import type { BoundClaim, ClaimedPath } from './claims.ts';
 
 export interface LocalMounts {
@@ -89,7 +89,7 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
   const attempt = async (pod: Pod, bound: BoundClaim, signal: AbortSignal): Promise<MountDecision> => {
     const volume = await client.resource(persistentVolumes).get(bound.persistentVolume.metadata, { signal });
     const decision = decideMount(volume, { nodeName, root, exists });
-    const { uid } = identityOf(pod);
+    const { uid } = podIdentityOf(pod);
     if (decision.action === 'mount') granted.set(uid, (granted.get(uid) ?? new Set<string>()).add(keyOf(bound.claim)));
     return decision;
   };
@@ -121,13 +121,13 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
       const text = `the provisioner has not yet recorded the new directory of claim ${keyOf(bound.claim)}`;
       throw new OperatingError('MOUNT_FAILED', text);
     },
-    release: (pod) => void granted.delete(identityOf(pod).uid),
+    release: (pod) => void granted.delete(podIdentityOf(pod).uid),
     async usersOf(claim) {
       await Promise.allSettled(attempts);
       const users = new Set([...granted].flatMap(([uid, claims]) => (claims.has(nameKey(claim)) ? [uid] : [])));
       // An earlier kubelet may have started a container. If its pod is unknown, it may have any claim.
       const { containers } = await runtime.listContainers({});
-      const known = new Map(options.pods().map((pod) => [identityOf(pod).uid, pod]));
+      const known = new Map(options.pods().map((pod) => [podIdentityOf(pod).uid, pod]));
       for (const { labels, state } of containers) {
         const uid = labels[podUidLabel];
         if (uid === undefined || state !== 'CONTAINER_RUNNING') continue;

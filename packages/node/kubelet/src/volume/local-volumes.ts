@@ -1,5 +1,5 @@
 /** Assembles the kubelet's parts for the volumes of the built-in provisioner. */
-import { type TaskGroup, type Logger, messageOf } from '@flotilla/base';
+import { type TaskGroup, type Logger, errorMessageOf } from '@flotilla/base';
 import { type LocalMounts, type LocalMountsOptions, createLocalMounts } from './local-mounts.ts';
 import { keepNodeVolumes } from './node-volumes.ts';
 import { type VolumeFiles, createVolumeFiles } from './volume-files.ts';
@@ -40,7 +40,7 @@ export function createLocalVolumes(options: LocalVolumesOptions): LocalVolumes {
       if (directory !== undefined)
         reportDirectories = keepNodeVolumes(group, { client, nodeName, directory, registered, clock, logger });
       files?.removeLeftovers().catch((error: unknown) => {
-        logger.warn('failed to remove an unfinished copy of a volume', { reason: messageOf(error) });
+        logger.warn('failed to remove an unfinished copy of a volume', { reason: errorMessageOf(error) });
       });
     },
   };

@@ -9,7 +9,7 @@ import { isFilledFromImage } from '../pod/docker-annotations.ts';
 import { expand } from '../pod/pod-spec.ts';
 import { execBudget } from '../pod/size-budget.ts';
 import type { VolumePaths } from './pod-volumes.ts';
-import { projectionOf } from './projection.ts';
+import { toProjectedSource } from './projection.ts';
 import { insideVolume, prepareSubPath, withResolved } from './sub-path.ts';
 
 const propagations: Readonly<Record<string, MountPropagation>> = {
@@ -29,7 +29,10 @@ export interface MountSources {
  * A mount comes before the mounts that lie within it.
  * @throws OperatingError `CONTAINER_CONFIG` for a mount of a volume that the pod lacks, or of a path outside of it
  */
-export function mountsOf(container: Container, { pod, volumes, volumeImages, variables }: MountSources): Mount[] {
+export function buildContainerMounts(
+  container: Container,
+  { pod, volumes, volumeImages, variables }: MountSources,
+): Mount[] {
   const spend = execBudget('subPaths');
   const mounts = (container.volumeMounts ?? []).map((mount): Mount => {
     const { name, mountPath, subPath, subPathExpr, readOnly = false, mountPropagation = 'None' } = mount;
@@ -69,7 +72,7 @@ export function mountsOf(container: Container, { pod, volumes, volumeImages, var
 function isReadOnly({ spec }: Pod, name: string): boolean {
   const volume = spec.volumes?.find((one) => one.name === name);
   if (!volume) return false;
-  return projectionOf(volume) !== undefined || (volume.persistentVolumeClaim ?? volume.csi)?.readOnly === true;
+  return toProjectedSource(volume) !== undefined || (volume.persistentVolumeClaim ?? volume.csi)?.readOnly === true;
 }
 
 function depthOf({ container_path: path }: Mount): number {
@@ -82,7 +85,7 @@ function depthOf({ container_path: path }: Mount): number {
  * @throws OperatingError `CONTAINER_CONFIG`
  */
 export function prepareMountPoints(mounts: readonly Mount[], { pod, volumes }: MountSources): void {
-  const own = (pod.spec.volumes ?? []).filter(projectionOf).map(({ name }) => volumes.get(name));
+  const own = (pod.spec.volumes ?? []).filter(toProjectedSource).map(({ name }) => volumes.get(name));
   const placeOf = (mount: Mount): string => join('/', mount.container_path);
   for (const [index, mount] of mounts.entries()) {
     const outer = mounts.slice(0, index).findLast((other) => isBelow(placeOf(mount), placeOf(other)));

@@ -19,7 +19,7 @@ import {
   volumeNodeLabel,
 } from '@flotilla/api';
 import { type ApiClient, createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
-import { type Clock, type Logger, type TaskGroup, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, errorMessageOf } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 
 export interface NodeVolumesOptions {
@@ -91,7 +91,7 @@ async function tryRemove(path: string, logger: Logger): Promise<boolean> {
     await removeTree(path);
     return true;
   } catch (error) {
-    logger.warn('failed to remove a released volume; trying again later', { path, reason: messageOf(error) });
+    logger.warn('failed to remove a released volume; trying again later', { path, reason: errorMessageOf(error) });
     return false;
   }
 }

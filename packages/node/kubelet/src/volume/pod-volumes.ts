@@ -3,12 +3,12 @@
  * projected files follow their ConfigMaps and Secrets, and tokens are renewed before they expire.
  */
 import { type Pod, type ProjectedVolumeSource, type Volume, volumeDirectoryName } from '@flotilla/api';
-import { revisionOf, type ApiClient } from '@flotilla/api-client';
-import { OperatingError, messageOf, type Clock } from '@flotilla/base';
+import { parseResourceVersion, type ApiClient } from '@flotilla/api-client';
+import { OperatingError, errorMessageOf, type Clock } from '@flotilla/base';
 import type { FileOwners } from '@flotilla/cri';
 import { readConfigObject, type ConfigObject, type ConfigObjectName } from '../pod/config-objects.ts';
 import type { DownwardNode } from '../pod/downward-api.ts';
-import { identityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 import { writeFilesAtOnce } from './atomic-files.ts';
 import { prepareClaimedPath, readClaim } from './claims.ts';
 import type { ConfigWatches } from './config-watches.ts';
@@ -18,7 +18,7 @@ import { prepareHostPath } from './host-path.ts';
 import type { LocalMounts } from './local-mounts.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
 import type { PodDirectories } from './pod-directories.ts';
-import { projectedFiles, projectionBudget, projectionOf } from './projection.ts';
+import { projectedFiles, projectionBudget, toProjectedSource } from './projection.ts';
 import type { PodTokens } from './service-account-tokens.ts';
 import type { ResolvedVolume, VolumeMetrics } from './volume-metrics.ts';
 
@@ -66,7 +66,7 @@ interface Followed {
 }
 
 function isStale({ current, isRead, seenRevision }: Followed): boolean {
-  return !isRead || seenRevision > (current ? revisionOf(current.revision) : 0);
+  return !isRead || seenRevision > (current ? parseResourceVersion(current.revision) : 0);
 }
 
 function isConfidential({ sources }: ProjectedVolumeSource): boolean {
@@ -91,7 +91,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     { name, projection }: { readonly name: string; readonly projection: ProjectedVolumeSource },
     signal: AbortSignal,
   ): Promise<string> => {
-    const { uid } = identityOf(pod);
+    const { uid } = podIdentityOf(pod);
     const inMemory = isConfidential(projection) ? directories.volumeInMemory(uid, name) : undefined;
     const path = inMemory ?? directories.volumeOnDisk(uid, name);
     const files = await projectedFiles(projection, {
@@ -107,8 +107,8 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
 
   const prepareVolume = async (pod: Pod, { volume, bound }: ResolvedVolume, signal: AbortSignal): Promise<string> => {
     const { name, emptyDir, hostPath } = volume;
-    const { uid } = identityOf(pod);
-    const projection = projectionOf(volume);
+    const { uid } = podIdentityOf(pod);
+    const projection = toProjectedSource(volume);
     if (projection) return writeFiles(pod, { name, projection }, signal);
     if (hostPath) return prepareHostPath(hostPath);
     if (volume.csi ?? bound?.persistentVolume.spec.csi) return csi.setUp(pod, { volume, bound }, signal);
@@ -132,7 +132,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
 
   const mount = async (pod: Pod, volume: Volume, signal: AbortSignal): Promise<string> => {
     const resolved = { volume, bound: await readClaim({ client, pod, volume, signal }) };
-    return options.metrics.mount(identityOf(pod).uid, resolved, () => prepareVolume(pod, resolved, signal));
+    return options.metrics.mount(podIdentityOf(pod).uid, resolved, () => prepareVolume(pod, resolved, signal));
   };
 
   return {
@@ -159,7 +159,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       spend = projectionBudget();
       for (const volume of pod.spec.volumes ?? []) {
         const { name } = volume;
-        const projection = projectionOf(volume);
+        const projection = toProjectedSource(volume);
         if (projection) await named(name, signal, writeFiles(pod, { name, projection }, signal));
       }
       written = pod;
@@ -167,7 +167,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     },
     tearDown(pod) {
       options.localMounts.release(pod);
-      return csi.tearDown(identityOf(pod).uid);
+      return csi.tearDown(podIdentityOf(pod).uid);
     },
     close: objects.close,
   };
@@ -186,7 +186,7 @@ function followConfigObjects({ client, configWatches }: PodVolumesOptions, chang
     objects.set(`${name.kind}/${name.name}`, followed);
     followed.leave = configWatches.follow(name, (revision) => {
       if (revision === undefined) followed.isRead = false;
-      followed.seenRevision = revision === undefined ? 0 : revisionOf(revision);
+      followed.seenRevision = revision === undefined ? 0 : parseResourceVersion(revision);
       if (isStale(followed)) changed();
     });
     return followed;
@@ -232,7 +232,7 @@ async function named(name: string, signal: AbortSignal, path: Promise<string>): 
     return await path;
   } catch (error) {
     if (signal.aborted) throw error;
-    const message = `MountVolume.SetUp failed for volume "${name}" : ${messageOf(error)}`;
+    const message = `MountVolume.SetUp failed for volume "${name}" : ${errorMessageOf(error)}`;
     throw new OperatingError('MOUNT_FAILED', message, { cause: error });
   }
 }

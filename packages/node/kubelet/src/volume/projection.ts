@@ -45,7 +45,12 @@ export function projectionBudget(): SizeBudget {
 }
 
 /** Undefined for a volume that is made of something else. */
-export function projectionOf({ configMap, secret, downwardAPI, projected }: Volume): ProjectedVolumeSource | undefined {
+export function toProjectedSource({
+  configMap,
+  secret,
+  downwardAPI,
+  projected,
+}: Volume): ProjectedVolumeSource | undefined {
   if (projected) return projected;
   const single = (source: VolumeProjection, defaultMode: number | undefined): ProjectedVolumeSource => ({
     sources: [source],

@@ -4,8 +4,8 @@
  */
 import { serviceAccounts, type KubeObject, type Pod, type ServiceAccountTokenProjection } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { type Clock, type Logger, type Randomness, OperatingError, isRecord, messageOf } from '@flotilla/base';
-import { identityOf } from '../pod/pod-identity.ts';
+import { type Clock, type Logger, type Randomness, OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
+import { podIdentityOf } from '../pod/pod-identity.ts';
 
 export interface PodTokens {
   /** @throws OperatingError `TOKEN_REFUSED` if there is no valid token and the request fails */
@@ -54,9 +54,11 @@ export function createPodTokens(options: PodTokensOptions): PodTokens {
         return token;
       } catch (error) {
         if (!known || nowMs >= known.expiresAtMs) {
-          throw new OperatingError('TOKEN_REFUSED', `failed to fetch token: ${messageOf(error)}`, { cause: error });
+          throw new OperatingError('TOKEN_REFUSED', `failed to fetch token: ${errorMessageOf(error)}`, {
+            cause: error,
+          });
         }
-        logger.warn('failed to renew a ServiceAccount token', { ...identityOf(pod), reason: messageOf(error) });
+        logger.warn('failed to renew a ServiceAccount token', { ...podIdentityOf(pod), reason: errorMessageOf(error) });
         tokens.set(key, { ...known, issuedAtMs: nowMs, renewAtMs: nowMs + retryMs });
         return known;
       }
@@ -75,7 +77,7 @@ async function requestToken(
   { client, clock, randomness }: PodTokensOptions,
   { pod, wanted, signal }: TokenRequest,
 ): Promise<Token> {
-  const { namespace, name, uid } = identityOf(pod);
+  const { namespace, name, uid } = podIdentityOf(pod);
   const { audience = '', expirationSeconds = defaultSeconds } = wanted;
   const account = { namespace, name: pod.spec.serviceAccountName || 'default' };
   const spec = {

@@ -15,7 +15,7 @@ import {
   statSync,
 } from 'node:fs';
 import { join, normalize, relative, resolve } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { O_PATH, isBelow } from '@flotilla/linux';
 
 /** Parts and symlinks of one path. */
@@ -40,7 +40,7 @@ export function prepareSubPath(volume: string, subPath: string): string {
     return withResolved(volume, subPath, ({ path }) => path, { creates: true });
   } catch (error) {
     if (error instanceof OperatingError) throw error;
-    const message = `failed to create subPath directory "${subPath}": ${messageOf(error)}`;
+    const message = `failed to create subPath directory "${subPath}": ${errorMessageOf(error)}`;
     throw new OperatingError('CONTAINER_CONFIG', message, { cause: error });
   }
 }

@@ -8,7 +8,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readdirSync, renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { VolumeAnswers } from '@flotilla/api-client';
-import { type Clock, type Logger, OperatingError, type Timer, messageOf, syncDirectory } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, type Timer, errorMessageOf, syncDirectory } from '@flotilla/base';
 import { type Unpacking, checksumTree, measureTree, packTree, removeTree, syncTree, unpackTree } from '@flotilla/linux';
 
 export interface VolumeFiles {
@@ -101,7 +101,7 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
         if (upload.abort.signal.aborted) return;
         upload.idleTimer = clock.after(uploadIdleMs, () => {
           discard(directory).catch((error: unknown) =>
-            logger.warn('failed to discard an upload', { directory, reason: messageOf(error) }),
+            logger.warn('failed to discard an upload', { directory, reason: errorMessageOf(error) }),
           );
         });
       });

@@ -2,7 +2,7 @@
 import { statfs } from 'node:fs/promises';
 import { type Volume, type VolumeStats, timestamp } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
-import { type Metrics, gaugeOf } from '@flotilla/base/metrics';
+import { type Metrics, buildGauge } from '@flotilla/base/metrics';
 import type { BoundClaim } from './claims.ts';
 
 export interface ResolvedVolume {
@@ -92,7 +92,11 @@ function totals(volumes: readonly TrackedVolume[]) {
       { labels: { plugin_name: name, state: 'actual_state_of_world' }, value: actual.length },
     ];
   });
-  return gaugeOf('volume_manager_total_volumes', 'Volumes whose setup has begun, and those that are set up', samples);
+  return buildGauge(
+    'volume_manager_total_volumes',
+    'Volumes whose setup has begun, and those that are set up',
+    samples,
+  );
 }
 
 /** Asynchronous, so that a disk that hangs does not block the kubelet. */

@@ -1,15 +1,15 @@
 /** Syncs the containers of a running pod with its spec: executes `plan.ts`, and remembers why a container is waiting. */
 import type { Container, Pod, Probe } from '@flotilla/api';
-import { codeOf, messageOf, sleep, type Clock, type Logger } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { FieldChecks } from '../admission/unsupported-fields.ts';
 import type { StartContainer, StartSandbox } from '../container/container-starter.ts';
 import type { ContainerStops } from '../container/container-stops.ts';
 import type { Resizer } from '../container/resizer.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
-import { identityOf } from '../pod/pod-identity.ts';
-import { containerOf, graceSecondsOf } from '../pod/pod-spec.ts';
-import { attemptsOf, readySandbox, type PodView } from '../pod/pod-view.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
+import { findContainer, graceSecondsOf } from '../pod/pod-spec.ts';
+import { containerAttempts, readySandbox, type PodView } from '../pod/pod-view.ts';
 import type { Prober } from '../probe/prober.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 import type { PodVolumes, VolumePaths } from '../volume/pod-volumes.ts';
@@ -70,7 +70,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
 
   /** In the background: a container that is slow to stop must not keep the worker from seeing the pod's deletion. */
   const replace = (pod: Pod, { view, why }: ContainerReplacement, podAddress: string): void => {
-    const container = containerOf(pod, view.name);
+    const container = findContainer(pod, view.name);
     if (!container || stops.isStopping(view.id)) return;
     if ((container.restartPolicy ?? pod.spec.restartPolicy) !== 'Never') replaced.add(view.id);
     const graceSeconds = failedProbe(container, why)?.terminationGracePeriodSeconds ?? graceSecondsOf(pod);
@@ -78,7 +78,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     stops
       .stop({ pod, container, containerId: view.id, podAddress, graceSeconds, message })
       .catch(async (error: unknown) => {
-        logger.warn('failed to stop a container', { ...identityOf(pod), reason: messageOf(error) });
+        logger.warn('failed to stop a container', { ...podIdentityOf(pod), reason: errorMessageOf(error) });
         await sleep(clock, retryMs, signal);
       })
       .finally(wake);
@@ -99,8 +99,8 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     try {
       return await volumes.prepare(pod, signal);
     } catch (error) {
-      if (codeOf(error) !== 'MOUNT_FAILED') throw error;
-      const message = messageOf(error);
+      if (errorCodeOf(error) !== 'MOUNT_FAILED') throw error;
+      const message = errorMessageOf(error);
       recordEvent(pod, { type: 'Warning', reason: 'FailedMount', message });
       for (const { container } of starts) waiting.set(container.name, { reason: 'ContainerCreating', message });
       return undefined;
@@ -122,7 +122,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     for (const one of plan.starts) {
       if (signal.aborted) return false;
       const { name } = one.container;
-      const [latest] = attemptsOf(view, name);
+      const [latest] = containerAttempts(view, name);
       if (latest?.state === 'CONTAINER_CREATED') await runtime.removeContainer({ container_id: latest.id });
       const outcome = await startContainer({ ...one, pod, sandbox, volumes: paths, signal });
       if (outcome !== 'started') {
@@ -175,12 +175,12 @@ function backoffReporter(
   const noted = new Map<string, string>();
 
   return (pod: Pod, { waits }: PodPlan, view: PodView): void => {
-    const { namespace, name, uid } = identityOf(pod);
+    const { namespace, name, uid } = podIdentityOf(pod);
     for (const container of waits.keys()) {
       const about = `restarting failed container=${container} pod=${name}_${namespace}(${uid})`;
       const message = `back-off ${backoff.delayMs(container) / 1000}s ${about}`;
       waiting.set(container, { reason: 'CrashLoopBackOff', message });
-      const [latest] = attemptsOf(view, container);
+      const [latest] = containerAttempts(view, container);
       if (!latest || noted.get(container) === latest.id) continue;
       noted.set(container, latest.id);
       recordEvent(pod, { type: 'Warning', reason: 'BackOff', message: `Back-off ${about}` });

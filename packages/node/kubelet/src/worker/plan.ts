@@ -10,7 +10,7 @@ import { type Container, type Pod, restartsAfter } from '@flotilla/api';
 import type { ContainerStart } from '../container/config/runtime-configs.ts';
 import { isSidecar } from '../pod/pod-spec.ts';
 import type { ContainerHealth, FatalProbe } from '../probe/prober.ts';
-import { attemptsOf, readySandbox, type ContainerView, type PodView } from '../pod/pod-view.ts';
+import { containerAttempts, readySandbox, type ContainerView, type PodView } from '../pod/pod-view.ts';
 import type { RestartBackoff } from './restart-backoff.ts';
 
 /** A running container that must be restarted: it failed a probe, or its image or resources changed. */
@@ -73,7 +73,7 @@ interface PlanContext {
 function isPodFinished(input: PlanInput): boolean {
   const { pod } = input;
   const initFailed = (pod.spec.initContainers ?? []).some((container) => {
-    const [latest] = attemptsOf(input.view, container.name);
+    const [latest] = containerAttempts(input.view, container.name);
     return !isSidecar(container) && latest?.exitCode !== 0 && isDone(container, input);
   });
   return initFailed || pod.spec.containers.every((container) => isDone(container, input));
@@ -81,7 +81,7 @@ function isPodFinished(input: PlanInput): boolean {
 
 /** The container ran and is not to be started again. */
 function isDone(container: Container, { pod, view, isReplaced }: PlanInput): boolean {
-  const [latest] = attemptsOf(view, container.name);
+  const [latest] = containerAttempts(view, container.name);
   if (latest?.state !== 'CONTAINER_EXITED' || isReplaced?.(latest.id) === true) return false;
   return !restartsAfter(pod, container, latest.exitCode);
 }
@@ -93,10 +93,10 @@ function ephemeralStarts({ pod, view }: PlanInput): readonly ContainerStart[] {
   );
   return (pod.spec.ephemeralContainers ?? []).flatMap((container) => {
     const { name, targetContainerName = '' } = container;
-    const [latest] = attemptsOf(view, name);
+    const [latest] = containerAttempts(view, name);
     if (known.has(name) || (latest && latest.state !== 'CONTAINER_CREATED')) return [];
     if (targetContainerName === '') return [{ container, attempt: 0 }];
-    const [target] = attemptsOf(view, targetContainerName);
+    const [target] = containerAttempts(view, targetContainerName);
     return target?.state === 'CONTAINER_RUNNING' ? [{ container, attempt: 0, targetId: target.id }] : [];
   });
 }
@@ -106,17 +106,17 @@ function planInit(input: PlanInput, context: PlanContext): boolean {
   const { pod, view } = input;
   const { sandboxId } = context;
   // A regular container in this sandbox proves that the init containers are done, even if their records were lost.
-  const done = pod.spec.containers.some(({ name }) => attemptsOf(view, name)[0]?.sandboxId === sandboxId);
+  const done = pod.spec.containers.some(({ name }) => containerAttempts(view, name)[0]?.sandboxId === sandboxId);
   for (const container of pod.spec.initContainers ?? []) {
     if (isSidecar(container)) {
       planContainer(container, input, context);
-      const [latest] = attemptsOf(view, container.name);
+      const [latest] = containerAttempts(view, container.name);
       const started = latest?.state === 'CONTAINER_RUNNING' && input.healthOf(latest.id).started;
       if (!started && !(done && sandboxId !== undefined)) return false;
       continue;
     }
     if (done && sandboxId !== undefined) continue;
-    const [latest] = attemptsOf(view, container.name);
+    const [latest] = containerAttempts(view, container.name);
     const succeeded = latest?.state === 'CONTAINER_EXITED' && latest.exitCode === 0 && latest.sandboxId === sandboxId;
     if (succeeded) continue;
     planContainer(container, input, context);
@@ -127,7 +127,7 @@ function planInit(input: PlanInput, context: PlanContext): boolean {
 
 function planContainer(container: Container, input: PlanInput, { sandboxId, draft }: PlanContext): void {
   const { view, backoff, nowMs } = input;
-  const [latest] = attemptsOf(view, container.name);
+  const [latest] = containerAttempts(view, container.name);
   const here = latest?.sandboxId === sandboxId && sandboxId !== undefined;
   if (latest?.state === 'CONTAINER_RUNNING' && here) {
     const { failure } = input.healthOf(latest.id);
@@ -146,7 +146,7 @@ function planContainer(container: Container, input: PlanInput, { sandboxId, draf
 
 /** If the runtime has lost its records, continues from the restart count in the API. */
 function nextAttempt({ pod, view }: PlanInput, name: string): number {
-  const [latest] = attemptsOf(view, name);
+  const [latest] = containerAttempts(view, name);
   // Created but never started: a kubelet died in between.
   if (latest?.state === 'CONTAINER_CREATED') return latest.attempt;
   const statuses = [...(pod.status?.containerStatuses ?? []), ...(pod.status?.initContainerStatuses ?? [])];

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
 import { removeLog, type RuntimeService } from '@flotilla/cri';
 import type { KeptLayers } from '../volume/kept-layers.ts';
-import { identityOf, podLogDirectory } from '../pod/pod-identity.ts';
-import { attemptsOf, readPodView } from '../pod/pod-view.ts';
+import { podIdentityOf, podLogDirectory } from '../pod/pod-identity.ts';
+import { containerAttempts, readPodView } from '../pod/pod-view.ts';
 import type { CsiVolumes } from '../volume/csi-volumes.ts';
 import type { PodDirectories } from '../volume/pod-directories.ts';
 
@@ -38,9 +38,9 @@ export function createPodCleanup({
 }: PodCleanupOptions): PodCleanup {
   return {
     async removeDeadContainers(pod) {
-      const view = await readPodView(runtime, identityOf(pod).uid);
+      const view = await readPodView(runtime, podIdentityOf(pod).uid);
       for (const name of new Set(view.containers.map((container) => container.name))) {
-        for (const { id, attempt, state } of attemptsOf(view, name).slice(keptAttempts)) {
+        for (const { id, attempt, state } of containerAttempts(view, name).slice(keptAttempts)) {
           if (state === 'CONTAINER_RUNNING') continue;
           await runtime.removeContainer({ container_id: id });
           removeLog(join(podLogDirectory(logsDirectory, pod), name, `${attempt}.log`));
@@ -52,7 +52,7 @@ export function createPodCleanup({
       }
     },
     async removePod(pod) {
-      const { uid } = identityOf(pod);
+      const { uid } = podIdentityOf(pod);
       const { sandboxes } = await readPodView(runtime, uid);
       for (const { id } of sandboxes) await runtime.removePodSandbox({ pod_sandbox_id: id });
       await directories.remove(uid);

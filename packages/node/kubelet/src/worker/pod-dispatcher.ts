@@ -4,10 +4,10 @@
  */
 import { pods, timestamp, type Pod } from '@flotilla/api';
 import { createInformer, type ApiClient, type Informer } from '@flotilla/api-client';
-import { messageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
+import { errorMessageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { KillRequest } from '../pod/pod-events.ts';
-import { identityOf, podUidLabel } from '../pod/pod-identity.ts';
+import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
 import { fromApiServer, staticUidOf } from '../pod/pod-source.ts';
 import type { KubeletMetrics, PodProbeCount } from '../stats/own-metrics.ts';
 import type { StatusManager } from '../status/status-manager.ts';
@@ -62,7 +62,7 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
   let closed = false;
 
   const dispatch = (pod: Pod): void => {
-    const { uid } = identityOf(pod);
+    const { uid } = podIdentityOf(pod);
     const known = workers.get(uid);
     if (known) return known.worker.update(pod);
     if (closed) return;
@@ -78,7 +78,7 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
   /** The termination of each static pod that is being replaced, by namespace and name. */
   const terminating = new Map<string, Promise<void>>();
   const terminateStatic = (pod: Pod): void => {
-    const { worker } = workers.get(identityOf(pod).uid) ?? {};
+    const { worker } = workers.get(podIdentityOf(pod).uid) ?? {};
     if (!worker) return;
     worker.update({ ...pod, metadata: { ...pod.metadata, deletionTimestamp: timestamp(clock.wallMs()) } });
     const terminated = worker.terminated.then(() => worker.forget());
@@ -94,7 +94,7 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
   };
   const onDeleted = (pod: Pod): void => {
     const uid = staticUidOf(pod);
-    if (uid === undefined) return workers.get(identityOf(pod).uid)?.worker.forget();
+    if (uid === undefined) return workers.get(podIdentityOf(pod).uid)?.worker.forget();
     // The next mirror gets the whole status.
     statuses.forget(uid);
     mirrorChanged();
@@ -105,7 +105,7 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
     await informer.waitForSync(signal);
     while (!signal.aborted) {
       await stopOrphans(options, wanted).catch((error: unknown) =>
-        logger.warn('housekeeping failed', { reason: messageOf(error) }),
+        logger.warn('housekeeping failed', { reason: errorMessageOf(error) }),
       );
       await sleep(clock, housekeepingMs, signal);
     }
@@ -140,8 +140,8 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
     staticPods: () => statics,
     mirrorPods: () => informer.list().filter((pod) => staticUidOf(pod) !== undefined),
     setStaticPods(next) {
-      const uids = new Set(next.map((pod) => identityOf(pod).uid));
-      const gone = (statics ?? []).filter((pod) => !uids.has(identityOf(pod).uid));
+      const uids = new Set(next.map((pod) => podIdentityOf(pod).uid));
+      const gone = (statics ?? []).filter((pod) => !uids.has(podIdentityOf(pod).uid));
       statics = next;
       gone.forEach(terminateStatic);
       for (const pod of next) {
@@ -150,7 +150,7 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
       }
       mirrorChanged();
     },
-    kill: async (pod, request) => workers.get(identityOf(pod).uid)?.worker.kill(request),
+    kill: async (pod, request) => workers.get(podIdentityOf(pod).uid)?.worker.kill(request),
     probeCounts: () =>
       [...workers.values()].flatMap(({ worker }) =>
         worker.probeCounts.map((one) => ({ ...one, pod: worker.identity })),
@@ -176,7 +176,7 @@ interface WantedPods {
 async function stopOrphans(options: PodDispatcherOptions, { informer, statics, workers }: WantedPods): Promise<void> {
   const { runtime, cleanup, logger } = options;
   const { items } = await options.metrics.timeRelist(() => runtime.listPodSandbox({}));
-  const known = new Set([...informer.list(), ...(statics() ?? [])].map((pod) => identityOf(pod).uid));
+  const known = new Set([...informer.list(), ...(statics() ?? [])].map((pod) => podIdentityOf(pod).uid));
   const orphans = items.filter(({ metadata }) => !known.has(metadata.uid) && !workers.has(metadata.uid));
   await Promise.all(
     orphans.map(async ({ id, metadata }) => {

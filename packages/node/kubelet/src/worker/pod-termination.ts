@@ -3,9 +3,9 @@ import type { Container, Pod } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { ContainerStops } from '../container/container-stops.ts';
-import { identityOf } from '../pod/pod-identity.ts';
-import { containersOf, isSidecar } from '../pod/pod-spec.ts';
-import { attemptsOf, readPodView } from '../pod/pod-view.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
+import { allContainers, isSidecar } from '../pod/pod-spec.ts';
+import { containerAttempts, readPodView } from '../pod/pod-view.ts';
 
 export interface PodTermination {
   /** Resolves when none of the pod's containers runs. It may be retried after a failure. */
@@ -27,12 +27,12 @@ export function createPodTermination(pod: Pod, options: PodTerminationOptions): 
   let deadlineMs = clock.monotonicMs() + options.graceSeconds * 1000;
 
   const stopAll = async (containers: readonly Container[]): Promise<void> => {
-    const view = await readPodView(runtime, identityOf(pod).uid);
+    const view = await readPodView(runtime, podIdentityOf(pod).uid);
     const podAddress = view.sandboxes[0]?.address ?? '';
     const graceSeconds = Math.max(0, (deadlineMs - clock.monotonicMs()) / 1000);
     await Promise.all(
       containers.map(async (container) => {
-        const running = attemptsOf(view, container.name).find(({ state }) => state === 'CONTAINER_RUNNING');
+        const running = containerAttempts(view, container.name).find(({ state }) => state === 'CONTAINER_RUNNING');
         if (!running) return;
         const message = `Stopping container ${container.name}`;
         await stops.stop({ pod, container, containerId: running.id, podAddress, graceSeconds, message });
@@ -43,7 +43,7 @@ export function createPodTermination(pod: Pod, options: PodTerminationOptions): 
   return {
     async run() {
       const sidecars = (pod.spec.initContainers ?? []).filter(isSidecar);
-      await stopAll(containersOf(pod).filter((container) => !sidecars.includes(container)));
+      await stopAll(allContainers(pod).filter((container) => !sidecars.includes(container)));
       for (const sidecar of sidecars.reverse()) await stopAll([sidecar]);
     },
     shorten(seconds) {

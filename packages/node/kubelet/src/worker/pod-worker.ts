@@ -14,7 +14,7 @@ import {
   type Clock,
   type Logger,
   createBackoff,
-  messageOf,
+  errorMessageOf,
   sleep,
   systemRandomness,
   timeoutSignal,
@@ -24,11 +24,11 @@ import type { RuntimeService } from '@flotilla/cri';
 import type { PodAdmission } from '../admission/admission.ts';
 import type { ContainerStops } from '../container/container-stops.ts';
 import type { KillRequest, PodFailure, RecordPodEvent } from '../pod/pod-events.ts';
-import { identityOf, type PodIdentity } from '../pod/pod-identity.ts';
+import { podIdentityOf, type PodIdentity } from '../pod/pod-identity.ts';
 import { withPodLimits } from '../pod/pod-limits.ts';
 import { exceededLimit, truncatePod } from '../pod/pod-size.ts';
 import { isStatic } from '../pod/pod-source.ts';
-import { containerOf, graceSecondsOf } from '../pod/pod-spec.ts';
+import { findContainer, graceSecondsOf } from '../pod/pod-spec.ts';
 import { readPodView, type PodView } from '../pod/pod-view.ts';
 import type { ProbeCount, ProbeListener, Prober } from '../probe/prober.ts';
 import type { KubeletMetrics } from '../stats/own-metrics.ts';
@@ -120,7 +120,7 @@ export class PodWorker {
 
   constructor(pod: Pod, options: PodWorkerOptions) {
     this.#pod = pod;
-    this.identity = identityOf(pod);
+    this.identity = podIdentityOf(pod);
     this.#options = options;
     if ((pod.status?.phase ?? 'Pending') === 'Pending') this.#pendingSinceMs = options.clock.monotonicMs();
     this.#parts = options.createParts({
@@ -187,7 +187,7 @@ export class PodWorker {
         } catch (error) {
           if (signal.aborted) return;
           delayMs = retry.nextMs();
-          logger.warn('pod sync failed', { ...this.identity, reason: messageOf(error) });
+          logger.warn('pod sync failed', { ...this.identity, reason: errorMessageOf(error) });
         }
         await sleep(clock, delayMs, AbortSignal.any([signal, this.#nudge.signal]));
         // Yield, so that a busy pod does not block the others.
@@ -282,7 +282,7 @@ export class PodWorker {
     try {
       return await this.#parts.volumes.refresh(this.#pod, this.#stopped.signal);
     } catch (error) {
-      this.#warn('FailedMount', messageOf(error));
+      this.#warn('FailedMount', errorMessageOf(error));
       return relistMs;
     }
   }
@@ -319,7 +319,7 @@ export class PodWorker {
       await unlessAborted(this.#parts.volumes.tearDown(this.#pod), signal);
       return true;
     } catch (error) {
-      if (!signal.aborted) this.#warn('FailedUnmount', messageOf(error));
+      if (!signal.aborted) this.#warn('FailedUnmount', errorMessageOf(error));
       return false;
     }
   }
@@ -356,7 +356,7 @@ export class PodWorker {
     const running = view.containers.filter(({ state }) => state === 'CONTAINER_RUNNING');
     prober.keep(new Set(running.map(({ id }) => id)));
     for (const { id, name, sandboxId, createdFrom } of running) {
-      const own = containerOf(this.#pod, name);
+      const own = findContainer(this.#pod, name);
       const container = own && { ...own, ...createdFrom?.probes };
       const podAddress = view.sandboxes.find((sandbox) => sandbox.id === sandboxId)?.address ?? '';
       if (container && this.#state.name === 'running')

@@ -5,7 +5,7 @@ import type { Resizer } from '../container/resizer.ts';
 import type { NodeDescription } from '../node/node-description.ts';
 import { withTerminationMessage } from '../pod/termination-message.ts';
 import type { Prober } from '../probe/prober.ts';
-import { podStatusOf, type PodProgress } from '../status/pod-status.ts';
+import { computePodStatus, type PodProgress } from '../status/pod-status.ts';
 import type { ContainerSync } from './container-sync.ts';
 
 export interface StatusGeneratorOptions {
@@ -22,7 +22,7 @@ export function statusGenerator(options: StatusGeneratorOptions): (progress: Pod
   return (progress) => {
     const { pod, view } = progress;
     const containers = view.containers.map((container) => withTerminationMessage(podsDirectory, pod, container));
-    return podStatusOf({
+    return computePodStatus({
       ...progress,
       view: { ...view, containers },
       runtimeName: node.runtimeName,

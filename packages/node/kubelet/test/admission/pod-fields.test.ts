@@ -1,8 +1,8 @@
 /** `docs/pods.md` names every field of a pod, and says of each runtime what the runtime says of itself. */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
-import { type Pod, type PodSpec, events, isFinished, modelOf, nodes, pods } from '@flotilla/api';
-import { ignoredFieldsOf, rejectedFieldsOf } from '@flotilla/runtime';
+import { type Pod, type PodSpec, events, isFinished, loadModel, nodes, pods } from '@flotilla/api';
+import { findIgnoredFields, findRejectedFields } from '@flotilla/runtime';
 import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
@@ -65,7 +65,7 @@ const tables = new Map(
 
 t.test('the page has a row for every field', (t) => {
   for (const struct of structs) {
-    const fields = Object.keys(modelOf('core/v1', struct).fields);
+    const fields = Object.keys(loadModel('core/v1', struct).fields);
     t.same(
       tables.get(struct)?.map(({ field }) => field),
       fields,
@@ -82,8 +82,8 @@ t.test('the page and the runtimes agree about what is ignored and refused', (t) 
   t.ok(rows.every(({ cells }) => cells.every((cell) => answers.includes(cell))));
   for (const [column, runtime] of runtimes.entries()) {
     const written = rows.filter(({ cells }) => ['no', 'in part'].includes(cells[column] ?? '')).map(({ name }) => name);
-    t.same(written.sort(), [...ignoredFieldsOf[runtime]].sort(), runtime);
-    for (const field of rejectedFieldsOf[runtime]) {
+    t.same(written.sort(), [...findIgnoredFields[runtime]].sort(), runtime);
+    for (const field of findRejectedFields[runtime]) {
       t.equal(rows.find(({ name }) => name === field)?.cells[column], 'refused', field);
     }
   }

@@ -1,6 +1,6 @@
 import type { Pod, PodSpec } from '@flotilla/api';
 import { formatResolverFile, parseResolverFile } from '@flotilla/base';
-import { dnsConfigOf } from '@flotilla/kubelet';
+import { buildDnsConfig } from '@flotilla/kubelet';
 import t from 'tap';
 
 const node = parseResolverFile(`# made by hand
@@ -19,7 +19,7 @@ function resolverOf(spec: Partial<PodSpec>, of = dns): string {
     metadata: { name: 'p', namespace: 'shop' },
     spec: { containers: [], ...spec },
   };
-  return formatResolverFile(dnsConfigOf(pod, of));
+  return formatResolverFile(buildDnsConfig(pod, of));
 }
 
 const ofNode = 'search corp.example example\nnameserver 192.0.2.53\nnameserver 2001:db8::53\noptions ndots:2 rotate\n';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { Container, Pod, PodSpec } from '@flotilla/api';
-import { oomScoreOf } from '@flotilla/kubelet';
+import { computeOomScoreAdjustment } from '@flotilla/kubelet';
 import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { openSandboxKubelet } from '../support/sandbox-kubelet.ts';
@@ -9,7 +9,11 @@ const guaranteed = { resources: { limits: { cpu: '500m', memory: '256Mi' } } };
 
 await t.test('the class of service and the requested memory decide the score', (t) => {
   const scoreOf = (container: Container, spec: Partial<PodSpec> = {}): number =>
-    oomScoreOf({ metadata: { name: 'a' }, spec: { containers: [container], ...spec } } as Pod, container, 1_000_000);
+    computeOomScoreAdjustment(
+      { metadata: { name: 'a' }, spec: { containers: [container], ...spec } } as Pod,
+      container,
+      1_000_000,
+    );
   const asking = (memory: string): Container => main([], { resources: { requests: { memory } } });
   t.equal(scoreOf(main([])), 1000);
   t.equal(scoreOf(main([], guaranteed)), -997);

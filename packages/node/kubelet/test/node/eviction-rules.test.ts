@@ -1,7 +1,7 @@
 /** The decisions of node pressure, without a node: what flags mean, when a node is under pressure, which pod goes first. */
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
-import { Pressure, allocatableOf, evictionOrder, evictionSettings, parseReserved } from '@flotilla/kubelet';
+import { Pressure, computeAllocatable, evictionOrder, evictionSettings, parseReserved } from '@flotilla/kubelet';
 
 const flags = {
   'eviction-hard': ['memory.available<100Mi', 'nodefs.available<10%', 'imagefs.available<0%'],
@@ -84,7 +84,7 @@ t.test('pods may request what is not reserved', (t) => {
   const capacity = { cpu: '4', memory: '8Gi', pods: '110', 'ephemeral-storage': '100Gi' };
   const reserved = [parseReserved('kube-reserved', ['cpu=500m', 'memory=1Gi']), parseReserved('system-reserved', [])];
   const { thresholds } = evictionSettings(flags);
-  t.same(allocatableOf(capacity, { reserved, thresholds }), {
+  t.same(computeAllocatable(capacity, { reserved, thresholds }), {
     cpu: '3500m',
     memory: '7068Mi',
     pods: '110',

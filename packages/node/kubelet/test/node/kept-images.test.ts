@@ -7,7 +7,7 @@ import { createImageGc, defaultImageGcLimits } from '@flotilla/kubelet';
 import { identifyChild, userNamespaceOf } from '@flotilla/linux';
 import { createImages, openImageLibrary } from '@flotilla/oci';
 import { startRegistryServer } from '@flotilla/oci/server';
-import { tarOf, temporaryDirectory, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
+import { packTar, temporaryDirectory, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 
 const skip = process.platform !== 'linux' && 'needs Linux';
 const signal = new AbortController().signal;
@@ -26,7 +26,7 @@ function openStore(t: Test) {
     /** Loads an image whose content is its name. */
     async load(name: string): Promise<void> {
       const archive = join(directory, 'image.tar');
-      await writeImageArchive(archive, [{ name, layers: [await tarOf([{ name: 'name', text: name }])] }]);
+      await writeImageArchive(archive, [{ name, layers: [await packTar([{ name: 'name', text: name }])] }]);
       await library.load(archive);
     },
     /** Serves the store, as the add-on `registry` does, and returns its host. */

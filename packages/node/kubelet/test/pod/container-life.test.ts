@@ -3,7 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { configMaps, events, pods, secrets, type Pod } from '@flotilla/api';
-import { isReady, main, openKubelet, sh, logOf } from '../support/kubelet-bench.ts';
+import { isReady, main, openKubelet, sh, readContainerLog } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
@@ -22,14 +22,14 @@ t.test('a container that ends is restarted, at first at once, then with a back-o
     state: { waiting: { message: /^back-off 10s restarting failed container=main pod=crash_default\(/ } },
     lastState: { terminated: { exitCode: 3, reason: 'Error' } },
   });
-  t.equal(await logOf(bench, 'crash', '?previous=true'), 'run\n');
+  t.equal(await readContainerLog(bench, 'crash', '?previous=true'), 'run\n');
 });
 
 t.test('a killed process of a pod is replaced', linux, async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('web', { containers: [main(sh('echo $$$$; exec sleep 3600'))] });
   await bench.podUntil('web', isReady);
-  const first = Number(await until(async () => (await logOf(bench, 'web')) || undefined));
+  const first = Number(await until(async () => (await readContainerLog(bench, 'web')) || undefined));
   process.kill(first, 'SIGKILL');
   const pod = await bench.podUntil(
     'web',
@@ -65,7 +65,7 @@ t.test('init containers run one after the other before the rest', async (t) => {
     containers: [main(sh('cat shared/order'), { volumeMounts })],
   });
   const pod = await bench.podUntil('steps', ({ status }) => status?.phase === 'Succeeded');
-  t.equal(await logOf(bench, 'steps'), 'one\ntwo\n');
+  t.equal(await readContainerLog(bench, 'steps'), 'one\ntwo\n');
   t.match(
     pod.status?.conditions?.find(({ type }) => type === 'Initialized'),
     { status: 'True' },
@@ -110,7 +110,10 @@ t.test('variables come from the pod, ConfigMaps and Secrets, and expand in argum
   });
   const pod = await bench.podUntil('env', ({ status }) => status?.phase === 'Succeeded');
   const ip = pod.status?.podIP;
-  t.equal(await logOf(bench, 'env'), `blue-$(COLOUR)-$(UNKNOWN)|open sesame|node-1|env|${ip}|${ip}|open sesame\n`);
+  t.equal(
+    await readContainerLog(bench, 'env'),
+    `blue-$(COLOUR)-$(UNKNOWN)|open sesame|node-1|env|${ip}|${ip}|open sesame\n`,
+  );
 });
 
 t.test('a container that cannot be made waits with the reason', async (t) => {
@@ -182,7 +185,7 @@ t.test('deletion asks first, and a shorter grace shortens a longer one', async (
     containers: [main(sh('trap "exit 0" TERM; echo up; while :; do sleep 0.05; done'))],
   });
   await bench.createPod('stubborn', { containers: [main(sh('trap "" TERM; echo up; while :; do sleep 0.05; done'))] });
-  for (const name of ['polite', 'stubborn']) await until(async () => (await logOf(bench, name)) === 'up\n');
+  for (const name of ['polite', 'stubborn']) await until(async () => (await readContainerLog(bench, name)) === 'up\n');
   await bench.deletePod('polite', 3600);
   await bench.podGone('polite');
   await bench.deletePod('stubborn', 3600);

@@ -3,7 +3,7 @@ import type { Container, ContainerStatus, Pod, PodSpec } from '@flotilla/api';
 import {
   createRestartBackoff,
   expand,
-  phaseOf,
+  computePodPhase,
   planPod,
   type ContainerView,
   type PodPlan,
@@ -199,7 +199,7 @@ t.test('phases', (t) => {
   const crashing = status({ waiting: { reason: 'CrashLoopBackOff' } }, { terminated: { exitCode: 1 } });
   const ended = (exitCode: number): ContainerStatus => status({ terminated: { exitCode } });
   const phase = (restartPolicy: string, main: ContainerStatus[], terminating = false): string =>
-    phaseOf({ pod: pod({ restartPolicy }), init: [], main, terminating });
+    computePodPhase({ pod: pod({ restartPolicy }), init: [], main, terminating });
   t.equal(phase('Always', [waiting]), 'Pending');
   t.equal(phase('Always', [running, waiting]), 'Pending');
   t.equal(phase('Always', [running, ended(0)]), 'Running');
@@ -208,7 +208,11 @@ t.test('phases', (t) => {
   t.equal(phase('OnFailure', [ended(1)]), 'Running');
   t.equal(phase('OnFailure', [ended(0)]), 'Succeeded');
   const replaced = { pod: pod({ restartPolicy: 'OnFailure' }), init: [], main: [ended(0)], terminating: false };
-  t.equal(phaseOf({ ...replaced, awaitsReplacement: true }), 'Running', 'it ended well only because it was told to');
+  t.equal(
+    computePodPhase({ ...replaced, awaitsReplacement: true }),
+    'Running',
+    'it ended well only because it was told to',
+  );
   t.equal(phase('Never', [ended(0), ended(2)]), 'Failed');
   t.equal(phase('Always', [ended(143)], true), 'Failed');
   t.equal(phase('Always', [ended(0)], true), 'Succeeded');

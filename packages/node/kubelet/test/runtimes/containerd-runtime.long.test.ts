@@ -21,8 +21,8 @@ import {
   withContainerd,
   type Containerd,
 } from '@flotilla/runtime/test/support/containerd-bench';
-import { cgroupOf, childCgroup, hasSystemd, readCgroupFile, systemctl } from '@flotilla/linux';
-import { busyboxEntries, openPrivateRegistry, tarOf } from '@flotilla/oci/test/support/image-bench';
+import { readProcessCgroup, childCgroup, hasSystemd, readCgroupFile, systemctl } from '@flotilla/linux';
+import { busyboxEntries, openPrivateRegistry, packTar } from '@flotilla/oci/test/support/image-bench';
 import { isReady, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { openInheritableFiles } from '@flotilla/runtime/test/support/leaked-descriptors';
@@ -100,7 +100,7 @@ t.test('with the systemd cgroup driver a pod is a slice, whose limits outlast a 
 
   const slice = 'kubepods-poduid_of_the_pod_0.slice';
   const [pid = 0] = node.stats.processesOf(container);
-  const pod = childCgroup(cgroupOf(pid), '..');
+  const pod = childCgroup(readProcessCgroup(pid), '..');
   test.match(pod[0]?.path, slice);
   test.equal(Number(readCgroupFile(pod, 'pids.max')), 4096);
   test.equal(Number(readCgroupFile(pod, 'memory.max') || readCgroupFile(pod, 'memory.limit_in_bytes')), 144 << 20);
@@ -194,7 +194,7 @@ t.test(
   withContainerd,
   async (test) => {
     const owner = { uid: 101, gid: 102 };
-    const layer = await tarOf([
+    const layer = await packTar([
       ...busyboxEntries(),
       { name: 'etc/passwd', text: 'web:x:101:102::/:/bin/sh\n' },
       { name: 'etc/group', text: 'staff:x:50:\n' },

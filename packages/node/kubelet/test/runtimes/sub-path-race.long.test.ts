@@ -7,7 +7,7 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, symlinkSync, w
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { Container, Pod } from '@flotilla/api';
-import { messageOf, systemClock } from '@flotilla/base';
+import { errorMessageOf, systemClock } from '@flotilla/base';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { ContainerConfig, Mount, NodeRuntime } from '@flotilla/cri';
 import { exchangeLoop } from '@flotilla/linux/test/support/exchange-loop';
@@ -15,7 +15,7 @@ import { openImageLibrary } from '@flotilla/oci';
 import { startContainerd, testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import { containerConfig, logTexts, sandboxConfig, until } from '@flotilla/runtime/test/support/runtime-bench';
 import { openSandboxBench, whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
-import { mountsOf } from '../../dist/volume/mounts.js';
+import { buildContainerMounts } from '../../dist/volume/mounts.js';
 
 /** A runtime that followed the symlink would do so in about every second start. */
 const startsPerCase = sized({ small: 4, full: 100 });
@@ -91,14 +91,14 @@ async function startRace(t: Test, { containers }: NodeRuntime, directory: string
     resolveMounts(volumeMounts) {
       for (;;) {
         try {
-          return mountsOf({ name: 'main', volumeMounts: volumeMounts(attempts++) }, sources);
+          return buildContainerMounts({ name: 'main', volumeMounts: volumeMounts(attempts++) }, sources);
         } catch (error) {
-          if (!/escapes the volume|failed to create subPath/.test(messageOf(error))) throw error;
+          if (!/escapes the volume|failed to create subPath/.test(errorMessageOf(error))) throw error;
         }
       }
     },
     async run(mounts) {
-      const started = await start(['cat', '/part/word'], { mounts }).catch(messageOf);
+      const started = await start(['cat', '/part/word'], { mounts }).catch(errorMessageOf);
       if (typeof started === 'string') return `failed: ${started}`;
       await until(
         async () => (await containers.containerStatus(started.container)).status.state === 'CONTAINER_EXITED',

@@ -179,7 +179,7 @@ export function isReady({ status }: Pod): boolean {
 }
 
 /** The log so far; empty while there is none. */
-export async function logOf(bench: KubeletBench, pod: string, query = ''): Promise<string> {
+export async function readContainerLog(bench: KubeletBench, pod: string, query = ''): Promise<string> {
   const { status, text } = await bench.get(`/containerLogs/default/${pod}/main${query}`);
   return status === 200 ? text : '';
 }

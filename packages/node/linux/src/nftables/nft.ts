@@ -1,5 +1,5 @@
 /** Runs `nft`, and remembers which transactions came from this process. */
-import { OperatingError, messageOf, systemClock } from '@flotilla/base';
+import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from '../tools.ts';
 
@@ -20,7 +20,7 @@ export async function runNft(script: string, flags: readonly string[] = []): Pro
   const onSpawn = (started: number): void => void ownRuns.set((pid = started), Infinity);
   const options = { env: toolEnvironment(), input: `${script}\n`, timeoutMs, onSpawn };
   const { code, stdout, stderr } = await runProgram(['nft', ...flags, '-f', '-'], options).catch((cause: unknown) => {
-    throw new OperatingError('NFT_FAILED', `the program "nft" cannot be started: ${messageOf(cause)}`, { cause });
+    throw new OperatingError('NFT_FAILED', `the program "nft" cannot be started: ${errorMessageOf(cause)}`, { cause });
   });
   if (pid !== undefined) ownRuns.set(pid, systemClock.monotonicMs());
   if (code === 0) return stdout;

@@ -10,7 +10,7 @@ import {
   type Logger,
   createBackoff,
   createTaskGroup,
-  messageOf,
+  errorMessageOf,
   sleep,
   systemRandomness,
   untilSharedMoment,
@@ -105,7 +105,7 @@ export function createTableKeeper(options: TableKeeperOptions): TableKeeper {
     };
     while (!signal.aborted) {
       await followTableChanges({ ready, changed }, signal).catch((error: unknown) => {
-        const reason = messageOf(error);
+        const reason = errorMessageOf(error);
         if (!problems.has(watchSubject)) logger.warn('failed to watch nftables for lost rules', { reason });
         setProblem(
           watchSubject,
@@ -155,7 +155,7 @@ export function createTableKeeper(options: TableKeeperOptions): TableKeeper {
             setProblem(table, undefined);
           } catch (error) {
             if (isTrial) entry.isKept = false;
-            else setProblem(table, `the nftables table ${table} can't be written: ${messageOf(error)}`);
+            else setProblem(table, `the nftables table ${table} can't be written: ${errorMessageOf(error)}`);
             throw error;
           }
         },
@@ -173,7 +173,7 @@ async function findMissing(entries: readonly Entry[], logger: Logger): Promise<r
     const listed = new Set((await runNft('list tables')).split('\n'));
     return expected.filter(({ table }) => !listed.has(`table ${table}`));
   } catch (error) {
-    logger.warn('failed to list the nftables tables', { reason: messageOf(error) });
+    logger.warn('failed to list the nftables tables', { reason: errorMessageOf(error) });
     return [];
   }
 }
@@ -187,7 +187,7 @@ async function repair(entry: Entry, { clock, logger }: TableKeeperOptions, signa
   while (entry.damage !== undefined && entry.isKept && !signal.aborted) {
     const cause = entry.damage;
     entry.damage = undefined;
-    const failure = await entry.rewrite().then(() => undefined, messageOf);
+    const failure = await entry.rewrite().then(() => undefined, errorMessageOf);
     if (failure === undefined) logger.warn('repaired an nftables table', { table, cause });
     else entry.damage ??= cause;
     if (failure !== undefined && failure !== lastFailure) {

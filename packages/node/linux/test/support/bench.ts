@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { type LogFields, type Logger, codeOf, messageOf } from '@flotilla/base';
+import { type LogFields, type Logger, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { Test } from 'tap';
 
 export const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
@@ -35,7 +35,7 @@ export async function describeFailure(work: Promise<unknown> | (() => unknown)):
     await (typeof work === 'function' ? work() : work);
     return 'no failure';
   } catch (error) {
-    return `${codeOf(error)}: ${messageOf(error)}`;
+    return `${errorCodeOf(error)}: ${errorMessageOf(error)}`;
   }
 }
 

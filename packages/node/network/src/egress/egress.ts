@@ -10,7 +10,7 @@ import {
   createTaskGroup,
   endAfter,
   ipFamilyOf,
-  messageOf,
+  errorMessageOf,
   sleep,
   systemRandomness,
 } from '@flotilla/base';
@@ -79,10 +79,10 @@ async function startFirstUsable(
       return { name, running: await providers[name](context) };
     } catch (error) {
       cause = error;
-      context.logger.info('egress provider is not usable', { provider: name, reason: messageOf(error) });
+      context.logger.info('egress provider is not usable', { provider: name, reason: errorMessageOf(error) });
     }
   }
-  throw new OperatingError('EGRESS_FAILED', messageOf(cause), { cause });
+  throw new OperatingError('EGRESS_FAILED', errorMessageOf(cause), { cause });
 }
 
 async function keepRunning(
@@ -104,7 +104,7 @@ async function keepRunning(
     await sleep(clock, backoff.nextMs(), signal);
     if (signal.aborted) return;
     const startedMs = clock.monotonicMs();
-    reason = await provider(context).then(serve, messageOf);
+    reason = await provider(context).then(serve, errorMessageOf);
     if (clock.monotonicMs() - startedMs > 10_000) backoff.reset();
   }
 }

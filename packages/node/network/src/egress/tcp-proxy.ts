@@ -3,7 +3,7 @@
  * same error. Otherwise the SYN goes on to the listener, and the accepted connection is joined to the host's.
  */
 import type { Server, Socket } from 'node:net';
-import { type Timer, codeOf, connectionBudget, dialTcp, joinSockets, limitedWarnings } from '@flotilla/base';
+import { type Timer, errorCodeOf, connectionBudget, dialTcp, joinSockets, limitedWarnings } from '@flotilla/base';
 import { type Endpoints, type Syn, parseSyn, synPacket, synRejection } from './packets.ts';
 import type { ProviderContext } from './provider.ts';
 import type { PacketRelay } from './transparent-sockets.ts';
@@ -60,7 +60,7 @@ export function createTcpProxy(listener: Server, relay: PacketRelay, context: Pr
       connection.waiting = { upstream, timer: clock.after(acceptTimeoutMs, () => over.abort(), { unref: true }) };
       relay.release(synPacket(syn));
     } catch (error) {
-      if (!over.signal.aborted && codeOf(error) !== 'ETIMEDOUT') relay.send(synRejection(syn, codeOf(error)));
+      if (!over.signal.aborted && errorCodeOf(error) !== 'ETIMEDOUT') relay.send(synRejection(syn, errorCodeOf(error)));
       over.abort();
     }
   };

@@ -4,7 +4,7 @@
  */
 import { type Socket, createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { type BudgetLease, type Timer, codeOf, connectionBudget } from '@flotilla/base';
+import { type BudgetLease, type Timer, errorCodeOf, connectionBudget } from '@flotilla/base';
 import { datagramRejection } from './packets.ts';
 import type { ProviderContext } from './provider.ts';
 import type { Datagram, PacketRelay } from './transparent-sockets.ts';
@@ -66,7 +66,7 @@ export function createUdpProxy(relay: PacketRelay, { family, limits, clock }: Pr
       relay.answer(key, payload);
     });
     socket.on('error', (error) => {
-      relay.send(datagramRejection({ source, target }, codeOf(error)));
+      relay.send(datagramRejection({ source, target }, errorCodeOf(error)));
       end(flow);
     });
     socket.connect(target.port, target.host);

@@ -4,7 +4,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { type Logger, OperatingError, endAfter, ipFamilyOf, isRecord, messageOf } from '@flotilla/base';
+import { type Logger, OperatingError, endAfter, ipFamilyOf, isRecord, errorMessageOf } from '@flotilla/base';
 import type { PodSandboxMetadata } from '@flotilla/cri';
 import { readJson, writeJson } from '@flotilla/linux';
 import { runTool } from './run-tool.ts';
@@ -109,7 +109,7 @@ export async function openCni({ configDirectory, pluginDirectories, directory, l
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   for (const id of readdirSync(directory).filter((one) => !existsSync(read(one)?.namespacePath ?? ''))) {
     await remove(id).catch((error: unknown) => {
-      logger.warn('failed to release the IP of a terminated pod', { sandbox: id, reason: messageOf(error) });
+      logger.warn('failed to release the IP of a terminated pod', { sandbox: id, reason: errorMessageOf(error) });
     });
   }
   return { add, remove };
@@ -125,7 +125,7 @@ function readNetwork(directory: string): Network {
     if (!plugins.every(isPlugin)) throw failure('each plugin needs a "type"');
     return { name: config['name'], cniVersion: config['cniVersion'], plugins };
   } catch (error) {
-    throw failure(`${file} is not a valid CNI configuration: ${messageOf(error)}`);
+    throw failure(`${file} is not a valid CNI configuration: ${errorMessageOf(error)}`);
   }
 }
 

@@ -1,6 +1,6 @@
 /** Compares the tunnel and the routes to other nodes with the kernel. A pure function. */
 import { ipAddressIn, ipNumber } from '@flotilla/base';
-import { type PodRoute, tunnelMacOf } from './route-plan.ts';
+import { type PodRoute, tunnelMacAddress } from './route-plan.ts';
 import {
   type Correction,
   type KernelNetwork,
@@ -39,7 +39,7 @@ export function routeCorrections(
 function isOurTunnel({ address, linkinfo }: Link, nodeAddress: string): boolean {
   const wanted = { id: tunnel.id, port: tunnel.port, local: nodeAddress, learning: false };
   const hasSettings = Object.entries(wanted).every(([name, value]) => linkinfo?.info_data?.[name] === value);
-  return hasSettings && address === tunnelMacOf(nodeAddress);
+  return hasSettings && address === tunnelMacAddress(nodeAddress);
 }
 
 function linkCorrections(link: Link | undefined, node: NodeRanges, kernel: KernelNetwork): readonly Correction[] {
@@ -50,7 +50,7 @@ function linkCorrections(link: Link | undefined, node: NodeRanges, kernel: Kerne
     .map((range) => ipAddressIn(range, 0))
     .filter((address) => link?.addr_info.some(({ local }) => isSameAddress(local, address)) !== true);
   return [
-    ...(link ? [] : [`link add ${tunnel.name} address ${tunnelMacOf(nodeAddress)} type vxlan ${settings}`]),
+    ...(link ? [] : [`link add ${tunnel.name} address ${tunnelMacAddress(nodeAddress)} type vxlan ${settings}`]),
     ...(link?.mtu === mtu && link.flags.includes('UP') ? [] : [`link set ${tunnel.name} up mtu ${mtu}`]),
     ...missing.map((address) => `address replace ${address} dev ${tunnel.name}`),
   ].map(ip);
@@ -59,8 +59,8 @@ function linkCorrections(link: Link | undefined, node: NodeRanges, kernel: Kerne
 /** A neighbor entry maps a route's next hop to a MAC address, and an FDB entry maps that to the node. */
 function endCorrections(routes: readonly PodRoute[], { neighbors, fdb }: KernelNetwork): readonly Correction[] {
   const ends = routes.flatMap(({ via, tunnelTo }) => (tunnelTo === undefined ? [] : [{ via, tunnelTo }]));
-  const wantedMacs = new Map(ends.map(({ via, tunnelTo }) => [via, tunnelMacOf(tunnelTo)]));
-  const wantedNodes = new Map(ends.map(({ tunnelTo }) => [tunnelMacOf(tunnelTo), tunnelTo]));
+  const wantedMacs = new Map(ends.map(({ via, tunnelTo }) => [via, tunnelMacAddress(tunnelTo)]));
+  const wantedNodes = new Map(ends.map(({ tunnelTo }) => [tunnelMacAddress(tunnelTo), tunnelTo]));
   const macs = new Map(neighbors.map(({ dst, lladdr }) => [dst, lladdr]));
   const nodes = new Map(fdb.map(({ mac, dst }) => [mac, dst]));
   const dev = `dev ${tunnel.name}`;

@@ -49,7 +49,7 @@ export function planRoutes({ nodes, ownRanges, clusterRanges, directSubnets }: R
 }
 
 /** The MAC address of a node's tunnel endpoint: 10.0.0.7 has 02:f1:0a:00:00:07. */
-export function tunnelMacOf(nodeAddress: string): string {
+export function tunnelMacAddress(nodeAddress: string): string {
   return ['02', 'f1', ...nodeAddress.split('.').map((part) => Number(part).toString(16).padStart(2, '0'))].join(':');
 }
 

@@ -1,5 +1,5 @@
 /** Runs the programs that set up the machine's network: `ip`, `bridge`, `nft`, and CNI plugins. */
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
 
@@ -14,7 +14,7 @@ const timeoutMs = 240_000;
 export async function runTool(argv: readonly string[], { input = '', env }: ToolInput = {}): Promise<string> {
   const options = { input, timeoutMs, env: { ...toolEnvironment(), ...env } };
   const { code, stdout, stderr } = await runProgram(argv, options).catch((error: unknown) => {
-    throw new OperatingError('NETWORK_SETUP_FAILED', `${argv[0]}: ${messageOf(error)}`, { cause: error });
+    throw new OperatingError('NETWORK_SETUP_FAILED', `${argv[0]}: ${errorMessageOf(error)}`, { cause: error });
   });
   if (code === 0) return stdout;
   const output = `${stdout} ${stderr}`.replace(/\s+/g, ' ').trim();

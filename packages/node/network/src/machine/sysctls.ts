@@ -1,6 +1,6 @@
 /** The sysctls that the pod network needs. The kernel announces no change of most of them, so they are read again and again. */
 import { closeSync, openSync, readSync, writeFileSync } from 'node:fs';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 
 export interface Sysctl {
   /** Below /proc/sys/net. */
@@ -41,7 +41,7 @@ export function correctSysctl({ path, value }: Sysctl): boolean {
     writeFileSync(file, String(value));
     return true;
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return false;
+    if (errorCodeOf(error) === 'ENOENT') return false;
     throw error;
   }
 }

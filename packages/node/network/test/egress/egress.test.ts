@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { type DialTarget, createManualClock, dialTcp, maxFileDescriptors } from '@flotilla/base';
-import { childrenOf, createSocketFactory, toolEnvironment } from '@flotilla/linux';
+import { listChildProcesses, createSocketFactory, toolEnvironment } from '@flotilla/linux';
 import {
   createDirectory,
   createRecordingLogger,
@@ -50,7 +50,7 @@ const readyPasta =
 
 t.test('the providers are tried in turn, and the last reason is the error', options, async (t) => {
   const bench = createIdleGateway();
-  const before = childrenOf(process.pid);
+  const before = listChildProcesses(process.pid);
   hideProgram(t, 'slirp4netns');
   standIn(t, 'pasta', readyPasta);
   standIn(t, 'perl', 'echo "raw socket: not permitted" >&2; exit 1');
@@ -60,7 +60,7 @@ t.test('the providers are tried in turn, and the last reason is the error', opti
     unusable('pasta', 'the machine has no IPv4 address'),
     unusable('built-in', 'raw socket: not permitted'),
   ]);
-  t.strictSame(childrenOf(process.pid), before);
+  t.strictSame(listChildProcesses(process.pid), before);
 });
 
 t.test("slirp4netns runs sandboxed, with its own mounts and without the host's loopback", options, async (t) => {
@@ -70,7 +70,7 @@ t.test("slirp4netns runs sandboxed, with its own mounts and without the host's l
     'slirp4netns',
     'echo "$@" > /run/arguments; readlink /proc/self/ns/mnt /proc/self/fd/0 > /run/seen; echo; exec sleep 1000',
   );
-  const [before, descriptors] = [childrenOf(process.pid), readdirSync('/proc/self/fd').length];
+  const [before, descriptors] = [listChildProcesses(process.pid), readdirSync('/proc/self/fd').length];
   const egress = await startEgress(bench);
   t.equal(egress.provider, 'slirp4netns');
   const internal = '10.244.0.0/16, 0.0.0.0/8, 127.0.0.0/8, 224.0.0.0/4, 255.255.255.255, 169.254.243.0/24';
@@ -89,14 +89,14 @@ t.test("slirp4netns runs sandboxed, with its own mounts and without the host's l
   t.strictSame([mounts === sh('readlink /proc/self/ns/mnt'), network], [false, sh('readlink /proc/self/ns/net')]);
   await egress.close();
   t.strictSame(
-    [childrenOf(process.pid), bench.logger.lines, readdirSync('/proc/self/fd').length],
+    [listChildProcesses(process.pid), bench.logger.lines, readdirSync('/proc/self/fd').length],
     [before, [], descriptors],
   );
 
   standIn(t, 'perl', 'exit 3');
   const dualStack = { ...bench, clusterRanges: [...ipv4Ranges, 'fd00:244::/32'] };
   t.equal(await describeFailure(startEgress(dualStack)), 'EGRESS_FAILED: exit code 3');
-  t.strictSame(childrenOf(process.pid), before, 'it ends if IPv6 gets no egress');
+  t.strictSame(listChildProcesses(process.pid), before, 'it ends if IPv6 gets no egress');
 });
 
 t.test('a provider that exits is restarted, more slowly while that fails', options, async (t) => {
@@ -240,13 +240,13 @@ t.test('the built-in proxy carries TCP and UDP of both families, and their error
   connectMachine(t);
   const pod = await createPodBehindGateway(t);
   const bench = { ...createIdleGateway(), candidates: ['built-in'] as const };
-  const before = childrenOf(process.pid).length;
+  const before = listChildProcesses(process.pid).length;
   const run = () => Promise.reject(new Error('no TPROXY'));
   t.equal(
     await describeFailure(startEgress({ ...bench, gateway: { ...pod.gateway, run } })),
     'EGRESS_FAILED: no TPROXY',
   );
-  await until(() => childrenOf(process.pid).length === before);
+  await until(() => listChildProcesses(process.pid).length === before);
 
   const egress = await startEgress({ ...bench, gateway: pod.gateway, clusterRanges: [...ipv4Ranges, 'fd00:244::/32'] });
   t.teardown(() => egress.close());
@@ -261,7 +261,11 @@ t.test('the built-in proxy carries TCP and UDP of both families, and their error
     await t.rejects(pod.sockets.dial({ host: unreachable, port: 1 }), { code: 'EHOSTUNREACH' });
   }
   await egress.close();
-  t.strictSame([childrenOf(process.pid).length, bench.clock.pending], [before + 1, 0], "only the pod's helper is left");
+  t.strictSame(
+    [listChildProcesses(process.pid).length, bench.clock.pending],
+    [before + 1, 0],
+    "only the pod's helper is left",
+  );
 });
 
 function mayOpenTapDevices(): boolean {

@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { Node } from '@flotilla/api';
-import { isWithin, planRoutes, tunnelMacOf } from '../../dist/machine/route-plan.js';
+import { isWithin, planRoutes, tunnelMacAddress } from '../../dist/machine/route-plan.js';
 import { createNode } from '../support/nodes.ts';
 
 function plan(node: Node) {
@@ -49,7 +49,7 @@ t.test('a Node without a pod CIDR or an InternalIP gets no route', async (t) => 
 });
 
 t.test("a tunnel's MAC address contains its node's address", async (t) => {
-  t.equal(tunnelMacOf('10.0.255.7'), '02:f1:0a:00:ff:07');
+  t.equal(tunnelMacAddress('10.0.255.7'), '02:f1:0a:00:ff:07');
 });
 
 t.test('an address or a whole range is within a range of its own family', async (t) => {

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
 import type { Test } from 'tap';
-import { codeOf, connectionBudget, maxFileDescriptors } from '@flotilla/base';
+import { errorCodeOf, connectionBudget, maxFileDescriptors } from '@flotilla/base';
 import { until } from '@flotilla/linux/test/support/bench';
 
 /** Destroys the socket after the test. Its errors are remembered in `errored`. */
@@ -47,7 +47,7 @@ export async function receive(socket: Socket, length: number): Promise<string> {
 export async function awaitEnd(socket: Socket): Promise<string> {
   socket.resume();
   await until(() => socket.readableEnded || socket.destroyed);
-  return codeOf(socket.errored) ?? 'end';
+  return errorCodeOf(socket.errored) ?? 'end';
 }
 
 /** Takes this process's budget of descriptors but for `left`, which closes connections if they hold more than that. */

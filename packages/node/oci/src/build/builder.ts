@@ -4,15 +4,15 @@ import { join, relative } from 'node:path';
 import { type Clock, OperatingError, endAll } from '@flotilla/base';
 import { subordinateIdsRemedy } from '@flotilla/linux';
 import { formatImageName, parseTag } from '../format/image-name.ts';
-import { digestOf } from '../format/manifest.ts';
+import { sha256Digest } from '../format/manifest.ts';
 import { type ImageLibrary, platform } from '../image-library.ts';
 import { createUnpacker } from '../layers/unpacking.ts';
-import { blobsOf } from '../store/image-store.ts';
+import { blobDigestsOf } from '../store/image-store.ts';
 import { type Dockerfile, type StageSource, parseDockerfile } from './dockerfile/parser.ts';
 import { invalid } from './dockerfile/words.ts';
 import { memoize, openContext, readBuildFile } from './files/context.ts';
 import { parseIgnoreRules } from './files/patterns.ts';
-import { wordsOf } from './instructions/config.ts';
+import { instructionWords } from './instructions/config.ts';
 import { isProxyArg } from './instructions/run.ts';
 import type { StepRunner } from './instructions/step-runner.ts';
 import { type StepProgress, createProgress } from './progress.ts';
@@ -94,7 +94,7 @@ export async function build(request: BuildRequest, options: BuildOptions): Promi
         const progress = beginStep(`FROM ${name}`);
         await options.provideImage(name, { pull: request.pull ?? false });
         const stored = library.find(name)?.stored;
-        if (stored) cache.hold({ blobs: blobsOf(stored.manifest) });
+        if (stored) cache.hold({ blobs: blobDigestsOf(stored.manifest) });
         if (!stored?.manifest.layers.every(library.store.hasBlob)) throw invalid(`${name} was removed meanwhile`);
         progress.done();
         return stageOfImage(library.store, stored, platform);
@@ -144,7 +144,7 @@ function targetOf({ stages }: Dockerfile, name = ''): StageSource {
 function undeclaredArgs({ globals, stages }: Dockerfile, given: ReadonlyMap<string, string>): readonly string[] {
   const declared = [...globals, ...stages.flatMap(({ instructions }) => instructions)]
     .filter(({ keyword }) => keyword === 'ARG')
-    .flatMap(wordsOf)
+    .flatMap(instructionWords)
     .map((word) => splitAssignment(word)[0]);
   return [...given.keys()].filter((name) => !declared.includes(name) && !isProxyArg(name));
 }
@@ -159,7 +159,7 @@ async function commit(stage: Stage, { library, tags, cache, progress, clock }: C
   const { store } = library;
   const { image, configBytes, manifestBytes } = describeStage(stage, platform);
   const { id, manifest } = image;
-  const digest = digestOf(manifestBytes);
+  const digest = sha256Digest(manifestBytes);
   cache.hold({ blobs: [id, digest] });
   await Promise.all([store.writeBlob(configBytes), store.writeBlob(manifestBytes)]);
   progress.log(`writing image ${id}`);

@@ -1,6 +1,6 @@
 /** Executes the stages of a Dockerfile. A stage is built when another one first needs it, so unused ones are not. */
 import { setImmediate } from 'node:timers/promises';
-import { OperatingError, assert, messageOf } from '@flotilla/base';
+import { OperatingError, assert, errorMessageOf } from '@flotilla/base';
 import { formatPlatform } from '../format/manifest.ts';
 import { type Dockerfile, type Instruction, type StageSource, failureAt } from './dockerfile/parser.ts';
 import { expandWord, invalid } from './dockerfile/words.ts';
@@ -9,8 +9,8 @@ import { planCopy, planWorkdir } from './instructions/copy.ts';
 import { planRun } from './instructions/run.ts';
 import type { Build, LayerStep, Scope } from './instructions/scope.ts';
 import { type StepProgress, shorten } from './progress.ts';
-import { type StepResult, keyOf } from './stage/cache.ts';
-import { type Stage, newStage, variablesOf } from './stage/stage.ts';
+import { type StepResult, hashCacheKey } from './stage/cache.ts';
+import { type Stage, newStage, stageVariables } from './stage/stage.ts';
 
 export interface StagesOptions extends Omit<Build, 'argValue'> {
   readonly dockerfile: Dockerfile;
@@ -83,7 +83,7 @@ export async function buildStage(target: StageSource, options: StagesOptions): P
 
 function scopeOf(parts: Omit<Scope, 'expand' | 'flags'>): Scope {
   const { escape, flags } = parts.instruction;
-  const variables = variablesOf(parts.stage);
+  const variables = stageVariables(parts.stage);
   const expand = (word: string): string => expandWord(word, { variables, escape });
   return { ...parts, expand, flags: (name) => flags.filter(([one]) => one === name).map(([, value]) => expand(value)) };
 }
@@ -115,7 +115,7 @@ async function findOrMake(
   const progress = options.beginStep(title);
   const inputs = [];
   for (const input of step.inputs) if (inputs.push(input) % inputsPerTurn === 0) await checkpoint(signal);
-  const key = keyOf([stage.layers.map(({ digest }) => digest), keyOf(inputs)]);
+  const key = hashCacheKey([stage.layers.map(({ digest }) => digest), hashCacheKey(inputs)]);
   const known = options.noCache ? undefined : cache.find(key);
   if (known) {
     progress.cached();
@@ -148,7 +148,7 @@ async function located<T>(instruction: Instruction, { signal }: StagesOptions, w
     const isExpected = error instanceof OperatingError || (error instanceof Error && 'syscall' in error);
     if (error instanceof OperatingError && error.code === 'BUILD_FAILED') throw error;
     if (!isExpected && !signal.aborted) throw error;
-    const reason = signal.aborted ? 'interrupted' : messageOf(error);
+    const reason = signal.aborted ? 'interrupted' : errorMessageOf(error);
     throw failureAt(instruction.location, `${shorten(instruction.source)}: ${reason}`, error);
   }
 }

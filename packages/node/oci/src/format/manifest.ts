@@ -56,7 +56,7 @@ export const documentMaxBytes = 4 << 20;
 /** overlayfs allows 500 layers; Docker builds at most 127. */
 const maxLayers = 500;
 
-export function digestOf(bytes: Uint8Array): string {
+export function sha256Digest(bytes: Uint8Array): string {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
 }
 

@@ -14,7 +14,7 @@ import {
   type TarEntry,
   blockBytes,
   formatHeader,
-  metadataOf,
+  readFileMetadata,
   newHeader,
   padding,
   tarTypes,
@@ -119,7 +119,7 @@ export function translateLayer(
     else if (isSkippedDevice) skippedDevices.add(path);
     else if (type === tarTypes.directory) {
       addToTree(path);
-      layer.directories.set(path, metadataOf(entry));
+      layer.directories.set(path, readFileMetadata(entry));
       return true;
     } else if (path !== '') {
       files.add(path);
@@ -162,7 +162,7 @@ export function translateLayer(
 
 /** Follows the symlinks in all but the last part of a path. */
 export function resolvePath(path: string, symlinks: ReadonlyMap<string, string>, count: CountPath): string {
-  const pending = partsOf(posix.join('/', path)).reverse();
+  const pending = splitEntryPath(posix.join('/', path)).reverse();
   let resolved = '';
   let followed = 0;
   for (let part = pending.pop(); part !== undefined; part = pending.pop()) {
@@ -174,14 +174,14 @@ export function resolvePath(path: string, symlinks: ReadonlyMap<string, string>,
     else {
       count(next + target);
       if (target.startsWith('/')) resolved = '';
-      pending.push(...partsOf(target).reverse());
+      pending.push(...splitEntryPath(target).reverse());
     }
     if (resolved.length > pathMaxBytes) throw unusable('a layer has a path of more than 4096 bytes');
   }
   return resolved;
 }
 
-export function partsOf(path: string): string[] {
+export function splitEntryPath(path: string): string[] {
   return path.split('/').filter((part) => part !== '' && part !== '.');
 }
 

@@ -1,7 +1,7 @@
 /** Reads a file of an unpacked image without mounting it. Symlinks stay inside the image. */
 import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { maxSymlinks, partsOf } from './entries.ts';
+import { maxSymlinks, splitEntryPath } from './entries.ts';
 
 const fileMaxBytes = 16 << 20;
 
@@ -10,7 +10,7 @@ const fileMaxBytes = 16 << 20;
  * @param layers directories, the lowest one first
  */
 export function readImageFile(layers: readonly string[], path: string): string {
-  const pending = partsOf(path).reverse();
+  const pending = splitEntryPath(path).reverse();
   /** For the root and each directory on the path: the layers' directories that overlayfs merges there, highest first. */
   const merged = [layers.toReversed()];
   let followed = 0;
@@ -30,7 +30,7 @@ export function readImageFile(layers: readonly string[], path: string): string {
     } else if (top?.stats.isSymbolicLink() === true && (followed += 1) <= maxSymlinks) {
       const target = readlinkSync(top.path);
       if (target.startsWith('/')) merged.length = 1;
-      pending.push(...partsOf(target).reverse());
+      pending.push(...splitEntryPath(target).reverse());
     } else {
       const isReadable = pending.length === 0 && top?.stats.isFile() === true && top.stats.size <= fileMaxBytes;
       return isReadable ? readFileSync(top.path, 'utf8') : '';

@@ -13,7 +13,7 @@ import type { ZstdJob } from './zstd-thread.ts';
 /** Reads the archive in a file, and decompresses no faster than it is read. Decompression errors are thrown to the reader. */
 export function readArchive(path: string): AsyncIterable<Buffer> {
   // An unreadable file throws here, where the caller can catch it.
-  const type = layerTypeOf(path);
+  const type = detectLayerMediaType(path);
   if (type === layerTypes.zstd && !createZstdDecompress) return readZstdInThread(path);
   const decompressor = decompressorFor(type);
   const file = createReadStream(path, { highWaterMark: 1 << 18 });
@@ -24,7 +24,7 @@ export function readArchive(path: string): AsyncIterable<Buffer> {
 }
 
 /** The media type that fits the content of a file. */
-export function layerTypeOf(path: string): string {
+export function detectLayerMediaType(path: string): string {
   const magic = firstBytes(path);
   if (magic.startsWith('1f8b')) return layerTypes.gzip;
   return magic === '28b52ffd' ? layerTypes.zstd : layerTypes.plain;

@@ -111,7 +111,7 @@ export interface FileMetadata {
   readonly mtime: number;
 }
 
-export function metadataOf({ block, records }: TarHeader): FileMetadata {
+export function readFileMetadata({ block, records }: TarHeader): FileMetadata {
   const read = (field: Field): number => Number(records.get(field) ?? numberOf(block, field));
   return { mode: numberOf(block, 'mode') & 0o7777, uid: read('uid'), gid: read('gid'), mtime: read('mtime') };
 }

@@ -7,7 +7,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createReadStream, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Clock, codeOf, messageOf, sleep } from '@flotilla/base';
+import { type Clock, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import { type UserNamespace, readJson, removeTree, toolEnvironment, writeJson } from '@flotilla/linux';
 import { commitDraft, draftPath, draftPollMs, isBeingMade } from '../store/drafts.ts';
@@ -103,7 +103,7 @@ async function discardIfDamaged(path: string, users: UserNamespace): Promise<voi
     renameSync(path, `${path}-damaged-${randomUUID()}`);
   } catch (error) {
     // Another process was faster.
-    if (codeOf(error) !== 'ENOENT') throw error;
+    if (errorCodeOf(error) !== 'ENOENT') throw error;
   }
 }
 
@@ -147,7 +147,7 @@ async function unpackLayer(layer: LayerOnDisk): Promise<void> {
   } catch (error) {
     await removeTree(draft);
     // Another process was faster.
-    if (!['ENOTEMPTY', 'EEXIST'].includes(codeOf(error) ?? '')) throw error;
+    if (!['ENOTEMPTY', 'EEXIST'].includes(errorCodeOf(error) ?? '')) throw error;
   }
 }
 
@@ -170,7 +170,7 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacemen
       }
     } catch (error) {
       if (error instanceof NoSpaceError) throw error;
-      throw unusable(`a layer can't be decompressed: ${messageOf(error)}`, error);
+      throw unusable(`a layer can't be decompressed: ${errorMessageOf(error)}`, error);
     }
   })();
   try {

@@ -63,7 +63,7 @@ export function tokenRequest(
 }
 
 /** @throws OperatingError `IMAGE_PULL_FAILED` for an answer without a token */
-export function tokenOf(answer: unknown): string {
+export function readBearerToken(answer: unknown): string {
   const { token, access_token: accessToken } = isRecord(answer) ? answer : {};
   const found = token ?? accessToken;
   if (typeof found === 'string' && found !== '') return found;

@@ -4,7 +4,7 @@
  */
 import { createHash, type Hash } from 'node:crypto';
 import { closeSync, createReadStream, openSync, rmSync, statSync, writeSync } from 'node:fs';
-import { OperatingError, codeOf, messageOf, sleep, type Clock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, sleep, type Clock } from '@flotilla/base';
 import { commitDraft, draftPath, draftPollMs, isBeingMade, releaseDraft, takeOverDraft } from '../store/drafts.ts';
 import { NoSpaceError, checkSpace, spaceGuard } from '../store/free-space.ts';
 import type { ImageStore } from '../store/image-store.ts';
@@ -88,7 +88,7 @@ async function fetchRest(progress: Progress, blob: Descriptor, source: BlobSourc
       else
         throw new OperatingError(
           'IMAGE_PULL_FAILED',
-          `the connection to the registry broke: ${messageOf(error) || codeOf(error)}`,
+          `the connection to the registry broke: ${errorMessageOf(error) || errorCodeOf(error)}`,
           { cause: error },
         );
       continue;

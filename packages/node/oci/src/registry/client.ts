@@ -3,7 +3,7 @@
  * Reads go to the mirrors before the registry itself. The answers are not trusted: the caller compares digests.
  */
 import type { Readable } from 'node:stream';
-import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { ImageName } from '../format/image-name.ts';
 import { type Descriptor, indexTypes, manifestTypes } from '../format/manifest.ts';
 import {
@@ -111,7 +111,7 @@ async function ask({ settings, askOne }: Exchanger, what: Ask, request: Registry
       if (hasContent(response)) return response;
       failures.push(await rejectionOf(response, `${host}/${repository}`));
     } catch (error) {
-      if (request.signal.aborted || codeOf(error) === 'IMAGE_PULL_FAILED') throw error;
+      if (request.signal.aborted || errorCodeOf(error) === 'IMAGE_PULL_FAILED') throw error;
       failures.push(unreachable(endpoint, error));
     }
   }
@@ -198,7 +198,7 @@ function unreachable({ base }: Endpoint, cause: unknown): OperatingError {
 }
 
 function reasonOf(error: unknown): string {
-  const message = messageOf(error) || (codeOf(error) ?? 'no answer');
+  const message = errorMessageOf(error) || (errorCodeOf(error) ?? 'no answer');
   // The gateway of a local cluster passes on only the text of a refusal.
   if (message.includes(' is an address of ')) return `${message}; ${allowRegistryRemedy}`;
   return message.endsWith('link-local address') ? `${message}; ${loopbackRemedy}` : message;
@@ -206,7 +206,7 @@ function reasonOf(error: unknown): string {
 
 /** Whether the error shows that the server speaks no TLS. An untrusted certificate does not count. */
 function speaksNoTls(error: unknown): boolean {
-  return /^(?:ERR_SSL_|EPROTO)/.test(codeOf(error) ?? '');
+  return /^(?:ERR_SSL_|EPROTO)/.test(errorCodeOf(error) ?? '');
 }
 
 function noEndpoint(host: string): OperatingError {

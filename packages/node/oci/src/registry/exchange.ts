@@ -6,7 +6,7 @@ import { OperatingError, type TargetCheck, createBoundedMap, readBytes } from '@
 import type { AuthConfig } from '@flotilla/cri';
 import type { ImageName } from '../format/image-name.ts';
 import { documentMaxBytes } from '../format/manifest.ts';
-import { basicAuthorization, parseChallenges, tokenOf, tokenRequest } from './access.ts';
+import { basicAuthorization, parseChallenges, readBearerToken, tokenRequest } from './access.ts';
 import { type Endpoint, type RegistrySettings, isLocalhost } from './settings.ts';
 import type { Request, Response, Transport } from './transport.ts';
 
@@ -97,7 +97,7 @@ export function createExchanger(transport: Transport, settings: RegistrySettings
       return auth && challenges.some(({ scheme }) => scheme === 'basic') ? basicAuthorization(auth) : undefined;
     const answer = await send({ ...wanted, url: new URL(wanted.url) }, exchange);
     if (answer.statusCode === 200)
-      return `Bearer ${tokenOf(JSON.parse((await readAll(answer.body, tokenResponseMaxBytes)).toString()))}`;
+      return `Bearer ${readBearerToken(JSON.parse((await readAll(answer.body, tokenResponseMaxBytes)).toString()))}`;
     await answer.body.dump();
     return undefined;
   };

@@ -11,7 +11,7 @@ export function proxyFor(url: URL, env: Environment): URL | undefined {
   const variable = (name: string): string => env[name] || env[name.toLowerCase()] || '';
   const name = url.protocol === 'https:' ? 'HTTPS_PROXY' : 'HTTP_PROXY';
   const value = variable(name);
-  const host = hostOf(url);
+  const host = bareHostname(url);
   if (value === '' || host === 'localhost' || (isIP(host) !== 0 && isLoopbackAddress(host))) return undefined;
   const exceptions = variable('NO_PROXY')
     .toLowerCase()
@@ -24,7 +24,7 @@ export function proxyFor(url: URL, env: Environment): URL | undefined {
 
 /** `example.com` covers that domain and its subdomains, `.example.com` only the subdomains. */
 function covers(exception: string, url: URL): boolean {
-  const host = hostOf(url);
+  const host = bareHostname(url);
   if (exception === '*' || exception === host) return true;
   const range = parseIpRange(exception);
   if (range) {
@@ -32,16 +32,16 @@ function covers(exception: string, url: URL): boolean {
     return range.family === ipFamilyOf(host) && address >= range.first && address <= range.last;
   }
   const [, domain = '', port] = /^\*?(.*?)(?::(\d+))?$/.exec(exception) ?? [];
-  if (port !== undefined && Number(port) !== portOf(url)) return false;
+  if (port !== undefined && Number(port) !== effectivePort(url)) return false;
   return url.hostname === domain || host.endsWith(domain.startsWith('.') ? domain : `.${domain}`);
 }
 
 /** Without the brackets of an IPv6 address. */
-export function hostOf({ hostname }: URL): string {
+export function bareHostname({ hostname }: URL): string {
   return hostname.replace(/^\[|\]$/g, '');
 }
 
-export function portOf({ port, protocol }: URL): number {
+export function effectivePort({ port, protocol }: URL): number {
   return Number(port || (protocol === 'https:' ? 443 : 80));
 }
 
@@ -60,7 +60,7 @@ export interface TunnelOptions {
 
 /** Turns a connection to a proxy into one to the host of a URL. @throws OperatingError `PROXY_REFUSED` */
 export async function openTunnel(proxy: Socket, { to, headers, signal }: TunnelOptions): Promise<Socket> {
-  const path = `${to.hostname}:${portOf(to)}`;
+  const path = `${to.hostname}:${effectivePort(to)}`;
   const options = { method: 'CONNECT', path, headers: { ...headers, host: path } };
   const call = request({ ...options, createConnection: () => proxy }).end();
   // The request does not get the signal, which must not end the tunnel later.

@@ -1,5 +1,5 @@
 /** Fetches shared images from a cluster's API servers, each of which is a read-only registry for digests. */
-import { type Clock, OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { ImageServers } from '@flotilla/cri';
 import { parseImageName } from '../format/image-name.ts';
 import type { SharedImage } from '../format/shared-images.ts';
@@ -26,7 +26,7 @@ export async function fromAnyServer<T>(
       return await use(registry);
     } catch (error) {
       signal.throwIfAborted();
-      failures.push(`${address}: ${messageOf(error)}`);
+      failures.push(`${address}: ${errorMessageOf(error)}`);
     } finally {
       await registry.close();
     }
@@ -48,7 +48,7 @@ export async function serversWithout(
       return [];
     } catch (error) {
       signal.throwIfAborted();
-      return codeOf(error) === 'REGISTRY_UNAVAILABLE' ? [] : [address];
+      return errorCodeOf(error) === 'REGISTRY_UNAVAILABLE' ? [] : [address];
     } finally {
       await registry.close();
     }

@@ -2,7 +2,7 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import type { Environment } from './http-proxy.ts';
 
 const bundles = [
@@ -33,7 +33,7 @@ function ifReadable(read: () => readonly string[]): readonly string[] {
   try {
     return read();
   } catch (error) {
-    if (['ENOENT', 'EACCES', 'EISDIR', 'ENOTDIR'].includes(codeOf(error) ?? '')) return [];
+    if (['ENOENT', 'EACCES', 'EISDIR', 'ENOTDIR'].includes(errorCodeOf(error) ?? '')) return [];
     throw error;
   }
 }

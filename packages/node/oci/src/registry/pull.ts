@@ -7,7 +7,7 @@ import { parseImageConfig } from '../format/image-config.ts';
 import { formatImageName } from '../format/image-name.ts';
 import { NoSpaceError } from '../store/free-space.ts';
 import {
-  blobsOf,
+  blobDigestsOf,
   isLocalTag,
   storedImage,
   type ImageRecord,
@@ -16,7 +16,7 @@ import {
 } from '../store/image-store.ts';
 import {
   choosePlatform,
-  digestOf,
+  sha256Digest,
   parseManifest,
   unusable,
   type Descriptor,
@@ -59,7 +59,7 @@ export async function pullImage(
   const { config, layers } = manifest;
   if (config.size > documentMaxBytes) throw unusable(`its config is larger than ${documentMaxBytes} bytes`);
   const holder = { process: identifyChild(process.pid) };
-  const releases = [store.hold({ holder, blobs: [digest, ...blobsOf(manifest)], layers: [] })];
+  const releases = [store.hold({ holder, blobs: [digest, ...blobDigestsOf(manifest)], layers: [] })];
   const bring = (blob: Descriptor, signal: AbortSignal): Promise<void> =>
     downloadBlob(store, blob, { registry, request: { ...request, signal }, clock });
   try {
@@ -112,7 +112,7 @@ async function findManifest({ registry, platform }: PullOptions, request: PullRe
   let named: string | undefined;
   for (let step = 0; step < maxIndexDepth; step += 1) {
     const bytes = await registry.manifest(request, reference);
-    const digest = digestOf(bytes);
+    const digest = sha256Digest(bytes);
     // A tag may point to any digest, but a requested digest must match.
     if (reference.startsWith('sha256:') && reference !== digest) {
       throw new OperatingError('IMAGE_PULL_FAILED', `the registry returned ${digest} for ${reference}`);

@@ -4,8 +4,8 @@ import { createReadStream, createWriteStream, readFileSync, rmSync } from 'node:
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { isRecord } from '@flotilla/base';
-import { type Descriptor, digestOf, layerTypes, manifestTypes, parseDocument } from '../format/manifest.ts';
-import { layerTypeOf } from '../layers/streams.ts';
+import { type Descriptor, sha256Digest, layerTypes, manifestTypes, parseDocument } from '../format/manifest.ts';
+import { detectLayerMediaType } from '../layers/streams.ts';
 import { draftPath } from '../store/drafts.ts';
 import type { ImageStore, StoredImage } from '../store/image-store.ts';
 import type { RegistryClient } from './client.ts';
@@ -40,7 +40,7 @@ export async function pushImage(
   };
   for (const [index, layer] of layers.entries()) {
     const path = store.blobPath(layer.digest);
-    if (layer.mediaType !== layerTypes.plain || layerTypeOf(path) !== layerTypes.plain) {
+    if (layer.mediaType !== layerTypes.plain || detectLayerMediaType(path) !== layerTypes.plain) {
       await send(layer, path);
       continue;
     }
@@ -62,7 +62,7 @@ export async function pushImage(
   const bytes = compressed.size === 0 ? stored : Buffer.from(JSON.stringify({ ...document, layers: described }));
   const mediaType = typeof document['mediaType'] === 'string' ? document['mediaType'] : manifestTypes[0];
   await registry.putManifest(request, request.tag, { mediaType, bytes });
-  return digestOf(bytes);
+  return sha256Digest(bytes);
 }
 
 async function compress(from: string, to: string, signal: AbortSignal) {

@@ -13,7 +13,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { OperatingError, isRecord, messageOf } from '@flotilla/base';
+import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 import { parse } from 'yaml';
 import { dockerHub } from '../format/image-name.ts';
@@ -68,7 +68,7 @@ export function readRegistrySettings(path?: string, { allowsLocalhost = true } =
   try {
     document = parse(readFileSync(path, 'utf8')) ?? {};
   } catch (error) {
-    throw new OperatingError('INVALID_OPTIONS', `${path}: ${messageOf(error)}`, { cause: error });
+    throw new OperatingError('INVALID_OPTIONS', `${path}: ${errorMessageOf(error)}`, { cause: error });
   }
   const { mirrors = {}, configs = {}, ...others } = isRecord(document) ? document : { document };
   for (const name of Object.keys(others)) problems.push(`"${name}" is neither mirrors nor configs`);
@@ -183,7 +183,7 @@ function readTls(value: unknown, { path, directory, problems }: TlsContext): Reg
     try {
       return readFileSync(resolve(directory, file), 'utf8');
     } catch (error) {
-      problems.push(`${path}.${name}: ${messageOf(error)}`);
+      problems.push(`${path}.${name}: ${errorMessageOf(error)}`);
       return undefined;
     }
   };

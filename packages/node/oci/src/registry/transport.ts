@@ -17,7 +17,7 @@ import {
   type TargetCheck,
   allowedAddresses,
   checkName,
-  codeOf,
+  errorCodeOf,
   dialRemote,
   dialResolved,
   isOwnAddress,
@@ -28,7 +28,7 @@ import {
   countInterimResponses,
 } from '@flotilla/base';
 import type { Dispatcher } from 'undici';
-import { type Environment, hostOf, openTunnel, portOf, proxyFor, proxyHeaders } from './http-proxy.ts';
+import { type Environment, bareHostname, openTunnel, effectivePort, proxyFor, proxyHeaders } from './http-proxy.ts';
 import { machineCas } from './machine-cas.ts';
 import type { RegistryTls } from './settings.ts';
 
@@ -91,7 +91,7 @@ async function dialWithin(reach: Reach, target: DialTarget, options?: DialOption
 
 /** An HTTP proxy resolves the name itself, and may be able to reach the cluster. The kubelets behind a gateway resolve no names. */
 async function checkProxied(url: URL, reach: Reach, gatewaySocket: string | undefined): Promise<void> {
-  if (typeof reach !== 'string' && gatewaySocket === undefined) await checkName(hostOf(url), reach);
+  if (typeof reach !== 'string' && gatewaySocket === undefined) await checkName(bareHostname(url), reach);
 }
 
 export function createTransport(options: TransportOptions): Transport {
@@ -140,7 +140,7 @@ export function createTransport(options: TransportOptions): Transport {
         if (!transientStatuses.includes(response.statusCode)) return response;
         await response.body.dump();
       } catch (error) {
-        if (!transientCodes.includes(codeOf(error) ?? '')) throw error;
+        if (!transientCodes.includes(errorCodeOf(error) ?? '')) throw error;
       }
       await sleep(clock, delayMs, request.signal);
     }
@@ -156,7 +156,7 @@ export function createTransport(options: TransportOptions): Transport {
       try {
         return await sendWithRetries(request);
       } catch (error) {
-        if (codeOf(error) === 'ETIMEDOUT') silent.set(origin, { untilMs: clock.monotonicMs() + silentMs, error });
+        if (errorCodeOf(error) === 'ETIMEDOUT') silent.set(origin, { untilMs: clock.monotonicMs() + silentMs, error });
         throw error;
       }
     },
@@ -173,7 +173,8 @@ function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
   const contexts = new Map<string, SecureContext>();
 
   const dial = (url: URL, reach: Reach, signal: AbortSignal): Promise<Socket> => {
-    if (gatewaySocket === undefined) return dialWithin(reach, { host: hostOf(url), port: portOf(url) }, { signal });
+    if (gatewaySocket === undefined)
+      return dialWithin(reach, { host: bareHostname(url), port: effectivePort(url) }, { signal });
     const headers = { [reachHeader]: typeof reach === 'string' ? reach : 'outside' };
     return openTunnel(connect(gatewaySocket), { to: url, headers, signal });
   };
@@ -186,7 +187,7 @@ function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
       contexts.get(key) ??
       createSecureContext({ ...identity, ca: [...(isOnlyCa ? [] : machineCas(env)), ...(ca ? [ca] : [])] });
     contexts.set(key, secureContext);
-    const host = hostOf(url);
+    const host = bareHostname(url);
     const name = isIP(host) === 0 ? { servername: host } : { host };
     const secured = connectTls({ socket, ...name, secureContext, rejectUnauthorized, ALPNProtocols: ['http/1.1'] });
     try {

@@ -7,7 +7,7 @@ import {
   type ImageIndex,
   type Manifest,
   choosePlatform,
-  digestOf,
+  sha256Digest,
   documentMaxBytes,
   indexTypes,
   manifestTypes,
@@ -15,7 +15,7 @@ import {
   parseManifest,
 } from '../format/manifest.ts';
 import { platform } from '../image-library.ts';
-import { type ImageRecord, type ImageStore, blobsOf, storedImage } from '../store/image-store.ts';
+import { type ImageRecord, type ImageStore, blobDigestsOf, storedImage } from '../store/image-store.ts';
 import { RegistryError } from './registry-error.ts';
 import type { Uploads } from './uploads.ts';
 
@@ -40,7 +40,7 @@ export function getManifest(store: ImageStore, name: ImageName) {
 /** Returns its digest. @throws RegistryError, OperatingError `IMAGE_PULL_FAILED` */
 export async function putManifest(storage: RegistryStorage, name: ImageName, bytes: Uint8Array): Promise<string> {
   const { store, uploads, clock } = storage;
-  const digest = digestOf(bytes);
+  const digest = sha256Digest(bytes);
   if ((name.version.digest ?? digest) !== digest)
     throw new RegistryError('DIGEST_INVALID', `the manifest's digest is ${digest}`);
   const manifest = parseManifest(bytes);
@@ -52,7 +52,7 @@ export async function putManifest(storage: RegistryStorage, name: ImageName, byt
   await store.writeBlob(bytes);
   for (const one of new Set([{ ...name, version: { digest } }, name].map(formatImageName)))
     await store.name({ ...image, name: one, isPulled: false, createdAtMs: clock.wallMs() });
-  for (const blob of [digest, ...('config' in manifest ? blobsOf(manifest) : [])]) uploads.release(blob);
+  for (const blob of [digest, ...('config' in manifest ? blobDigestsOf(manifest) : [])]) uploads.release(blob);
   return digest;
 }
 

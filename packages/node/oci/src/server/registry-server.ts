@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';
-import { type Clock, codeOf, limitConnections, messageOf } from '@flotilla/base';
+import { type Clock, errorCodeOf, limitConnections, errorMessageOf } from '@flotilla/base';
 import { peerUid } from '@flotilla/linux';
 import { isLocalhost } from '../registry/settings.ts';
 import { NoSpaceError } from '../store/free-space.ts';
@@ -56,7 +56,7 @@ export async function startRegistryServer({ directory, port, clock }: RegistrySe
     const bound = (ipv4.address() as AddressInfo).port;
     // Otherwise another user could listen there, and be `localhost` to clients that try IPv6 first.
     await once(ipv6.listen(bound, '::1'), 'listening').catch((error: unknown) => {
-      if (!['EADDRNOTAVAIL', 'EAFNOSUPPORT'].includes(codeOf(error) ?? '')) throw error;
+      if (!['EADDRNOTAVAIL', 'EAFNOSUPPORT'].includes(errorCodeOf(error) ?? '')) throw error;
     });
     return { port: bound, close };
   } catch (error) {
@@ -102,6 +102,9 @@ function authorize({ socket, headers }: IncomingMessage): void {
 function registryErrorOf(error: unknown): RegistryError {
   if (error instanceof RegistryError) return error;
   if (error instanceof NoSpaceError) return new RegistryError('SIZE_INVALID', error.message);
-  if (codeOf(error) === 'IMAGE_NAME_INVALID') return new RegistryError('NAME_INVALID', messageOf(error));
-  return new RegistryError(codeOf(error) === 'IMAGE_PULL_FAILED' ? 'MANIFEST_INVALID' : 'UNKNOWN', messageOf(error));
+  if (errorCodeOf(error) === 'IMAGE_NAME_INVALID') return new RegistryError('NAME_INVALID', errorMessageOf(error));
+  return new RegistryError(
+    errorCodeOf(error) === 'IMAGE_PULL_FAILED' ? 'MANIFEST_INVALID' : 'UNKNOWN',
+    errorMessageOf(error),
+  );
 }

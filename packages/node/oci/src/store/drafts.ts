@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, renameSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { codeOf, writeFileDurably } from '@flotilla/base';
+import { errorCodeOf, writeFileDurably } from '@flotilla/base';
 import { identifyChild, isRunning, readBootId } from '@flotilla/linux';
 
 /** An abandoned draft is garbage after this time. */
@@ -49,7 +49,7 @@ export function takeOverDraft(place: string): string | undefined {
       return own;
     } catch (error) {
       // Another process was faster.
-      if (codeOf(error) !== 'ENOENT') throw error;
+      if (errorCodeOf(error) !== 'ENOENT') throw error;
     }
   }
   return undefined;

@@ -15,11 +15,11 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { codeOf, isRecord } from '@flotilla/base';
+import { errorCodeOf, isRecord } from '@flotilla/base';
 import { type ProcessIdentity, isRunning, readJson, removeTree, writeJson } from '@flotilla/linux';
 import { isLivingDraft, writeDurably } from './drafts.ts';
 import { chainIds, parseImageConfig, type ImageConfig } from '../format/image-config.ts';
-import { digestOf, parseManifest, unusable, type Descriptor, type Manifest } from '../format/manifest.ts';
+import { sha256Digest, parseManifest, unusable, type Descriptor, type Manifest } from '../format/manifest.ts';
 
 /** One name of an image. */
 export interface ImageRecord {
@@ -104,7 +104,7 @@ export function openImageStore(directory: string): ImageStore {
   const holds = join(directory, 'holds');
   for (const path of [blobs, names, layers, holds]) mkdirSync(path, { recursive: true, mode: 0o700 });
   const blobPath = (digest: string): string => join(blobs, hexOf(digest));
-  const namePath = (name: string): string => join(names, `${hexOf(digestOf(Buffer.from(name)))}.json`);
+  const namePath = (name: string): string => join(names, `${hexOf(sha256Digest(Buffer.from(name)))}.json`);
 
   const list = (): readonly ImageRecord[] =>
     readdirSync(names).flatMap((file) =>
@@ -122,7 +122,7 @@ export function openImageStore(directory: string): ImageStore {
   /** A damaged document is removed, so that the next pull brings it again. */
   const readDocument = (digest: string): Buffer | undefined => {
     const bytes = readIfThere(blobPath(digest));
-    if (!bytes || digestOf(bytes) === digest) return bytes;
+    if (!bytes || sha256Digest(bytes) === digest) return bytes;
     rmSync(blobPath(digest), { force: true });
     return undefined;
   };
@@ -151,7 +151,7 @@ export function openImageStore(directory: string): ImageStore {
     blobPath,
     hasBlob: ({ digest, size }) => statSync(blobPath(digest), { throwIfNoEntry: false })?.size === size,
     async writeBlob(bytes) {
-      const digest = digestOf(bytes);
+      const digest = sha256Digest(bytes);
       await writeDurably(blobPath(digest), bytes);
       return digest;
     },
@@ -180,7 +180,7 @@ function createCollector(directory: string, { list, read, readHolds }: Roots) {
   const needed = (): ReadonlySet<string> => {
     const images = list().map((record) => ({ record, image: read(record.manifest) }));
     const digests = images.flatMap(({ record, image }) =>
-      [record.manifest, record.index ?? [], image ? blobsOf(image.manifest) : []].flat(),
+      [record.manifest, record.index ?? [], image ? blobDigestsOf(image.manifest) : []].flat(),
     );
     const chains = images.flatMap(({ image }) => image?.chains ?? []);
     const held = readHolds();
@@ -239,7 +239,7 @@ export function isLocalTag(record: ImageRecord, records: readonly ImageRecord[])
   return !hasDigestName || /^(localhost|127\.0\.0\.1):/.test(name);
 }
 
-export function blobsOf({ config, layers }: Manifest): readonly string[] {
+export function blobDigestsOf({ config, layers }: Manifest): readonly string[] {
   return [config, ...layers].map(({ digest }: Descriptor) => digest);
 }
 
@@ -264,7 +264,7 @@ function moveInto(target: string, source: string): void {
     renameSync(source, target);
   } catch (error) {
     // Another process removed it, or has just added it again.
-    if (!['ENOENT', 'ENOTEMPTY', 'EEXIST'].includes(codeOf(error) ?? '')) throw error;
+    if (!['ENOENT', 'ENOTEMPTY', 'EEXIST'].includes(errorCodeOf(error) ?? '')) throw error;
   }
 }
 

@@ -9,7 +9,7 @@ import { pruneBuildCache } from '@flotilla/oci/build';
 import t from 'tap';
 import { writeFiles } from '../support/build-files.ts';
 import { type BuildResult, openBuilder } from '../support/builder.ts';
-import { tarOf } from '../support/image-bench.ts';
+import { packTar } from '../support/image-bench.ts';
 
 const textsOf = ({ files }: BuildResult): string => [...files.values()].map(({ text }) => text).join();
 
@@ -109,7 +109,7 @@ COPY --chmod=u=rwX,go=rX private /opened
 COPY --chmod=770 private /new/shared
 COPY --parents **/main.go /go/`,
       '.dockerignore': '**\n!**/*.go\n!go.mod\n!private\n!linked\n!a.tar',
-      'a.tar': await tarOf([{ name: 'packed', text: '', mode: 0o644 }]),
+      'a.tar': await packTar([{ name: 'packed', text: '', mode: 0o644 }]),
       'go.mod': { text: '', mode: 0o640 },
       'private/dir/key': { text: '', mode: 0o600 },
       'cmd/deep/er/main.go': '',
@@ -203,12 +203,12 @@ COPY --parents **/main.go /go/`,
   await t.test('symlinks of stages and of archives stay in the image', async (t) => {
     const files = {
       link: { link: outside },
-      'evil.tar': await tarOf([
+      'evil.tar': await packTar([
         { name: 'out', type: 'symlink', linkname: outside },
         { name: 'out/through', text: 'x' },
         { name: `../../../../../..${outside}/dots`, text: 'x' },
       ]),
-      'hard.tar': await tarOf([{ name: 'hard', type: 'link', linkname: `${outside}/canary` }]),
+      'hard.tar': await packTar([{ name: 'hard', type: 'link', linkname: `${outside}/canary` }]),
     };
     const first = 'FROM scratch AS first\nCOPY . /\nADD evil.tar /\nCOPY hard.tar /link/copied\nWORKDIR /out/made\n';
     const image = await build({ ...files, Dockerfile: first });
@@ -228,7 +228,10 @@ COPY --parents **/main.go /go/`,
     await t.rejects(build(context, { secrets }), { message });
     await build(context);
     await t.rejects(build(context, { secrets }), { message }, 'nor does it come from the cache');
-    const packed = { Dockerfile: 'FROM base\nADD a.tar /', 'a.tar': await tarOf([{ name: 'token', text: 'sesame' }]) };
+    const packed = {
+      Dockerfile: 'FROM base\nADD a.tar /',
+      'a.tar': await packTar([{ name: 'token', text: 'sesame' }]),
+    };
     await t.rejects(build(packed, { secrets }), { message });
   });
 

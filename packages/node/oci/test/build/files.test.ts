@@ -16,7 +16,7 @@ import { openContext, readBuildFile } from '../../dist/build/files/context.js';
 import { glob, parseIgnoreRules } from '../../dist/build/files/patterns.js';
 import { type FileNode, fromLatin1, newDirectory, nodeAt, put, resolve, walk } from '../../dist/build/files/tree.js';
 import { type Files, writeFiles } from '../support/build-files.ts';
-import { type LayerEntry, tarOf } from '../support/image-bench.ts';
+import { type LayerEntry, packTar } from '../support/image-bench.ts';
 import { sha256 } from '../support/library.ts';
 
 const listPaths = (root: FileNode) => [...walk(root)].map(([path]) => fromLatin1(path));
@@ -149,7 +149,7 @@ async function listEntries(t: Test, bytes: Buffer) {
 
 async function applyLayers(t: Test, ...layers: readonly (readonly LayerEntry[])[]): Promise<FileNode> {
   const root = newDirectory();
-  for (const layer of layers) applyListing(root, await listEntries(t, await tarOf(layer)));
+  for (const layer of layers) applyListing(root, await listEntries(t, await packTar(layer)));
   return root;
 }
 

@@ -15,7 +15,7 @@ import { createProgress } from '../../dist/build/progress.js';
 import { checkPlatform } from '../../dist/build/stages.js';
 import { type Files, writeFiles } from '../support/build-files.ts';
 import { type BuildResult, explainFailure, openBuilder } from '../support/builder.ts';
-import { tarOf } from '../support/image-bench.ts';
+import { packTar } from '../support/image-bench.ts';
 import { architecture, createImage } from '../support/library.ts';
 
 const { build, add, library, directory, provided, list, newContext } = await openBuilder(t);
@@ -316,7 +316,7 @@ t.test('COPY puts a file at or into its destination, and of a directory only the
   t.equal(layers.length, 1, 'a step that changes nothing has no layer');
 });
 
-const packed = await tarOf([{ name: 'inner', text: 'I', uid: 3, gid: 4 }]);
+const packed = await packTar([{ name: 'inner', text: 'I', uid: 3, gid: 4 }]);
 const unpacked = ['/to directory 755 0:0', '/to/inner file 644 3:4 I'];
 
 t.test('ADD unpacks a tar archive, and COPY does not', async (t) => {
@@ -324,7 +324,7 @@ t.test('ADD unpacks a tar archive, and COPY does not', async (t) => {
     tar: packed,
     tgz: gzipSync(packed),
     text: 'T',
-    cut: (await tarOf([{ name: 'a' }, { name: 'b', text: 'B' }])).subarray(0, 1024),
+    cut: (await packTar([{ name: 'a' }, { name: 'b', text: 'B' }])).subarray(0, 1024),
   };
   for (const name of ['tar', 'tgz']) t.strictSame(await copy(`ADD ${name} /to`, files), unpacked);
   t.strictSame(await copy('ADD --link text /to', files), ['/to file 644 0:0 T']);

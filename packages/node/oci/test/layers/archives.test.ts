@@ -9,9 +9,9 @@ import { type LayerEntries, type TranslationOptions, resolvePath, translateLayer
 import { readImageFile } from '../../dist/layers/image-files.js';
 import { createPathList, readPathList } from '../../dist/layers/path-list.js';
 import { feed, splitStream } from '../../dist/layers/streams.js';
-import { formatHeader, metadataOf, newHeader, readTar } from '../../dist/layers/tar.js';
+import { formatHeader, readFileMetadata, newHeader, readTar } from '../../dist/layers/tar.js';
 import { writeFiles } from '../support/build-files.ts';
-import { type LayerEntry, tarOf } from '../support/image-bench.ts';
+import { type LayerEntry, packTar } from '../support/image-bench.ts';
 
 const unusable = (why: string): string => `IMAGE_PULL_FAILED: the image can't be used: ${why}`;
 const iterate = (...chunks: readonly Buffer[]) =>
@@ -33,7 +33,7 @@ async function read(...chunks: readonly Buffer[]) {
   const entries = [];
   for await (const entry of readTar(iterate(...chunks))) {
     const line = [entry.type, entry.path, entry.link, await text(entry.content)].filter(Boolean).join(' ');
-    entries.push({ line, ...metadataOf(entry), records: Object.fromEntries(entry.records) });
+    entries.push({ line, ...readFileMetadata(entry), records: Object.fromEntries(entry.records) });
   }
   return entries;
 }
@@ -160,7 +160,7 @@ const named = (names: string): LayerEntry[] => names.split(' ').map((name) => ({
 
 async function translate(t: Test, entries: readonly LayerEntry[], options: Partial<TranslationOptions> = {}) {
   const files = createPathList(join(createDirectory(t), 'list'));
-  const tar = readTar(iterate(await tarOf(entries)));
+  const tar = readTar(iterate(await packTar(entries)));
   const { archive, ...layer } = translateLayer(tar, {
     below: [],
     files,

@@ -10,7 +10,7 @@ import { createImages, openImageLibrary } from '@flotilla/oci';
 import { createUnpacker } from '../../dist/layers/unpacking.js';
 import { draftPath } from '../../dist/store/drafts.js';
 import { checkSpace, freeBytes, spaceGuard } from '../../dist/store/free-space.js';
-import { type LayerEntry, tarOf } from '../support/image-bench.ts';
+import { type LayerEntry, packTar } from '../support/image-bench.ts';
 import { type ImageOptions, createImage, openLibrary, ownUser, sha256, signal } from '../support/library.ts';
 import { serveImage } from '../support/memory-registry.ts';
 
@@ -159,7 +159,7 @@ t.test('a layer that cannot be unpacked is explained, and leaves nothing behind'
     t.strictSame([list('layers/own'), list('holds')], [[], []]);
     return failure.replace("INVALID_CONTAINER: the image can't be used: a layer ", '');
   };
-  const [tar, wrong] = [Buffer.concat([await tarOf([]), Buffer.alloc(300_000)]), sha256('other')];
+  const [tar, wrong] = [Buffer.concat([await packTar([]), Buffer.alloc(300_000)]), sha256('other')];
   t.equal(
     await explain({ layers: [tar], document: { rootfs: { diff_ids: [wrong] } } }),
     `has the digest ${sha256(tar)}, but the image config says ${wrong}`,
@@ -206,7 +206,7 @@ t.test('the ImageService lists, pulls, unpacks and removes images', options, asy
     ],
   });
   await service.removeImage(present);
-  const remote = { image: { image: `${await serveImage(t, [{ tar: await tarOf([{ name: 'file' }]) }])}/app` } };
+  const remote = { image: { image: `${await serveImage(t, [{ tar: await packTar([{ name: 'file' }]) }])}/app` } };
   const [aborted] = await Promise.allSettled([service.pullImage(remote, { signal: AbortSignal.abort() })]);
   t.strictSame([aborted.status, library.list()], ['rejected', []]);
   const { image_ref: id } = await service.pullImage(remote);
@@ -251,7 +251,7 @@ t.test('a pull that would fill the disk fails, and gives back what it has taken'
   const library = openImageLibrary({ directory, env: {}, clock });
   t.teardown(() => library.close());
   const { service } = createImages({ library, users: ownUser, clock });
-  const tar = await tarOf([{ name: '.wh.large', text: Buffer.alloc(2 << 20) }]);
+  const tar = await packTar([{ name: '.wh.large', text: Buffer.alloc(2 << 20) }]);
   await t.rejects(library.pull(`${await serveImage(t, [{ tar }])}/app`, { signal }), {
     message: /must keep 1 MiB free$/,
   });

@@ -10,7 +10,7 @@ import {
   proxyFor,
   readRegistrySettings,
 } from '@flotilla/oci';
-import { basicAuthorization, parseChallenges, tokenOf, tokenRequest } from '../../dist/registry/access.js';
+import { basicAuthorization, parseChallenges, readBearerToken, tokenRequest } from '../../dist/registry/access.js';
 import { proxyHeaders } from '../../dist/registry/http-proxy.js';
 
 function writeSettings(t: Test, settings: unknown): string {
@@ -208,10 +208,13 @@ t.test('a challenge says where a token is fetched, with a password or a refresh 
     [basicAuthorization({ auth: 'encoded' }), basicAuthorization({})],
     ['Basic encoded', `Basic ${btoa(':')}`],
   );
-  t.strictSame([tokenOf({ token: 'a', access_token: 'b' }), tokenOf({ access_token: 'b' })], ['a', 'b']);
+  t.strictSame(
+    [readBearerToken({ token: 'a', access_token: 'b' }), readBearerToken({ access_token: 'b' })],
+    ['a', 'b'],
+  );
   for (const answer of [null, { token: '' }, { token: 1 }])
     t.equal(
-      await describeFailure(() => tokenOf(answer)),
+      await describeFailure(() => readBearerToken(answer)),
       'IMAGE_PULL_FAILED: the token server of the registry returned no token',
     );
 });

@@ -20,7 +20,7 @@ import { createDirectory, createFiles, describeFailure, onLinux, override } from
 import { defaultImageDirectory, imageDirectoryFor, writeArchive } from '@flotilla/oci';
 import { draftPath, isBeingMade, isLivingDraft, releaseDraft, takeOverDraft } from '../../dist/store/drafts.js';
 import { isLocalTag } from '../../dist/store/image-store.js';
-import { type LayerEntry, tarOf } from '../support/image-bench.ts';
+import { type LayerEntry, packTar } from '../support/image-bench.ts';
 import {
   type TestImage,
   createImage,
@@ -302,7 +302,7 @@ const layout = (image: TestImage, annotations = {}) => [
 t.test('an archive names its images by annotations or by its manifest.json, or gets a name', async (t) => {
   const { library } = openLibrary(t);
   const load = async (entries: readonly LayerEntry[]) =>
-    (await library.load(Readable.from([await tarOf(entries)]), 'r.io/given')).join(' ');
+    (await library.load(Readable.from([await packTar(entries)]), 'r.io/given')).join(' ');
   const refName = (name: unknown) => ({ 'org.opencontainers.image.ref.name': name });
   t.equal(await load(layout(web, refName('r.io/ref:1'))), 'r.io/ref:1');
   t.equal(
@@ -356,11 +356,11 @@ t.test('an incomplete archive is refused with what it lacks, and adds no name', 
     ],
   ];
   for (const [entries, why] of cases) {
-    const failure = await describeFailure(library.load(Readable.from([await tarOf(entries)])));
+    const failure = await describeFailure(library.load(Readable.from([await packTar(entries)])));
     t.equal(failure, `IMAGE_ARCHIVE_INVALID: the input: the image can't be used: ${why}`);
   }
   const file = join(root, 'archive.tar');
-  writeFileSync(file, await tarOf(layout(web)));
+  writeFileSync(file, await packTar(layout(web)));
   t.equal(await describeFailure(library.load(file)), `IMAGE_NAME_INVALID: ${file} names no image: give it a name`);
   rmSync(file);
   mkdirSync(file);

@@ -55,10 +55,10 @@ export async function buildImage(directory: string, name: string, recipe: ImageR
 }
 
 export async function writeArchive(file: string, entries: readonly LayerEntry[]): Promise<void> {
-  writeFileSync(file, await tarOf(entries));
+  writeFileSync(file, await packTar(entries));
 }
 
-export function tarOf(entries: readonly LayerEntry[]): Promise<Buffer> {
+export function packTar(entries: readonly LayerEntry[]): Promise<Buffer> {
   const archive = pack();
   for (const { text: content, ...header } of entries) {
     const type = header.type ?? (header.name.endsWith('/') ? 'directory' : 'file');

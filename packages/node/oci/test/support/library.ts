@@ -8,7 +8,7 @@ import { type Clock, createManualClock } from '@flotilla/base';
 import type { UserNamespace } from '@flotilla/linux';
 import { createDirectory } from '@flotilla/linux/test/support/bench';
 import { type RegistrySettings, openImageLibrary } from '@flotilla/oci';
-import { type LayerEntry, tarOf } from './image-bench.ts';
+import { type LayerEntry, packTar } from './image-bench.ts';
 
 export const signal: AbortSignal = new AbortController().signal;
 export const architecture = process.arch === 'x64' ? 'amd64' : process.arch;
@@ -45,7 +45,7 @@ export interface ImageOptions {
 export type TestImage = Awaited<ReturnType<typeof createImage>>;
 
 export async function createImage({ layers: given = [], config: runConfig = {}, document, gzip }: ImageOptions = {}) {
-  const tars = await Promise.all(given.map(async (layer) => (Buffer.isBuffer(layer) ? layer : tarOf(layer))));
+  const tars = await Promise.all(given.map(async (layer) => (Buffer.isBuffer(layer) ? layer : packTar(layer))));
   const layers = gzip ? tars.map((tar) => gzipSync(tar)) : tars;
   const rootfs = { type: 'layers', diff_ids: tars.map(sha256) };
   const config = encodeJson({ os: process.platform, architecture, config: runConfig, rootfs, ...document });

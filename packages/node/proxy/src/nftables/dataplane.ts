@@ -1,5 +1,5 @@
 /** The dataplane in the kernel: connections go to their endpoints without passing any process, and the rules outlive this one. */
-import { type IpFamily, type Logger, ipFamilyOf, messageOf } from '@flotilla/base';
+import { type IpFamily, type Logger, ipFamilyOf, errorMessageOf } from '@flotilla/base';
 import type { TableKeeper } from '@flotilla/linux';
 import type { Dataplane, RouteNotices } from '../table/dataplane.ts';
 import type { Route, RouteTable } from '../table/route.ts';
@@ -35,7 +35,8 @@ export function nftablesDataplane({ families, clusterRanges, keeper, notices, lo
     table: createNftTable(serviceTableOptions(family), { keeper, afterRepair }),
   }));
   const guarding = Promise.all(families.map((family) => createDeadEndpointTable(family, keeper).apply([]))).catch(
-    (error: unknown) => logger.warn('connections to a dead endpoint will not be retried', { reason: messageOf(error) }),
+    (error: unknown) =>
+      logger.warn('connections to a dead endpoint will not be retried', { reason: errorMessageOf(error) }),
   );
   const onAffinityDropped = (route: Route, why: string): void =>
     notices.denied(route, { reason: 'AffinityNotServed', message: `served without session affinity: ${why}` });

@@ -2,7 +2,7 @@
  * One table of nftables. If another program changes it, its keeper has it replaced. The table outlives its process, and the next process
  * replaces it too. A replacement is one transaction unless the table is too large for that.
  */
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type TableKeeper, runNft, tableRemoval, tableReplacement } from '@flotilla/linux';
 import { type Command, type Part, TableContent } from './ruleset.ts';
 
@@ -56,7 +56,7 @@ export function createNftTable({ table, skeleton }: NftTableOptions, upkeep: Tab
       try {
         await runNft(transaction.map(({ text: line }) => line).join('\n'));
       } catch (error) {
-        if (transaction.length === 1 || !messageOf(error).includes(tooLarge)) throw error;
+        if (transaction.length === 1 || !errorMessageOf(error).includes(tooLarge)) throw error;
         elementsMax = Math.floor(transaction.reduce((sum, { elements }) => sum + elements, 0) / 2);
         await runAll(transaction);
       }

@@ -2,7 +2,7 @@
  * Compiles each NetworkPolicy that selects a pod of this node to the rules that accept its allowed traffic, for one IP family. A policy
  * is compiled once, however many pods it selects.
  */
-import { type NetworkPolicy, labelSelectorText, requirementsOf } from '@flotilla/api';
+import { type NetworkPolicy, labelSelectorText, compileLabelSelector } from '@flotilla/api';
 import { type Pacer, createPacer, systemClock } from '@flotilla/base';
 import type { Part } from '../nftables/ruleset.ts';
 import {
@@ -70,7 +70,7 @@ export async function compilePolicies(input: PolicyInput, previous?: CompiledPol
   for (const policy of input.policies.toSorted(olderFirst)) {
     const { namespace = '' } = policy.metadata;
     const local = index.onNode & index.inNamespace(namespace);
-    const subjects = local === 0n ? 0n : local & index.withLabels(requirementsOf(policy.spec.podSelector ?? {}));
+    const subjects = local === 0n ? 0n : local & index.withLabels(compileLabelSelector(policy.spec.podSelector ?? {}));
     if (subjects === 0n) continue;
     const [compiled, size] = [
       byNamespace.get(namespace) ?? [],

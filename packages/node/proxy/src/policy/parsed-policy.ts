@@ -4,7 +4,7 @@ import {
   type NetworkPolicy,
   type NetworkPolicyPeer,
   type NetworkPolicyPort,
-  requirementsOf,
+  compileLabelSelector,
 } from '@flotilla/api';
 import type { IpFamily } from '@flotilla/base';
 import { type Range, addressRanges, merged, without } from '../table/ranges.ts';
@@ -71,8 +71,8 @@ function parseRule(
     selectors: peers
       .filter(({ ipBlock }) => !ipBlock)
       .map(({ namespaceSelector, podSelector }) => ({
-        namespaces: namespaceSelector && requirementsOf(namespaceSelector),
-        pods: requirementsOf(podSelector ?? {}),
+        namespaces: namespaceSelector && compileLabelSelector(namespaceSelector),
+        pods: compileLabelSelector(podSelector ?? {}),
       })),
     ports: ports.length === 0 ? undefined : parsePorts(ports),
   };

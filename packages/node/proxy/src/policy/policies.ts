@@ -20,7 +20,7 @@ import {
   ipFamilyOf,
   ipNumber,
   ipText,
-  messageOf,
+  errorMessageOf,
   sleep,
 } from '@flotilla/base';
 import type { TableKeeper } from '@flotilla/linux';
@@ -79,14 +79,14 @@ export function keepPolicies(
   };
   const begun = liftLeftOvers().catch((error: unknown) => {
     if (group.signal.aborted) return;
-    logger.warn('stale NetworkPolicy rules may still be in effect', { reason: messageOf(error) });
+    logger.warn('stale NetworkPolicy rules may still be in effect', { reason: errorMessageOf(error) });
   });
 
   // It does not wait for a policy: the limits of the egress know a pod by its address too.
   const sourceTables =
     problem === undefined ? families.map((family) => ({ family, table: createSourceTable(family, keeper) })) : [];
   const checkingSources = Promise.all(sourceTables.map(({ table }) => table.apply([]))).catch((error: unknown) => {
-    logger.warn('pods can bypass NetworkPolicies by spoofing addresses', { reason: messageOf(error) });
+    logger.warn('pods can bypass NetworkPolicies by spoofing addresses', { reason: errorMessageOf(error) });
   });
   group.run('the start without NetworkPolicies', async () => {
     await Promise.all([begun, checkingSources]);
@@ -113,7 +113,7 @@ export function keepPolicies(
       const knowsPodRanges = ownNode.list().some(({ spec }) => spec.podCIDRs?.[0] !== undefined);
       await vacated.during(rewrite).catch(async (error: unknown) => {
         isStale = true;
-        logger.warn('NetworkPolicies are not being enforced', { reason: messageOf(error) });
+        logger.warn('NetworkPolicies are not being enforced', { reason: errorMessageOf(error) });
         await sleep(clock, retryMs, group.signal);
       });
       if (knowsPodRanges) reportLoaded();

@@ -1,6 +1,6 @@
 /** Writes compiled policies to the kernel. A policy that the kernel refuses isolates its pods and allows nothing; all others are loaded. */
 import type { NetworkPolicy } from '@flotilla/api';
-import { type Clock, messageOf } from '@flotilla/base';
+import { type Clock, errorMessageOf } from '@flotilla/base';
 import type { NftTable } from '../nftables/nft-table.ts';
 import type { CompiledPolicies, CompiledPolicy } from './compile-policies.ts';
 import { policyRuleset } from './policy-table.ts';
@@ -51,7 +51,7 @@ export function createPolicyLoader({ table, clock, onRefused, onRetryDue }: Poli
       /** Finds the refused policies by bisection. */
       const admit = async (policies: readonly CompiledPolicy[]): Promise<void> => {
         for (const policy of policies) withheld.delete(policy);
-        const reason = await write().then(() => undefined, messageOf);
+        const reason = await write().then(() => undefined, errorMessageOf);
         if (reason === undefined) return;
         for (const policy of policies) withheld.add(policy);
         if (policies.length === 1 && policies[0]) return refuse(policies[0].policy, reason);

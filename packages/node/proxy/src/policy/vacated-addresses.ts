@@ -6,7 +6,7 @@
  * - Policies do not apply to connections that the kernel already tracks. A tenant could open one to its own pod, delete that pod, and keep
  *   sending until an isolated pod gets the address. So the address's conntrack entries are deleted.
  */
-import { type Clock, type IpFamily, type Logger, type Timer, ipFamilyOf, messageOf } from '@flotilla/base';
+import { type Clock, type IpFamily, type Logger, type Timer, ipFamilyOf, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
 import type { NftTable } from '../nftables/nft-table.ts';
@@ -52,7 +52,7 @@ export function trackVacatedAddresses({ tables, onConntrackMissing, clock, logge
       const addresses = [...outdated].map(({ address }) => address).filter((address) => ipFamilyOf(address) === family);
       const elements = addresses.map((address) => ['vacated', address, ''] as const);
       table.apply([{ sets: new Map(), chains: new Map(), elements }]).catch((error: unknown) => {
-        logger.warn('failed to close the addresses of deleted pods', { reason: messageOf(error) });
+        logger.warn('failed to close the addresses of deleted pods', { reason: errorMessageOf(error) });
       });
     }
   };

@@ -22,7 +22,7 @@ import { type IpFamily, ipFamilyOf, memoizedWeakly, shortIpv6 } from '@flotilla/
 import { servedExternalIps, subsetSlices } from './endpoint-subset.ts';
 import { hostPortRoutes } from './host-ports.ts';
 import { type Endpoint, type Protocol, type Route, type RouteTable, endpointKey, routeKey } from './route.ts';
-import { substitutePortOf } from './substitute-port.ts';
+import { chooseSubstitutePort } from './substitute-port.ts';
 
 export interface ServiceTableInput {
   readonly services: readonly Service[];
@@ -125,7 +125,7 @@ function serviceRoutes(
   if (used !== slices || externalIPs.length < (service.spec.externalIPs ?? []).length) input.onSubset?.(service);
   const routes = (service.spec.ports ?? [])
     .flatMap((port) =>
-      familiesOf(service).flatMap((family) => routesOf(input, { service, port, slices: used, externalIPs, family })),
+      ipFamiliesOf(service).flatMap((family) => routesOf(input, { service, port, slices: used, externalIPs, family })),
     )
     // The kernel knows an address by its bits, and refuses a whole change that names one address twice.
     .map((route) => (route.host.includes(':') ? { ...route, host: shortIpv6(route.host) } : route))
@@ -176,7 +176,7 @@ function routesOf(
   };
   /** A proxy outside of the cluster's network passes connections on by itself, also to endpoints of the other family. */
   const isServed = (host: string): boolean => {
-    const families = familiesOf(service);
+    const families = ipFamiliesOf(service);
     const own = ipFamilyOf(host);
     return family === (clusterAddresses || families.includes(own) ? own : families[0]);
   };
@@ -204,7 +204,7 @@ function routesOf(
     if (ip === undefined || ipMode === 'Proxy' || !isServed(ip)) continue;
     // Load balancers that share an address list the ports that they were given.
     if (entry.ports?.length && !listedPorts(entry).has(`${port.port}/${common.protocol}`)) continue;
-    const substitutePort = substitutePortOf(service, port);
+    const substitutePort = chooseSubstitutePort(service, port);
     routes.push({
       ...outside,
       host: ip,
@@ -279,7 +279,7 @@ function addressesOf({ spec: { clusterIP = '', clusterIPs = [clusterIP] } }: Ser
   return clusterIPs.filter((address) => isIP(address) !== 0);
 }
 
-export function familiesOf({ spec: { ipFamilies = ['IPv4'] } }: Service): readonly IpFamily[] {
+export function ipFamiliesOf({ spec: { ipFamilies = ['IPv4'] } }: Service): readonly IpFamily[] {
   return ipFamilies as readonly IpFamily[];
 }
 

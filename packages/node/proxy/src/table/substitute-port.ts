@@ -3,13 +3,13 @@
  */
 import { createServer } from 'node:net';
 import type { Service, ServicePort } from '@flotilla/api';
-import { codeOf, memoizedWeakly } from '@flotilla/base';
+import { errorCodeOf, memoizedWeakly } from '@flotilla/base';
 
 const firstFreePort = 1024;
 const offset = 8000;
 
 /** Undefined if the port needs no substitute, or if the Service itself also uses the higher port. */
-export function substitutePortOf(
+export function chooseSubstitutePort(
   { spec }: Pick<Service, 'spec'>,
   { port, protocol = 'TCP' }: ServicePort,
 ): number | undefined {
@@ -28,7 +28,7 @@ export function isPortRefused(port: number): Promise<boolean> {
   if (port >= firstFreePort) return Promise.resolve(false);
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy());
-    server.once('error', (error) => resolve(codeOf(error) === 'EACCES'));
+    server.once('error', (error) => resolve(errorCodeOf(error) === 'EACCES'));
     server.listen({ host: '127.0.0.1', port }, () => server.close(() => resolve(false)));
   });
 }

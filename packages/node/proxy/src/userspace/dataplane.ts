@@ -1,5 +1,5 @@
 /** The dataplane for every user and system: a forwarder in this process for each route. */
-import { type Clock, type Logger, type NetworkAccess, messageOf, ownNetwork } from '@flotilla/base';
+import { type Clock, type Logger, type NetworkAccess, errorMessageOf, ownNetwork } from '@flotilla/base';
 import type { Dataplane, RouteNotices } from '../table/dataplane.ts';
 import { type Route, routeKey } from '../table/route.ts';
 import type { Forwarder, ForwarderContext } from './forwarder.ts';
@@ -33,7 +33,9 @@ export function userspaceDataplane({ notices, ...options }: UserspaceOptions): D
     forwarders.delete(key);
     const closing = forwarder
       .close()
-      .catch((error: unknown) => logger.warn('failed to close a listener', { route: key, reason: messageOf(error) }))
+      .catch((error: unknown) =>
+        logger.warn('failed to close a listener', { route: key, reason: errorMessageOf(error) }),
+      )
       .finally(() => closings.delete(closing));
     closings.add(closing);
   };

@@ -3,7 +3,7 @@ import {
   type Clock,
   type Logger,
   type NetworkAccess,
-  codeOf,
+  errorCodeOf,
   isForbiddenTarget,
   isLoopbackAddress,
   isInRanges,
@@ -44,7 +44,7 @@ export async function listenOrMove(
     await listen(port);
     bound(route, port);
   } catch (error) {
-    if (codeOf(error) !== 'EACCES' || substitutePort === undefined) throw error;
+    if (errorCodeOf(error) !== 'EACCES' || substitutePort === undefined) throw error;
     await listen(substitutePort);
     bound(route, substitutePort);
   }

@@ -2,7 +2,7 @@
  * Holds one address and port of the machine. Exactly one proxy of a machine can have it: the others stand by, and take over as soon as
  * the holder's process is gone.
  */
-import { codeOf, messageOf, type Clock, type Timer } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf, type Clock, type Timer } from '@flotilla/base';
 import type { Denial } from '../table/dataplane.ts';
 import { type PortGuard, guardPort, watchGuard } from './port-guard.ts';
 
@@ -57,7 +57,7 @@ export function holdPort({ clock, portName, bind, denied, taken }: PortHolderOpt
       },
       (error: unknown) => {
         if (closed) return;
-        if (codeOf(error) === 'EADDRINUSE') return standBy();
+        if (errorCodeOf(error) === 'EADDRINUSE') return standBy();
         denied(denialOf(error));
         attemptAfter(deniedDelayMs);
         deniedDelayMs = Math.min(4 * deniedDelayMs, deniedRetryMs.max);
@@ -87,7 +87,7 @@ export function holdPort({ clock, portName, bind, denied, taken }: PortHolderOpt
 }
 
 function denialOf(error: unknown): Denial {
-  switch (codeOf(error)) {
+  switch (errorCodeOf(error)) {
     case 'EACCES':
       return {
         reason: 'PortNotPermitted',
@@ -103,6 +103,6 @@ function denialOf(error: unknown): Denial {
           'and macOS needs "sudo ifconfig lo0 alias ADDRESS" for each',
       };
     default:
-      return { reason: 'ListenFailed', message: messageOf(error) };
+      return { reason: 'ListenFailed', message: errorMessageOf(error) };
   }
 }

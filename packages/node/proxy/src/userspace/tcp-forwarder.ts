@@ -3,7 +3,7 @@
  * endpoint that cannot be connected to is passed over for the next; without any the client gets a reset, as from a closed port.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { codeOf, joinSockets, limitConnections } from '@flotilla/base';
+import { errorCodeOf, joinSockets, limitConnections } from '@flotilla/base';
 import { type Endpoint, type Route, endpointKey, placeText } from '../table/route.ts';
 import { createRouteChoice } from './endpoint-choice.ts';
 import { isAdmitted, listenOrMove, mayReach, type Forwarder, type ForwarderContext } from './forwarder.ts';
@@ -119,7 +119,7 @@ async function connectTo(
     upstream.on('error', () => upstream.destroy());
     return upstream;
   } catch (error) {
-    logger.debug('an endpoint refused a connection', { endpoint: endpointKey(endpoint), reason: codeOf(error) });
+    logger.debug('an endpoint refused a connection', { endpoint: endpointKey(endpoint), reason: errorCodeOf(error) });
     return undefined;
   } finally {
     timer.cancel();

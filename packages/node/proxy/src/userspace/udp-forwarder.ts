@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
-import { type BudgetLease, type Timer, clientOf, connectionBudget, endAfter } from '@flotilla/base';
+import { type BudgetLease, type Timer, clientKeyForAddress, connectionBudget, endAfter } from '@flotilla/base';
 import { type Route, endpointKey, placeText } from '../table/route.ts';
 import { createRouteChoice } from './endpoint-choice.ts';
 import { isAdmitted, listenOrMove, mayReach, type Forwarder, type ForwarderContext } from './forwarder.ts';
@@ -59,7 +59,7 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
     upstream.catch(() => end(client));
     const idle = clock.after(idleMs, () => end(client), { unref: true });
     const lease = connectionBudget().admit({
-      client: `UDP ${placeText(route)} ${clientOf(address)}`,
+      client: `UDP ${placeText(route)} ${clientKeyForAddress(address)}`,
       descriptors: 1,
       evict: () => end(client),
     });

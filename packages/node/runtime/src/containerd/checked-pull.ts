@@ -8,7 +8,7 @@
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { OperatingError, type TargetCheck, checkName, codeOf, isRecord, messageOf } from '@flotilla/base';
+import { OperatingError, type TargetCheck, checkName, errorCodeOf, isRecord, errorMessageOf } from '@flotilla/base';
 import type { ImageService, PullImageRequest } from '@flotilla/cri';
 import {
   type RegistrySettings,
@@ -47,8 +47,8 @@ export function withCheckedPulls(images: ImageService, options: CheckedPullOptio
       await importArchive(writeArchive(library.store, names), { ...options, images, name, id });
       return id;
     } catch (error) {
-      if (codeOf(error) !== 'REGISTRY_UNAVAILABLE' || messageOf(error).endsWith('--registries')) throw error;
-      const message = `${messageOf(error)}; the kubelet pulls for this namespace without containerd's proxy and certificates, unless containerd's settings name the registry`;
+      if (errorCodeOf(error) !== 'REGISTRY_UNAVAILABLE' || errorMessageOf(error).endsWith('--registries')) throw error;
+      const message = `${errorMessageOf(error)}; the kubelet pulls for this namespace without containerd's proxy and certificates, unless containerd's settings name the registry`;
       throw new OperatingError('REGISTRY_UNAVAILABLE', message, { cause: error });
     } finally {
       await library.close();
@@ -100,7 +100,7 @@ function configuredFor(host: string, config: unknown): 'this registry' | 'every 
 /** @throws OperatingError `REGISTRY_UNAVAILABLE` */
 async function checkRegistry(host: string, check: TargetCheck): Promise<void> {
   await checkName(host.replace(/:\d+$/u, '').replace(/^\[|\]$/gu, ''), check).catch((cause: unknown) => {
-    const message = `the registry ${host} is not allowed: ${messageOf(cause)}; ${allowRegistryRemedy}`;
+    const message = `the registry ${host} is not allowed: ${errorMessageOf(cause)}; ${allowRegistryRemedy}`;
     throw new OperatingError('REGISTRY_UNAVAILABLE', message, { cause });
   });
 }

@@ -5,7 +5,7 @@
  *
  * Invariant: a container's transitions (created, started, stopped, deleted) are reported in this order, each once.
  */
-import { type AsyncQueue, type Clock, type Logger, createAsyncQueue, messageOf, sleep } from '@flotilla/base';
+import { type AsyncQueue, type Clock, type Logger, createAsyncQueue, errorMessageOf, sleep } from '@flotilla/base';
 import type {
   ContainerEventResponse,
   ContainerEventType,
@@ -149,7 +149,8 @@ export class ContainerWatch {
         isUnreachable = false;
       } catch (error) {
         // A pod may vanish between two calls. If containerd is unreachable, that is logged once.
-        if (!isUnreachable && !signal.aborted) logger.warn('failed to list containers', { reason: messageOf(error) });
+        if (!isUnreachable && !signal.aborted)
+          logger.warn('failed to list containers', { reason: errorMessageOf(error) });
         isUnreachable = true;
       }
       // One relist covers all changes that happen together.

@@ -2,13 +2,13 @@
  * The containerd runtime, over CRI v1. containerd runs the pods with runc and the host's CNI configuration, and manages
  * images and the network. This folder holds only a client, and log rotation, which Kubernetes leaves to the kubelet.
  */
-import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, errorMessageOf } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { defaultLogLimits, type NodeRuntime } from '@flotilla/cri';
 import { childCgroup, hasSystemd, processesInCgroup } from '@flotilla/linux';
 import { type RegistrySettings, readRegistrySettings } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
-import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
+import { findIgnoredFields, findRejectedFields } from '../missing-fields.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
 import { cgroupTimer, defaultPodMaxPids } from '../pod-cgroup.ts';
 import { toSafeInteger } from '@flotilla/wire';
@@ -20,7 +20,7 @@ import { criStreaming } from './cri-streaming.ts';
 import { statsFromWire } from './from-wire.ts';
 import { withImageImport } from './image-import.ts';
 import { rotateLogs } from './log-rotation.ts';
-import { cgroupfsDriver, podCgroupOf, systemdDriver, timedDriver, usesSystemdDriver } from './pod-cgroups.ts';
+import { cgroupfsDriver, locatePodCgroup, systemdDriver, timedDriver, usesSystemdDriver } from './pod-cgroups.ts';
 import { openSubPathPins } from './sub-path-pins.ts';
 import { containerFilterToWire } from './to-wire.ts';
 
@@ -60,7 +60,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
   const images = withCheckedPulls(importing, { ...options, client, registries });
   const unavailable = (error: unknown): never => {
     client.close();
-    const message = `${messageOf(error)}; start containerd, or set --container-runtime-endpoint`;
+    const message = `${errorMessageOf(error)}; start containerd, or set --container-runtime-endpoint`;
     throw new OperatingError('RUNTIME_UNAVAILABLE', message, { cause: error });
   };
   if (podCidr !== undefined) {
@@ -104,15 +104,15 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
       },
       processesOf({ container_id: id }) {
         const pod = watch.podOf(id);
-        return pod ? processesInCgroup(childCgroup(podCgroupOf(cgroups, pod.metadata), cgroups.nameOf(id))) : [];
+        return pod ? processesInCgroup(childCgroup(locatePodCgroup(cgroups, pod.metadata), cgroups.nameOf(id))) : [];
       },
     },
     streaming: criStreaming(client, service),
     // Only root can connect to containerd, so this process needs no other program to act as root.
     fileOwners: fileOwners(),
     podsHaveOwnPorts: true,
-    ignores: ignoredFieldsOf.containerd,
-    rejects: rejectedFieldsOf.containerd,
+    ignores: findIgnoredFields.containerd,
+    rejects: findRejectedFields.containerd,
     dial: dialTcp,
     notices: ({ signal }) => notices.read(signal),
     async close() {

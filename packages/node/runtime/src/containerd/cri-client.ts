@@ -2,7 +2,7 @@
  * The client of containerd's services. It uses one connection, and another for probes and hooks. It reconnects after containerd restarts, and converts
  * errors to ours.
  */
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Channel, type ServiceClient, StatusCode, connectService, isRpcError, openChannel } from '@flotilla/wire';
 import { containerdEventsService, imageService, runtimeService } from '@flotilla/wire/cri';
 
@@ -46,7 +46,7 @@ export function isNotFound(error: unknown): boolean {
 /** Converts a failed call's error: `RUNTIME_UNAVAILABLE` if containerd was unreachable, and `code` otherwise. */
 export function failure(error: unknown, code: string): OperatingError {
   const isUnreachable = isRpcError(error, StatusCode.UNAVAILABLE) || isRpcError(error, StatusCode.CANCELLED);
-  const message = isUnreachable ? `containerd can't be reached: ${messageOf(error)}` : messageOf(error);
+  const message = isUnreachable ? `containerd can't be reached: ${errorMessageOf(error)}` : errorMessageOf(error);
   return new OperatingError(isUnreachable ? 'RUNTIME_UNAVAILABLE' : code, message, { cause: error });
 }
 

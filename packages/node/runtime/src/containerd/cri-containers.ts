@@ -9,7 +9,7 @@ import { ContainerWatch } from './container-watch.ts';
 import { type CriClient, failed, failure, isNotFound, unlessGone } from './cri-client.ts';
 import { fillVolumes } from './ctr.ts';
 import { containerFromWire, containerStatusFromWire, sandboxFromWire, sandboxStatusFromWire } from './from-wire.ts';
-import { type CgroupDriver, podCgroupOf } from './pod-cgroups.ts';
+import { type CgroupDriver, locatePodCgroup } from './pod-cgroups.ts';
 import { stopSandbox } from './stop-sandbox.ts';
 import type { SubPathPins } from './sub-path-pins.ts';
 import { containerConfigToWire, containerFilterToWire, sandboxConfigToWire, sandboxFilterToWire } from './to-wire.ts';
@@ -154,7 +154,7 @@ function createContainerLifecycle(context: Context): ContainerLifecycle {
 
   const fitPodOf = async (containerId: string): Promise<void> => {
     const pod = watch.podOf(containerId);
-    if (pod) await cgroups.limit(pod.metadata, fittedLimits(podCgroupOf(cgroups, pod.metadata)));
+    if (pod) await cgroups.limit(pod.metadata, fittedLimits(locatePodCgroup(cgroups, pod.metadata)));
   };
 
   return {

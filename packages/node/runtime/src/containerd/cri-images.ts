@@ -1,5 +1,12 @@
 /** CRI's ImageService of containerd. */
-import { OperatingError, codeOf, isRecord, messageOf, remoteAddressesOf, unlessAborted } from '@flotilla/base';
+import {
+  OperatingError,
+  errorCodeOf,
+  isRecord,
+  errorMessageOf,
+  resolveRemoteAddresses,
+  unlessAborted,
+} from '@flotilla/base';
 import type { Image, ImageService } from '@flotilla/cri';
 import { type RegistrySettings, loopbackRemedy, parseImageName } from '@flotilla/oci';
 import { type CriClient, failed, failure } from './cri-client.ts';
@@ -28,7 +35,7 @@ export function createImageService(client: CriClient, endpoint: string, registri
       await checkRegistry(parseImageName(image.image).host, registries);
       const metadata = sandbox && { sandbox_config: { metadata: sandbox.metadata } };
       const pull = images.PullImage({ image, ...(auth && { auth }), ...metadata }).catch((error: unknown) => {
-        const isUnreachable = messageOf(error).startsWith('RegistryUnavailable');
+        const isUnreachable = errorMessageOf(error).startsWith('RegistryUnavailable');
         throw failure(error, isUnreachable ? 'REGISTRY_UNAVAILABLE' : 'IMAGE_PULL_FAILED');
       });
       return { image_ref: (await unlessAborted(pull, signal)).image_ref };
@@ -61,10 +68,10 @@ async function sandboxImageId({ runtime, images }: CriClient): Promise<string | 
 async function checkRegistry(host: string, registries: RegistrySettings): Promise<void> {
   if (registries.allowsLoopback(host)) return;
   const name = host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
-  await remoteAddressesOf(name).catch((error: unknown) => {
+  await resolveRemoteAddresses(name).catch((error: unknown) => {
     // containerd may reach a name that does not resolve here, through a mirror or a proxy.
-    if (codeOf(error) !== 'ADDRESS_FORBIDDEN') return;
-    const message = `the registry ${host} is not allowed: ${messageOf(error)}; ${loopbackRemedy}`;
+    if (errorCodeOf(error) !== 'ADDRESS_FORBIDDEN') return;
+    const message = `the registry ${host} is not allowed: ${errorMessageOf(error)}; ${loopbackRemedy}`;
     throw new OperatingError('REGISTRY_UNAVAILABLE', message, { cause: error });
   });
 }

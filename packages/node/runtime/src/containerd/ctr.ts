@@ -4,7 +4,7 @@
  */
 import { readdirSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { readScript, runProgram } from '@flotilla/base/child-process';
 import type { ContainerConfig, Image } from '@flotilla/cri';
 import { toolEnvironment } from '@flotilla/linux';
@@ -60,7 +60,7 @@ async function run(
   argv: readonly string[],
   { code, what }: { readonly code: string; readonly what: string },
 ): Promise<string> {
-  const result = await runProgram(argv, { env: ctrEnvironment(endpoint) }).catch(messageOf);
+  const result = await runProgram(argv, { env: ctrEnvironment(endpoint) }).catch(errorMessageOf);
   if (typeof result !== 'string' && result.code === 0) return result.stdout;
   const reason = typeof result === 'string' ? result : result.stderr.trim();
   throw new OperatingError(code, `failed to ${what} with ctr, which comes with containerd: ${reason}`);

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { pipeline } from 'node:stream/promises';
-import { type Clock, OperatingError, messageOf, sleep, unlessAborted, readTail } from '@flotilla/base';
+import { type Clock, OperatingError, errorMessageOf, sleep, unlessAborted, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { ImageService, SharedSource } from '@flotilla/cri';
 import { formatImageName, openImageLibrary, parseImageName, writeArchive } from '@flotilla/oci';
@@ -92,7 +92,7 @@ async function runImport(archive: AsyncIterable<Buffer>, endpoint: string): Prom
   ]);
   if (child.exitCode === 0) return;
   const reason =
-    ending.status === 'rejected' ? messageOf(ending.reason) : errors.status === 'fulfilled' && errors.value.trim();
+    ending.status === 'rejected' ? errorMessageOf(ending.reason) : errors.status === 'fulfilled' && errors.value.trim();
   throw new OperatingError(
     'IMAGE_PULL_FAILED',
     `ctr, which comes with containerd, failed to import the image: ${reason}`,

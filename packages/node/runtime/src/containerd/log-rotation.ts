@@ -4,7 +4,7 @@
  * by much.
  */
 import { renameSync, rmSync, statSync } from 'node:fs';
-import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import { closedLogFiles, closedLogPath, type LogLimits } from '@flotilla/cri';
 
 const idleRelistMs = 1_000;
@@ -39,7 +39,7 @@ export async function rotateLogs(options: LogRotationOptions, signal: AbortSigna
         if (size >= limits.logMaxBytes) await closeLog(options, { id, path: log.path });
       } catch (error) {
         if (!signal.aborted)
-          logger.warn('failed to rotate a container log', { container: id, reason: messageOf(error) });
+          logger.warn('failed to rotate a container log', { container: id, reason: errorMessageOf(error) });
       }
     }
     await sleep(clock, isBusy ? busyPauseMs : idleRelistMs, signal);

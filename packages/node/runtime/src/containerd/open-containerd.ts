@@ -1,5 +1,5 @@
 /** Loads the containerd runtime lazily, because the CRI message definitions are large. */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import { StatusCode, isRpcError } from '@flotilla/wire';
 import type { ContainerdRuntimeOptions } from './containerd-runtime.ts';
@@ -23,7 +23,7 @@ export async function checkContainerd(endpoint: string): Promise<string | undefi
   } catch (error) {
     return isRpcError(error, StatusCode.UNIMPLEMENTED)
       ? 'containerd does not serve CRI v1: take "cri" out of disabled_plugins in /etc/containerd/config.toml, and restart it'
-      : `containerd does not answer at ${endpoint} (${messageOf(error)}): install and start it, or set --container-runtime-endpoint`;
+      : `containerd does not answer at ${endpoint} (${errorMessageOf(error)}): install and start it, or set --container-runtime-endpoint`;
   } finally {
     client.close();
   }
@@ -44,7 +44,7 @@ export async function endContainerdPods(endpoint: string): Promise<readonly stri
   try {
     const { items } = await failed(client.runtime.ListPodSandbox({}), 'RUNTIME_FAILED');
     const results = await Promise.allSettled(items.map(({ id }) => remove(id ?? '')));
-    return results.flatMap((result) => (result.status === 'rejected' ? messageOf(result.reason) : []));
+    return results.flatMap((result) => (result.status === 'rejected' ? errorMessageOf(result.reason) : []));
   } finally {
     client.close();
   }

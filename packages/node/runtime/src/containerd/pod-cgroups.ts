@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs';
 import type { PodSandboxMetadata } from '@flotilla/cri';
-import { type Cgroup, cgroupOf, childCgroup, mayManageCgroup, removeCgroup, systemctl } from '@flotilla/linux';
+import { type Cgroup, readProcessCgroup, childCgroup, mayManageCgroup, removeCgroup, systemctl } from '@flotilla/linux';
 import { type CgroupTimer, type Limits, writeLimits } from '../pod-cgroup.ts';
 import type { CriClient } from './cri-client.ts';
 
@@ -19,16 +19,16 @@ export interface CgroupDriver {
 }
 
 /** Empty if the kubelet cannot write to the machine's cgroups. */
-export function podCgroupOf(driver: CgroupDriver, pod: PodSandboxMetadata): Cgroup {
-  const top = cgroupOf('self').map((directory) => ({ ...directory, path: directory.mountPoint }));
+export function locatePodCgroup(driver: CgroupDriver, pod: PodSandboxMetadata): Cgroup {
+  const top = readProcessCgroup('self').map((directory) => ({ ...directory, path: directory.mountPoint }));
   return childCgroup(top.filter(mayManageCgroup), driver.pathOf(pod));
 }
 
 export const cgroupfsDriver: CgroupDriver = {
   pathOf: ({ uid, attempt }) => `/k8s.io/pod${uid}-${attempt}`,
   nameOf: (containerId) => containerId,
-  limit: (pod, limits) => writeLimits(podCgroupOf(cgroupfsDriver, pod), limits),
-  remove: (pod) => void removeCgroup(podCgroupOf(cgroupfsDriver, pod)),
+  limit: (pod, limits) => writeLimits(locatePodCgroup(cgroupfsDriver, pod), limits),
+  remove: (pod) => void removeCgroup(locatePodCgroup(cgroupfsDriver, pod)),
 };
 
 /** In the name of a slice, each dash begins another level. */
@@ -59,7 +59,7 @@ export const systemdDriver: CgroupDriver = {
     // `systemctl revert` would reload all units.
     rmSync(`/run/systemd/system.control/${sliceOf(pod)}.d`, { recursive: true, force: true });
     // On v1, runc also uses hierarchies that systemd does not manage.
-    removeCgroup(podCgroupOf(systemdDriver, pod));
+    removeCgroup(locatePodCgroup(systemdDriver, pod));
   },
 };
 

@@ -4,7 +4,7 @@
  */
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type CriClient, failed, unlessGone } from './cri-client.ts';
 
 /** Has a file `NETWORK-SANDBOX-INTERFACE` for each attachment. containerd has no setting for it. */
@@ -20,7 +20,7 @@ export async function stopSandbox({ runtime }: CriClient, id: string, cniResults
   try {
     await stop();
   } catch (error) {
-    if (!/failed to get network "[^"]*" cached result/.test(messageOf(error))) throw error;
+    if (!/failed to get network "[^"]*" cached result/.test(errorMessageOf(error))) throw error;
     for (const name of readdirSync(cniResults)) if (name.includes(`-${id}-`)) rmSync(join(cniResults, name));
     await stop();
   }

@@ -8,7 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { constants } from 'node:fs';
 import { lstat, mkdir, open, readdir, readlink, rmdir, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Logger, OperatingError, messageOf } from '@flotilla/base';
+import { type Logger, OperatingError, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { Mount } from '@flotilla/cri';
 import { toolEnvironment } from '@flotilla/linux';
@@ -32,7 +32,7 @@ export async function openSubPathPins(directory: string, logger: Logger): Promis
   const unpinAll = async (pins: readonly string[]): Promise<void> => {
     for (const path of pins) {
       await unpin(path).catch((error: unknown) =>
-        logger.warn('failed to unmount a subPath', { path, reason: messageOf(error) }),
+        logger.warn('failed to unmount a subPath', { path, reason: errorMessageOf(error) }),
       );
     }
   };
@@ -83,7 +83,7 @@ async function pin({ host_path: source, container_path: target }: Mount, path: s
       await file.close();
     }
   } catch (error) {
-    const message = `failed to prepare the subPath of the mount at "${target}": ${messageOf(error)}`;
+    const message = `failed to prepare the subPath of the mount at "${target}": ${errorMessageOf(error)}`;
     throw new OperatingError('INVALID_CONTAINER', message, { cause: error });
   }
 }

@@ -5,19 +5,19 @@
  */
 import { randomBytes } from 'node:crypto';
 import { basename, dirname } from 'node:path';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
 import {
   type Cgroup,
   type CleanupHook,
   type ProcessIdentity,
-  cgroupOf,
+  readProcessCgroup,
   childCgroup,
   childCgroupNames,
   createCgroup,
   createParentCgroup,
   delegatedCgroup,
-  descendantsOf,
+  listDescendants,
   mayManageCgroup,
   moveToCgroup,
   registerCleanupHook,
@@ -61,7 +61,7 @@ export async function makeClusterCgroup(
     populate(cgroup, namespaces.pid);
     return { cgroup, lifeline: cleanup.lifeline, remove: () => cleanup.execute() };
   } catch (error) {
-    if (codeOf(error) === undefined) throw error;
+    if (errorCodeOf(error) === undefined) throw error;
     // The kernel refused, e.g. because of `cgroup.max.descendants`. Pods run without a cgroup and get an event. The
     // namespaces may already be in a part of it, so it is removed only with them.
     return { cgroup: [], lifeline: cleanup.lifeline, remove: () => cleanup.execute() };
@@ -76,16 +76,16 @@ function populate(cgroup: Cgroup, pid: number, attempts = 5): void {
     moveToCgroup(holder, pid);
   } catch (error) {
     // Until the holder has a process, another cluster may take the cgroup for abandoned and remove it.
-    if (attempts === 1 || !['ENOENT', 'ENODEV'].includes(codeOf(error) ?? '')) throw error;
+    if (attempts === 1 || !['ENOENT', 'ENODEV'].includes(errorCodeOf(error) ?? '')) throw error;
     return populate(cgroup, pid, attempts - 1);
   }
-  for (const descendant of descendantsOf(pid)) moveToCgroup(holder, descendant);
+  for (const descendant of listDescendants(pid)) moveToCgroup(holder, descendant);
   writeCgroupFile(cgroup, 'pids.max', sharedTaskLimit());
 }
 
 /** The cgroup of running cluster namespaces; empty if they have none. */
 export function findClusterCgroup({ pid }: ProcessIdentity): Cgroup {
-  return cgroupOf(pid)
+  return readProcessCgroup(pid)
     .filter(({ path }) => basename(path) === holderName && namePattern.test(basename(dirname(path))))
     .map((holder) => ({ ...holder, path: dirname(holder.path) }));
 }

@@ -15,7 +15,14 @@ import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { type Server, Socket } from 'node:net';
 import type { Writable } from 'node:stream';
-import { type DialTarget, type NetworkAccess, OperatingError, messageOf, ownNetwork, readTail } from '@flotilla/base';
+import {
+  type DialTarget,
+  type NetworkAccess,
+  OperatingError,
+  errorMessageOf,
+  ownNetwork,
+  readTail,
+} from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import {
   type Cgroup,
@@ -120,7 +127,7 @@ export async function openClusterNamespaces(options: NamespacesOptions = {}): Pr
     child.once('error', () => resolve());
   });
   const errorOutput = readTail(child.stderr);
-  const begins = await Promise.race([once(child.stdout, 'data'), once(child.stdout, 'end')]).catch(messageOf);
+  const begins = await Promise.race([once(child.stdout, 'data'), once(child.stdout, 'end')]).catch(errorMessageOf);
   if (child.pid === undefined || begins.length === 0) {
     await exited;
     throw new OperatingError(
@@ -248,7 +255,7 @@ async function runInNamespaces(place: Place & ServiceOptions, { script, args }: 
 }
 
 /** The namespaces as egress needs them. */
-export function gatewayOf(namespaces: ClusterNamespaces): EgressOptions['gateway'] {
+export function toEgressGateway(namespaces: ClusterNamespaces): EgressOptions['gateway'] {
   const { identity, network, access } = namespaces;
   return {
     network,

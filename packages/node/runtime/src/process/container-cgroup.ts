@@ -8,7 +8,7 @@ import {
   cgroupJoinFiles,
   childCgroup,
   createCgroup,
-  controllersOf,
+  cgroupControllers,
   processesInCgroup,
   readCgroupFile,
   removeCgroup,
@@ -40,7 +40,7 @@ const joinScript = 'while [ "$1" != -- ]; do echo 0 > "$1" || exit; shift; done;
 export function containerCgroup(pod: Cgroup, id: string): ContainerCgroup {
   const own = childCgroup(pod, id);
   return {
-    controllers: controllersOf(own),
+    controllers: cgroupControllers(own),
     limit(resources) {
       createCgroup(own);
       for (const directory of own) {

@@ -4,7 +4,7 @@
  */
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { ContainerConfig, Mount } from '@flotilla/cri';
 import { isBelow } from '@flotilla/linux';
 
@@ -34,7 +34,7 @@ export function prepareWorkingDirectory(root: string, config: ContainerConfig): 
     mkdirSync(directory, { recursive: true });
     return directory;
   } catch (error) {
-    const reason = codeOf(error) ?? messageOf(error);
+    const reason = errorCodeOf(error) ?? errorMessageOf(error);
     throw new OperatingError('INVALID_CONTAINER', `the working directory ${directory} cannot be created: ${reason}`, {
       cause: error,
     });

@@ -15,7 +15,7 @@ import {
   type Timer,
   allEnded,
   assert,
-  messageOf,
+  errorMessageOf,
   sleep,
 } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
@@ -151,7 +151,7 @@ export class ContainerProcess {
       this.#spawning = this.stdio.create((descriptors) => this.#spawn(descriptors, startedAtMs));
       await this.#spawning;
     } catch (error) {
-      const message = messageOf(error);
+      const message = errorMessageOf(error);
       await this.#repeatUntil(() => this.#dependencies.cgroup?.remove() ?? true);
       await this.#exit({ exitCode: 128, reason: 'StartError', message });
       throw new OperatingError('CONTAINER_START_FAILED', message, { cause: error });

@@ -21,7 +21,7 @@ export function describeSandbox({ id, config, state, createdAtMs }: SandboxRecor
   };
 }
 
-export function sandboxStatusOf(record: SandboxRecord): PodSandboxStatus {
+export function toSandboxStatus(record: SandboxRecord): PodSandboxStatus {
   const { furtherAddresses: further = [] } = record;
   return { ...describeSandbox(record), network: { ip: record.address, additional_ips: further.map((ip) => ({ ip })) } };
 }

@@ -2,7 +2,7 @@
 import type { Readable } from 'node:stream';
 import { OperatingError, sleep, type Clock } from '@flotilla/base';
 import type { ExecSyncResponse } from '@flotilla/cri';
-import { descendantsOf, sendSignal } from '@flotilla/linux';
+import { listDescendants, sendSignal } from '@flotilla/linux';
 import type { PipedCommand } from '../stdio/piped-command.ts';
 
 /** For each stream; the rest is dropped. The kubelet shows 10 KiB, and a pod can have many probes that never finish. */
@@ -28,7 +28,7 @@ export async function execSync(
   const kill = (reason: OperatingError): void => {
     failure ??= reason;
     // In the sandbox the command is a child that leads a process group of its own.
-    if (pid !== undefined) for (const one of [pid, ...descendantsOf(pid)]) sendSignal(-one, 'SIGKILL');
+    if (pid !== undefined) for (const one of [pid, ...listDescendants(pid)]) sendSignal(-one, 'SIGKILL');
   };
   const timeOut = (): void =>
     kill(new OperatingError('EXEC_TIMEOUT', `command ${JSON.stringify(cmd)} timed out after ${timeoutMs / 1000}s`));

@@ -3,7 +3,7 @@
  * the container lifecycle are the same for both, and live in this folder.
  */
 import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
-import { type ProcessIdentity, descendantsOf, mountNamespacePeers } from '@flotilla/linux';
+import { type ProcessIdentity, listDescendants, mountNamespacePeers } from '@flotilla/linux';
 import type { ContainerCgroup } from './container-cgroup.ts';
 import type { ContainerRecord, SandboxRecord } from './container-record.ts';
 
@@ -61,7 +61,7 @@ export type FindProcesses = (leader: ProcessIdentity, pod: SandboxRecord) => rea
 export function processFinder(isolation: Isolation): FindProcesses {
   let peersOf: ReturnType<typeof mountNamespacePeers> | undefined;
   return (leader, pod) => {
-    if (!isolation.initOf) return [leader.pid, ...descendantsOf(leader.pid)];
+    if (!isolation.initOf) return [leader.pid, ...listDescendants(leader.pid)];
     const init = isolation.initOf(leader, pod);
     return init === undefined ? [] : (peersOf ??= mountNamespacePeers())(init);
   };

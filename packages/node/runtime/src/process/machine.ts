@@ -4,7 +4,7 @@ import { isAbsolute, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import { lookUpProgram } from '@flotilla/base/child-process';
 import type { ContainerConfig } from '@flotilla/cri';
-import { adjustOomScore, descendantsOf, isRunning, readBootId, sendSignal, signalGroup } from '@flotilla/linux';
+import { adjustOomScore, listDescendants, isRunning, readBootId, sendSignal, signalGroup } from '@flotilla/linux';
 import type { AddressPool } from './address-pool.ts';
 import { prepareRoot, prepareWorkingDirectory } from './container-directory.ts';
 import { markerVariable, processEnvironment } from './environment.ts';
@@ -61,7 +61,7 @@ export function openMachine({ addresses, hostAddress }: MachineOptions): Isolati
     programForExec: (context, command) => spawned(command, launchOf(context)),
     signal(leader, signal) {
       // Programs such as `timeout` and `tini` start a process group of their own.
-      const [program] = isRunning(leader) ? descendantsOf(leader.pid) : [];
+      const [program] = isRunning(leader) ? listDescendants(leader.pid) : [];
       if (program !== undefined) sendSignal(-program, signal);
       signalGroup(leader, signal);
     },

@@ -6,12 +6,12 @@
  * /dev/shm and in memory-backed volumes, and System V segments. Measuring those is expensive, so it is done only when
  * the machine's shared memory has grown by more than the container has left, and otherwise once a minute.
  */
-import { type Clock, type Logger, type Timer, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, type Timer, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
   type ProcessIdentity,
-  childrenOf,
-  directoryUsageOf,
+  listChildProcesses,
+  measureDirectoryUsage,
   isBelow,
   isInMemoryDirectory,
   machineSharedMemoryBytes,
@@ -19,7 +19,7 @@ import {
   processUsage,
   proportionalMemory,
   toolEnvironment,
-  unlinkedFilesOf,
+  findUnlinkedFiles,
 } from '@flotilla/linux';
 import type { ContainerProcess } from './container-process.ts';
 import { type FindProcesses, type Isolation, processFinder } from './isolation.ts';
@@ -80,7 +80,7 @@ export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimit
   };
   const pollAndRepeat = (): void => {
     void poll()
-      .catch((error: unknown) => logger.warn('failed to check resource limits', { reason: messageOf(error) }))
+      .catch((error: unknown) => logger.warn('failed to check resource limits', { reason: errorMessageOf(error) }))
       .then(pollSoon);
   };
 
@@ -111,7 +111,7 @@ function memoryLimitOf({ container }: Watched): number {
 function limitPids(pod: readonly Watched[], processesOf: FindProcesses, maxPids: number): void {
   const counts = pod.map(({ leader, container }) => {
     // A zombie has no namespaces any more, but it still has its pid.
-    const pids = new Set(processesOf(leader, container.pod).flatMap((pid) => [pid, ...childrenOf(pid)]));
+    const pids = new Set(processesOf(leader, container.pod).flatMap((pid) => [pid, ...listChildProcesses(pid)]));
     return sum([...pids], (pid) => processUsage(pid)?.threads ?? 1);
   });
   const total = sum(counts, (count) => count);
@@ -161,10 +161,10 @@ async function unmappedBytesOf(one: Watched, { pids, init, pod }: ContainerProce
   if (hasOwnIpc && !mounts.some(({ container_path: path }) => isBelow('/dev/shm', path))) {
     directories.add(`/proc/${init}/root/dev/shm`);
   }
-  const usages = await Promise.all([...directories].map((path) => directoryUsageOf(path)));
+  const usages = await Promise.all([...directories].map((path) => measureDirectoryUsage(path)));
   const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await segmentBytesOf(init) : 0);
   const ofOthers = sum(pod, (other) => (other === one ? 0 : memoryLimitOf(other)));
-  const unlinked = (await unlinkedFilesOf(pids)).filter(({ isInMemory }) => isInMemory);
+  const unlinked = (await findUnlinkedFiles(pids)).filter(({ isInMemory }) => isInMemory);
   return sum(unlinked, ({ bytes }) => bytes) + Math.max(0, ofPod - ofOthers);
 }
 

@@ -15,7 +15,7 @@ import {
   createAsyncQueue,
   endAfter,
   isRecord,
-  messageOf,
+  errorMessageOf,
 } from '@flotilla/base';
 import {
   type CallOptions,
@@ -57,7 +57,7 @@ import {
   type RecordStore,
   type SandboxRecord,
 } from './container-record.ts';
-import { describeContainer, describeSandbox, matchesLabels, sandboxStatusOf, statusOfContainer } from './cri-view.ts';
+import { describeContainer, describeSandbox, matchesLabels, toSandboxStatus, statusOfContainer } from './cri-view.ts';
 import { markerVariable } from './environment.ts';
 import { execSync } from './exec-sync.ts';
 import { type Isolation, processFinder } from './isolation.ts';
@@ -180,7 +180,7 @@ export class ProcessContainers implements RuntimeService {
   async podSandboxStatus({ pod_sandbox_id: id }: { readonly pod_sandbox_id: string }): Promise<{
     readonly status: PodSandboxStatus;
   }> {
-    return Promise.resolve({ status: sandboxStatusOf(this.#sandbox(id).record) });
+    return Promise.resolve({ status: toSandboxStatus(this.#sandbox(id).record) });
   }
 
   listPodSandbox({ filter }: { readonly filter?: PodSandboxFilter }) {
@@ -359,7 +359,7 @@ export class ProcessContainers implements RuntimeService {
   #sweep(sandbox: string): void {
     const { isolation, logger } = this.#options;
     isolation.sweepPod?.(sandbox).catch((error: unknown) => {
-      logger.warn('failed to clean up a sandbox', { sandbox, reason: messageOf(error) });
+      logger.warn('failed to clean up a sandbox', { sandbox, reason: errorMessageOf(error) });
     });
   }
 
@@ -405,7 +405,7 @@ export class ProcessContainers implements RuntimeService {
   #forget(directory: string): void {
     this.#options.logger.warn('removed a corrupt record', { directory });
     removeTree(directory).catch((error: unknown) => {
-      this.#options.logger.warn('failed to remove a corrupt record', { directory, reason: messageOf(error) });
+      this.#options.logger.warn('failed to remove a corrupt record', { directory, reason: errorMessageOf(error) });
     });
   }
 
@@ -438,7 +438,7 @@ export class ProcessContainers implements RuntimeService {
       container_id: container.record.id,
       container_event_type: type,
       created_at: BigInt(this.#options.clock.wallMs()) * 1_000_000n,
-      pod_sandbox_status: sandboxStatusOf(sandbox.record),
+      pod_sandbox_status: toSandboxStatus(sandbox.record),
     };
     for (const reader of this.#readers) {
       if (!reader.push(event)) this.#options.logger.warn('a reader of container events is too slow', { type });

@@ -14,7 +14,7 @@ import {
   type ServiceOptions,
 } from '@flotilla/linux';
 import { fileOwners } from '../file-owners.ts';
-import { ignoredFieldsOf, rejectedFieldsOf } from '../missing-fields.ts';
+import { findIgnoredFields, findRejectedFields } from '../missing-fields.ts';
 import { defaultPodMaxPids } from '../pod-cgroup.ts';
 import { openAddressPool, parseCidr } from './address-pool.ts';
 import { startGuard } from './guard.ts';
@@ -88,8 +88,8 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
     }),
     fileOwners: isRootOfMachine() ? fileOwners() : undefined,
     podsHaveOwnPorts: false,
-    ignores: ignoredFieldsOf.process,
-    rejects: rejectedFieldsOf.process,
+    ignores: findIgnoredFields.process,
+    rejects: findRejectedFields.process,
     dial: dialTcp,
     notices: ({ signal }) => processNotices(containers, { clock, signal, portsAreShared: true, limitsCpu: false }),
     async close() {

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '@flotilla/base';
 import type { ContainerFilter, ContainerStats, StatsService } from '@flotilla/cri';
-import { addUsage, directoryUsageOf, findMarked, networkUsage, noUsage, processUsage } from '@flotilla/linux';
+import { addUsage, measureDirectoryUsage, findMarked, networkUsage, noUsage, processUsage } from '@flotilla/linux';
 import { markerVariable } from './environment.ts';
 import { matchesLabels } from './cri-view.ts';
 import type { ProcessContainers } from './process-containers.ts';
@@ -28,8 +28,8 @@ export function processStats(containers: ProcessContainers, options: ProcessStat
     listContainerStats: ({ filter = {} }) => Promise.resolve({ stats: containerStats(containers, filter, options) }),
     async writableLayer({ container_id: id }) {
       const keptLayer = containers.keptLayerOf(id);
-      const kept = keptLayer === undefined ? noUsage : await directoryUsageOf(keptLayer);
-      return addUsage(await directoryUsageOf(containers.directoryOf(id)), kept);
+      const kept = keptLayer === undefined ? noUsage : await measureDirectoryUsage(keptLayer);
+      return addUsage(await measureDirectoryUsage(containers.directoryOf(id)), kept);
     },
     processesOf: ({ container_id: id }) => containers.processesOf(id),
   };

@@ -3,7 +3,7 @@ import { PassThrough, type Readable } from 'node:stream';
 import type { Socket } from 'node:net';
 import { type Clock, type Timer, markHandled } from '@flotilla/base';
 import type { ConnectedProgram, StreamingService } from '@flotilla/cri';
-import { descendantsOf, sendSignal } from '@flotilla/linux';
+import { listDescendants, sendSignal } from '@flotilla/linux';
 import type { PipedCommand } from '../stdio/piped-command.ts';
 import type { ContainerProcess } from './container-process.ts';
 import type { ProcessContainers } from './process-containers.ts';
@@ -112,7 +112,7 @@ function connectCommand(
 
 /** util-linux's `script` blocks SIGHUP, so its child, which leads the terminal's session, gets the signal too. */
 function hangUp(pid: number): void {
-  for (const leader of [pid, ...descendantsOf(pid).slice(0, 1)]) sendSignal(-leader, 'SIGHUP');
+  for (const leader of [pid, ...listDescendants(pid).slice(0, 1)]) sendSignal(-leader, 'SIGHUP');
 }
 
 /** Resolves with the exit code once all output is delivered. A command may leave children that keep its output open. */

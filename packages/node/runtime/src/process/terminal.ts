@@ -3,7 +3,7 @@ import { readlinkSync } from 'node:fs';
 import { sleep, type Clock } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { TerminalSize } from '@flotilla/cri';
-import { descendantsOf, toolEnvironment } from '@flotilla/linux';
+import { listDescendants, toolEnvironment } from '@flotilla/linux';
 
 /** Returns the command that runs a program on a terminal. The command exits with the program's exit code. */
 export function onTerminal(argv: readonly string[]): readonly string[] {
@@ -31,7 +31,7 @@ export async function resizeTerminal(
 ): Promise<void> {
   const untilMs = clock.monotonicMs() + timeoutMs;
   while (!signal.aborted && clock.monotonicMs() < untilMs) {
-    const terminal = descendantsOf(pid)
+    const terminal = listDescendants(pid)
       .map((child) => `/proc/${child}/fd/0`)
       .find(isTerminal);
     if (terminal !== undefined) {

@@ -7,10 +7,10 @@ import type { Mount, PodSandboxConfig, PodSandboxMetadata, RuntimeNotice } from 
 import {
   type UserNamespace,
   childCgroup,
-  childrenOf,
+  listChildProcesses,
   createParentCgroup,
   initOfNamespace,
-  mountOf,
+  findContainingMount,
   type ProcessIdentity,
   removeCgroup,
   sendSignal,
@@ -29,7 +29,7 @@ import { followsMachine } from './container/container-root.ts';
 import { keepImage } from './container/image-root.ts';
 import { prepareImageVolumes } from './container/image-volumes.ts';
 import { pathsToCover } from './container/machine-files.ts';
-import { userOf } from './init/process-steps.ts';
+import { containerUserOf } from './init/process-steps.ts';
 import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
 import type { PodLinks } from './pod/pod-links.ts';
 import {
@@ -77,11 +77,11 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       const config = await prepareImageVolumes(asked, directory, images);
       for (const mount of config.mounts.filter(cannotFollow)) tell(notSharedNotice(pod.config.metadata, mount));
       const image = await images.prepare(config, directory);
-      if (image && !hasOtherUsers && userOf(image.config).uid === 0 && !warned.has(pod.id)) {
+      if (image && !hasOtherUsers && containerUserOf(image.config).uid === 0 && !warned.has(pod.id)) {
         warned.add(pod.id);
         tell(oneUserNotice(pod.config.metadata, config.metadata.name));
       }
-      const { uid, groups } = userOf(image?.config ?? config);
+      const { uid, groups } = containerUserOf(image?.config ?? config);
       if (hasOtherUsers) options.users.checkIds([uid, ...groups]);
       if (image) keepImage(directory, image);
       if (image || config.command.length > 0) return image?.config ?? config;
@@ -189,7 +189,7 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
 
 /** With `hostPID` no PID namespace tells the container's processes apart, but the first is the waiter's only child. */
 function initOf(leader: ProcessIdentity, pod: SandboxRecord): number | undefined {
-  return hasHostPid(pod.config) ? childrenOf(leader.pid)[0] : initOfNamespace(leader);
+  return hasHostPid(pod.config) ? listChildProcesses(leader.pid)[0] : initOfNamespace(leader);
 }
 
 /** The namespaces, other than the network, that the pod's containers share. */
@@ -204,8 +204,8 @@ function cannotFollow(mount: Mount): boolean {
   const { host_path: path, is_sub_path: isSubPath = false } = mount;
   if (!followsMachine(mount)) return false;
   // A symlink in a subPath is a container's. Following it would tell the pod what exists on the machine.
-  if (isSubPath) return mountOf(path)?.isShared !== true;
-  return existsSync(path) && mountOf(realpathSync(path))?.isShared !== true;
+  if (isSubPath) return findContainingMount(path)?.isShared !== true;
+  return existsSync(path) && findContainingMount(realpathSync(path))?.isShared !== true;
 }
 
 function notSharedNotice(pod: PodSandboxMetadata, { host_path: path }: Mount): RuntimeNotice {

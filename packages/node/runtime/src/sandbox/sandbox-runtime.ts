@@ -10,7 +10,7 @@ import type { NodeRuntime, RuntimeService, StreamingService } from '@flotilla/cr
 import {
   type DirectoryOwner,
   claimDirectory,
-  controllersOf,
+  cgroupControllers,
   createSocketFactory,
   isRootOfMachine,
   lockDirectory,
@@ -19,7 +19,7 @@ import {
 import { type CniSettings, type NodeIpv6, openCni } from '@flotilla/network';
 import { type RegistrySettings, createImages, imageDirectoryFor, openImageLibrary } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
-import { groupFields, ignoredFieldsOf, rejectedFieldsOf, rootFields, seccompFields } from '../missing-fields.ts';
+import { groupFields, findIgnoredFields, findRejectedFields, rootFields, seccompFields } from '../missing-fields.ts';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
 import { cgroupTimer, defaultPodMaxPids } from '../pod-cgroup.ts';
@@ -107,7 +107,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     lock.release();
     throw error;
   }
-  const limitsCpu = controllersOf(namespaces.cgroup).includes('cpu');
+  const limitsCpu = cgroupControllers(namespaces.cgroup).includes('cpu');
   return {
     containers,
     images: images.service,
@@ -119,9 +119,9 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers, nodeAddress) }),
     fileOwners: users.hasOtherUsers ? fileOwners(users) : undefined,
     podsHaveOwnPorts: true,
-    ignores: [...ignoredFieldsOf.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
+    ignores: [...findIgnoredFields.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
     rejects: [
-      ...rejectedFieldsOf.sandbox,
+      ...findRejectedFields.sandbox,
       ...(canLoadFilter() ? [] : seccompFields),
       ...(isRootOfMachine() ? [] : rootFields),
     ],

@@ -18,7 +18,7 @@ import type { Program } from '../process/isolation.ts';
 import { spawnPiped } from '../stdio/piped-command.ts';
 import { PipePool } from '../stdio/pipes.ts';
 import { firstProgram } from './container/container-program.ts';
-import { keepImage, upperOf } from './container/image-root.ts';
+import { keepImage, overlayUpperDirectory } from './container/image-root.ts';
 import { type PodLink, addPodLink, openNodeNetwork } from './pod/pod-network.ts';
 
 export interface StepRunnerOptions extends Pick<PodLink, 'address' | 'router'> {
@@ -122,7 +122,7 @@ export function createStepRunner({ namespaces, address, router, connect }: StepR
       step.signal.throwIfAborted();
       step.signal.addEventListener('abort', abort);
       try {
-        return { exitCode: await runToEnd(program, pipes, step.log), upper: upperOf(step.directory) };
+        return { exitCode: await runToEnd(program, pipes, step.log), upper: overlayUpperDirectory(step.directory) };
       } finally {
         step.signal.removeEventListener('abort', abort);
       }

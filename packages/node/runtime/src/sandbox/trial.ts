@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type EndStep, codeOf, endAfter, endAll, messageOf, silentLogger, systemClock } from '@flotilla/base';
+import { type EndStep, errorCodeOf, endAfter, endAll, errorMessageOf, silentLogger, systemClock } from '@flotilla/base';
 import { hostImage, type RuntimeService } from '@flotilla/cri';
 import { missingPackages, registerCleanupHook } from '@flotilla/linux';
 import { abisOfMachine } from './init/syscalls.ts';
@@ -53,8 +53,8 @@ export async function tryClusterNamespaces({ startsPod = true } = {}): Promise<
   try {
     return { works: true, namespaces: await (startsPod ? openTestedNamespaces() : openClusterNamespaces()) };
   } catch (error) {
-    if (codeOf(error) === undefined) throw error;
-    return { works: false, reason: messageOf(error), remedy: remedyFor(readSetting) };
+    if (errorCodeOf(error) === undefined) throw error;
+    return { works: false, reason: errorMessageOf(error), remedy: remedyFor(readSetting) };
   }
 }
 

@@ -9,7 +9,7 @@
 import { closeSync, existsSync, mkdirSync, openSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { Writable } from 'node:stream';
-import { OperatingError, codeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { LogLimits } from '@flotilla/cri';
 import type { LogClient, OutputFollower } from './log-client.ts';
@@ -87,7 +87,7 @@ export class ContainerStdio {
         this.#held.set(stream, stream === 'stdin' ? openWriter(path) : openReader(path));
       } catch (error) {
         // The container has exited just now.
-        if (!['ENOENT', 'ESRCH', 'EACCES', 'ENXIO'].includes(codeOf(error) ?? '')) throw error;
+        if (!['ENOENT', 'ESRCH', 'EACCES', 'ENXIO'].includes(errorCodeOf(error) ?? '')) throw error;
       }
     }
     this.#openLog();

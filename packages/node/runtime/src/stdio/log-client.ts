@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { Socket } from 'node:net';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type Clock, type Logger, assert, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, assert, errorMessageOf, sleep } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { LogStream } from '@flotilla/cri';
 import { type ServiceOptions, connectIfListening, outsideService } from '@flotilla/linux';
@@ -125,7 +125,7 @@ export class LogClient {
         if (!signal.aborted) logger.warn('the log process exited; restarting it');
         await sleep(clock, restartDelayMs, signal);
       } catch (error) {
-        logger.error('failed to start the log process', { reason: messageOf(error) });
+        logger.error('failed to start the log process', { reason: errorMessageOf(error) });
         await sleep(clock, 10 * restartDelayMs, signal);
       }
     }

@@ -2,7 +2,7 @@
 import { closeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
-import { OperatingError, assert, markHandled, messageOf } from '@flotilla/base';
+import { OperatingError, assert, markHandled, errorMessageOf } from '@flotilla/base';
 import type { ChildProcess, StdioOptions } from '@flotilla/base/child-process';
 import { exitCodeOfSignal } from '@flotilla/linux';
 import { type PipePool, openWriter, pathOfPipe, writeToPipe } from './pipes.ts';
@@ -55,7 +55,7 @@ function readFrom(fd: number): Readable {
 function watch(command: Omit<PipedCommand, 'exited' | 'drained'>): PipedCommand {
   const { child, stdin, stdout, stderr } = command;
   const exited = new Promise<number>((resolve, reject) => {
-    child.once('error', (error) => reject(new OperatingError('EXEC_FAILED', messageOf(error), { cause: error })));
+    child.once('error', (error) => reject(new OperatingError('EXEC_FAILED', errorMessageOf(error), { cause: error })));
     child.once('exit', (code, signal) => resolve(signal ? exitCodeOfSignal(signal) : (code ?? 0)));
   }).finally(() => stdin?.destroy());
   markHandled(exited);

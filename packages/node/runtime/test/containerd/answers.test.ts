@@ -1,7 +1,7 @@
 /** What the kubelet gets for containerd's answers and errors. */
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { codeOf, messageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import { type CriServer, podMetadata, refusal, startCriServer } from '../support/cri-server.ts';
 import { podConfig } from '../support/fixtures.ts';
@@ -237,7 +237,7 @@ t.test(
       const outcomes: unknown[] = [];
       for (const status of ['UNKNOWN', 'NOT_FOUND', 'UNAVAILABLE', 'CANCELLED'] as const) {
         answers[method] = refusal(status, 'why');
-        const describe = (error: Error) => [codeOf(error), messageOf(error), (error.cause as Error).name];
+        const describe = (error: Error) => [errorCodeOf(error), errorMessageOf(error), (error.cause as Error).name];
         outcomes.push(await call(node, join(directory, 'logs'))?.then(() => 'success', describe));
       }
       Object.assign(answers, { [method]: usual });

@@ -11,10 +11,10 @@ import { buffer } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import { assert, createManualClock, systemClock } from '@flotilla/base';
 import type { ImageService, Mount, NodeRuntime } from '@flotilla/cri';
-import { cgroupOf } from '@flotilla/linux';
+import { readProcessCgroup } from '@flotilla/linux';
 import { readRegistrySettings } from '@flotilla/oci';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';
-import { tarOf } from '@flotilla/oci/test/support/image-bench';
+import { packTar } from '@flotilla/oci/test/support/image-bench';
 import { serveImage } from '@flotilla/oci/test/support/memory-registry';
 import { checkRunc } from '@flotilla/runtime';
 import { importArchive } from '../../dist/containerd/image-import.js';
@@ -42,7 +42,7 @@ function create({ containers }: NodeRuntime, { directory }: CriServer, mounts: r
 
 /** Replaces the machine's cgroups with plain directories, and returns the top of one hierarchy. */
 function coverCgroups(t: Test): string {
-  const top = cgroupOf('self')[0]?.mountPoint;
+  const top = readProcessCgroup('self')[0]?.mountPoint;
   assert(top !== undefined, 'the machine has cgroups');
   coverDirectory(t, '/sys/fs/cgroup');
   writeFiles(top, emptyFiles('cgroup.procs'));
@@ -286,7 +286,7 @@ t.test("a verbose status has the image's HEALTHCHECK and VOLUME, which only ctr 
 
 /** A registry with one image, and a containerd that has that image once `ctr` has imported an archive. */
 async function openImporting(t: Test) {
-  const host = await serveImage(t, [{ tar: await tarOf([{ name: 'file' }]) }]);
+  const host = await serveImage(t, [{ tar: await packTar([{ name: 'file' }]) }]);
   const fetchPath = (path: string): Promise<Buffer> =>
     new Promise((resolve) => void get(`http://${host}${path}`, (answer) => resolve(buffer(answer))));
   const manifest = await fetchPath('/v2/web/manifests/1');

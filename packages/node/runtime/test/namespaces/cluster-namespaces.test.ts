@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import { createManualClock, systemClock } from '@flotilla/base';
 import {
-  descendantsOf,
+  listDescendants,
   identifyChild,
   isInstalled,
   isRunning,
@@ -21,7 +21,7 @@ import {
   endKeptNamespaces,
   enterNetwork,
   findKeptNamespaces,
-  gatewayOf,
+  toEgressGateway,
   hasKeptNamespaces,
   joinClusterNamespaces,
   keepNamespaces,
@@ -49,7 +49,7 @@ t.test(
     const { identity, network } = namespaces;
     t.not(readlinkSync(network), readlinkSync('/proc/self/ns/net'));
     t.strictSame([namespaces.hasMachineNetwork, namespaces.cgroup, namespaces.lifelines.length], [false, [], 1]);
-    const gateway = gatewayOf(namespaces);
+    const gateway = toEgressGateway(namespaces);
     const failure = (message: RegExp) => ({ code: 'NAMESPACE_COMMAND_FAILED', message });
     await t.rejects(gateway.run('echo "$2 $(cat /proc/1/comm)" >&2; false', ['a', 'b']), failure(/^b sh$/));
     await t.rejects(namespaces.run('exit 3', []), failure(/^a command exited with code 3$/));
@@ -70,7 +70,7 @@ t.test(
     t.intercept(process, 'getuid', { value: () => 1000 });
     const asUser = [`--user=/proc/${identity.pid}/ns/user`, '--preserve-credentials'];
     t.strictSame(
-      [enterNetwork(namespaces), gatewayOf(namespaces).enterUser],
+      [enterNetwork(namespaces), toEgressGateway(namespaces).enterUser],
       [[...asUser, `--net=${network}`], asUser],
     );
   },
@@ -192,7 +192,7 @@ t.test(
     );
     const holder = spawn('sh', ['-c', 'echo; cat; exit']);
     t.teardown(() => void holder.stdin.end());
-    const child = await until(() => descendantsOf(holder.pid ?? 0)[0]);
+    const child = await until(() => listDescendants(holder.pid ?? 0)[0]);
     const made = await makeClusterCgroup(identifyChild(holder.pid ?? 0), { cgroupParent: plainCgroup(parent, 1) });
     const path = made?.cgroup[0]?.path ?? '';
     t.match(basename(path), /^flotilla-[0-9a-f]{16}$/);

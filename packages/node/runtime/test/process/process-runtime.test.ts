@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { ContainerConfig, ContainerStatus, RuntimeService } from '@flotilla/cri';
-import { descendantsOf, findMarked, sendSignal } from '@flotilla/linux';
+import { listDescendants, findMarked, sendSignal } from '@flotilla/linux';
 import {
   containerConfig,
   createContainer,
@@ -282,7 +282,7 @@ t.test('a chain of processes can be as long as the limit of a pod', whereAllowed
   const script = 'if [ $1 = 0 ]; then echo; read -r line; else sh -c "$0" "$0" $(($1 - 1)); fi; exit';
   const first = spawn('sh', ['-c', script, script, String(length)]);
   await once(first.stdout, 'data');
-  t.equal(descendantsOf(first.pid ?? 0).length, length);
+  t.equal(listDescendants(first.pid ?? 0).length, length);
   first.stdin.end();
   await once(first, 'exit');
 });

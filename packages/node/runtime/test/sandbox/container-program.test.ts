@@ -3,10 +3,10 @@ import { existsSync, lstatSync, readFileSync, readdirSync, readlinkSync, realpat
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { ContainerConfig, Mount, PodSandboxConfig } from '@flotilla/cri';
-import { mountOf } from '@flotilla/linux';
+import { findContainingMount } from '@flotilla/linux';
 import { mountCgroups, v1Hierarchies } from '../../dist/sandbox/container/cgroup-files.js';
 import { type StartOptions, firstProgram, programForExec } from '../../dist/sandbox/container/container-program.js';
-import { type KeptImage, imageOf, keepImage, mountImage } from '../../dist/sandbox/container/image-root.js';
+import { type KeptImage, readKeptImage, keepImage, mountImage } from '../../dist/sandbox/container/image-root.js';
 import { hasProgram, pathsToCover, pathsWithin } from '../../dist/sandbox/container/machine-files.js';
 import { initArguments } from '../../dist/sandbox/init/init.js';
 import {
@@ -323,7 +323,7 @@ t.test(
       message: 'the volume at /missing does not exist',
     });
     const both = () => mounted({ propagation: 'PROPAGATION_BIDIRECTIONAL' }, { statePaths });
-    if (mountOf(volume)?.isShared === true) t.strictSame(both(), ['mount_shared V /data nodev', 'slave']);
+    if (findContainingMount(volume)?.isShared === true) t.strictSame(both(), ['mount_shared V /data nodev', 'slave']);
     else
       t.throws(both, {
         code: 'INVALID_CONTAINER',
@@ -372,7 +372,7 @@ t.test(
       ['mount_root', 'mount_overlay', 'mount_kept_root'].map((name) => `${name}, make_directory`),
     );
     for (const text of ['null', '{}'])
-      t.equal(imageOf({ directory: directoryWith(t, { 'image.json': text }) }), undefined);
+      t.equal(readKeptImage({ directory: directoryWith(t, { 'image.json': text }) }), undefined);
   },
 );
 

@@ -3,11 +3,11 @@ import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { ContainerConfig, Mount, RuntimeNotice } from '@flotilla/cri';
-import { identifyChild, mountOf } from '@flotilla/linux';
+import { identifyChild, findContainingMount } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
 import type { ClusterNamespaces } from '../../dist/namespaces/cluster-namespaces.js';
 import { openAddressPool, parseCidr } from '../../dist/process/address-pool.js';
-import { imageOf } from '../../dist/sandbox/container/image-root.js';
+import { readKeptImage } from '../../dist/sandbox/container/image-root.js';
 import { sandboxIsolation } from '../../dist/sandbox/isolation.js';
 import { pluginLinks, routedLinks } from '../../dist/sandbox/pod/pod-links.js';
 import { enterNodeProcesses } from '../../dist/sandbox/pod/pod-processes.js';
@@ -184,7 +184,7 @@ t.test("a container's config is completed from its image, and its ids must be ma
     ['/of-image', [plain, { ...volume, host_path: join(directory, 'volume-1/root'), readonly: true }]],
   );
   t.strictSame(
-    [imageOf({ directory }), permissions(join(directory, 'volume-1'))],
+    [readKeptImage({ directory }), permissions(join(directory, 'volume-1'))],
     [{ layers: ['/layer'], canOverlay: true, volumes: ['/v'] }, '700'],
   );
   await prepare({ image: { image: 'web' } });
@@ -228,7 +228,7 @@ t.test('a volume that asks for propagation gets a warning if its mount is not sh
     const message = `mounts below ${path} do not propagate: run "mount --make-rshared /" on the machine before Flotilla starts`;
     return { pod: metadata, type: 'Warning', reason: 'MountNotShared', message };
   });
-  t.strictSame(notices, mountOf(volume)?.isShared === true ? [] : warnings);
+  t.strictSame(notices, findContainingMount(volume)?.isShared === true ? [] : warnings);
 });
 
 t.test("a container enters its pod's namespaces, or the node's", onLinux, async (t) => {

@@ -1,6 +1,6 @@
 /** The capabilities of a container, and what its seccomp filter decides. A small interpreter runs the filter as the kernel would. */
 import t from 'tap';
-import { capabilitiesOf, capabilityMask } from '../../dist/sandbox/init/capabilities.js';
+import { effectiveCapabilities, capabilityMask } from '../../dist/sandbox/init/capabilities.js';
 import { defaultFilter, ownerFilter } from '../../dist/sandbox/init/seccomp.js';
 import { abisOfMachine, nativeAbi } from '../../dist/sandbox/init/syscalls.js';
 import { type SecurityContext, onLinux, secured } from '../support/fixtures.ts';
@@ -139,7 +139,7 @@ t.test('capabilities are added to and dropped from the default set, as in contai
     capabilities: { add_capabilities: added, drop_capabilities: dropped },
   });
   const mask = (security: SecurityContext): string =>
-    capabilityMask(capabilitiesOf(containerConfig([], secured(security)))).toString(16);
+    capabilityMask(effectiveCapabilities(containerConfig([], secured(security)))).toString(16);
   const cases = [
     [{}, 'a80425fb'],
     [{ privileged: true, ...change([], ['ALL']) }, '1ffffffffff'],

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
-import { cgroupOf, childCgroup, hasSystemd, removeCgroup, removeTree } from '@flotilla/linux';
+import { readProcessCgroup, childCgroup, hasSystemd, removeCgroup, removeTree } from '@flotilla/linux';
 import { openContainerdRuntime } from '@flotilla/runtime';
 import {
   type LayerEntry,
@@ -185,6 +185,6 @@ state = "${directory}/state"
 
 /** containerd leaves the cgroup that held those of its pods. Only empty ones can be removed. */
 function removeGroups(): void {
-  const top = cgroupOf('self').map((directory) => ({ ...directory, path: directory.mountPoint }));
+  const top = readProcessCgroup('self').map((directory) => ({ ...directory, path: directory.mountPoint }));
   removeCgroup(childCgroup(top, 'k8s.io'));
 }

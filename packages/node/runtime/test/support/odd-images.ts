@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { sized } from '@flotilla/base/test/support/test-run';
-import { type LayerEntry, type RawImage, busyboxEntries, tarOf } from '@flotilla/oci/test/support/image-bench';
+import { type LayerEntry, type RawImage, busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 
 export interface OddImage extends RawImage {
   readonly script: string;
@@ -17,14 +17,14 @@ const listing = `cd /odd && find . | busybox sort | busybox xargs stat -c '%N %F
 const fileCapabilities = Buffer.from('0100000280200000000000000000000000000000', 'hex').toString('latin1');
 
 export async function oddImages(directory: string): Promise<readonly OddImage[]> {
-  const base = await tarOf([...busyboxEntries(), { name: 'odd/' }]);
+  const base = await packTar([...busyboxEntries(), { name: 'odd/' }]);
   const image = async (name: string, script: string, layers: readonly (Buffer | LayerEntry[])[], config = {}) => ({
     name: `localhost/${name}:1`,
     script,
     config,
-    layers: [base, ...(await Promise.all(layers.map(async (one) => (Buffer.isBuffer(one) ? one : tarOf(one)))))],
+    layers: [base, ...(await Promise.all(layers.map(async (one) => (Buffer.isBuffer(one) ? one : packTar(one)))))],
   });
-  const one = await tarOf([{ name: 'odd/unended', text: 'x' }]);
+  const one = await packTar([{ name: 'odd/unended', text: 'x' }]);
   const capable: LayerEntry = {
     name: 'odd/grep',
     text: busyboxEntries()[1]?.text ?? '',
@@ -32,7 +32,7 @@ export async function oddImages(directory: string): Promise<readonly OddImage[]>
     uid: 7,
     pax: { 'SCHILY.xattr.security.capability': fileCapabilities.replace('\x80', '~'), 'SCHILY.xattr.user.a': 'b' },
   };
-  const withCapabilities = (await tarOf([capable])).toString('latin1').replace('\x02~', '\x02\x80');
+  const withCapabilities = (await packTar([capable])).toString('latin1').replace('\x02~', '\x02\x80');
   return Promise.all([
     image('kinds', listing, [
       [

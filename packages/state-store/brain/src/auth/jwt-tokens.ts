@@ -4,7 +4,7 @@
  */
 import { type KeyObject, createPrivateKey, createPublicKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { type Clock, OperatingError, messageOf } from '@flotilla/base';
+import { type Clock, OperatingError, errorMessageOf } from '@flotilla/base';
 import { toRpcError } from '@flotilla/store';
 import { clampInteger } from '@flotilla/wire';
 import { SignJWT, jwtVerify } from 'jose';
@@ -70,7 +70,7 @@ function read(option: string, file: string): Uint8Array & Buffer {
   try {
     return readFileSync(file);
   } catch (error) {
-    throw invalid(`${option} can't be read (${messageOf(error)})`, error);
+    throw invalid(`${option} can't be read (${errorMessageOf(error)})`, error);
   }
 }
 
@@ -78,7 +78,7 @@ function parse(what: string, create: () => KeyObject): KeyObject {
   try {
     return create();
   } catch (error) {
-    throw invalid(`${what} is not a PEM-encoded key (${messageOf(error)})`, error);
+    throw invalid(`${what} is not a PEM-encoded key (${errorMessageOf(error)})`, error);
   }
 }
 

@@ -8,7 +8,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
-import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import {
   type CallOptions,
   type Channel,
@@ -120,7 +120,7 @@ class Registry {
         try {
           return await this.#askOne(channel, call);
         } catch (error) {
-          const fields = { endpoint: channel.target, reason: messageOf(error) };
+          const fields = { endpoint: channel.target, reason: errorMessageOf(error) };
           this.#logger.warn('the discovery service is not responding', fields);
         }
       }

@@ -9,7 +9,7 @@ import type { Files } from '../log/files.ts';
 import type { BrainSettings } from '../config/options.ts';
 import { discoveryFailed } from './discovery-failure.ts';
 import { meetThrough } from './discovery-service.ts';
-import { membershipOf, parseInitialCluster } from '../cluster/membership.ts';
+import { buildMembership, parseInitialCluster } from '../cluster/membership.ts';
 import { membersOfDomain } from './srv-records.ts';
 
 export interface DiscoveringOptions {
@@ -40,5 +40,5 @@ export async function discoverMembers(
   const initialCluster = parseInitialCluster(found, problems);
   if (problems.length > 0) throw discoveryFailed(`it lists "${found}" as members: ${problems.join('; ')}`);
   if (!initialCluster.has(name)) throw discoveryFailed(`it lists "${found}" as members, but not this one (${name})`);
-  return { ...settings, membership: membershipOf({ name, initialCluster, token: initialClusterToken }) };
+  return { ...settings, membership: buildMembership({ name, initialCluster, token: initialClusterToken }) };
 }

@@ -25,7 +25,7 @@ import {
   isVoter,
   nextConfig,
 } from '@flotilla/raft';
-import { type MembershipEntryType, type Store, encodeEntry, sourceOf } from '@flotilla/store';
+import { type MembershipEntryType, type Store, encodeEntry, buildEntrySource } from '@flotilla/store';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import type { DurableLog } from '../log/durable-log.ts';
 import type { Files } from '../log/files.ts';
@@ -90,7 +90,7 @@ export async function forceNewCluster(found: FittingLog, member: ForcedMember): 
 
 /** The conf changes that lead from the applied configuration to one of this member alone. */
 function changesTo({ self, store, randomness }: ForcedMember): readonly ConfChange[] {
-  const source = sourceOf({ memberId: self, run: Buffer.from(randomness.bytes(4)).readUInt32BE() });
+  const source = buildEntrySource({ memberId: self, run: Buffer.from(randomness.bytes(4)).readUInt32BE() });
   const change = (type: MembershipEntryType, body: Uint8Array, member: MemberChange): ConfChange => {
     const context = encodeEntry({ type, source, requestId: 0, body });
     return { kind: 'change', transition: 'auto', members: [member], context };

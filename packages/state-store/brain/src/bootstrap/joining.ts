@@ -11,7 +11,7 @@
  * committed the removal includes, beside the removed member, at least one of any half of the voters. So nothing was
  * committed that these voters do not know. Adding this member took the same number of voters.
  */
-import { type Clock, OperatingError, messageOf } from '@flotilla/base';
+import { type Clock, OperatingError, errorMessageOf } from '@flotilla/base';
 import type { Files } from '../log/files.ts';
 import { directoryOwner } from '../log/data-directory.ts';
 import type { BrainSettings } from '../config/options.ts';
@@ -92,7 +92,7 @@ async function askEach(
   const answers = await Promise.allSettled(urls.map(ask));
   for (const [i, answer] of answers.entries()) {
     if (answer.status === 'fulfilled') heard.push(answer.value);
-    const found = answer.status === 'fulfilled' ? match(flags, answer.value) : messageOf(answer.reason);
+    const found = answer.status === 'fulfilled' ? match(flags, answer.value) : errorMessageOf(answer.reason);
     if (typeof found === 'string') problems.push(`${urls[i]}: ${found}`);
     else if (answer.status === 'fulfilled') agree(agreements, found, answer.value);
   }

@@ -1,7 +1,7 @@
 /** Asks a peer port who the members of its cluster are: for a member that is about to join them and has no id yet. */
 import { connectService } from '@flotilla/wire';
 import type { KnownCluster } from './joining.ts';
-import { addressOf } from '../cluster/urls.ts';
+import { urlToAddress } from '../cluster/urls.ts';
 import type { CallerTls } from '../tls/caller-tls.ts';
 import { decodeValue } from '../transport/frame.ts';
 import { PeerDialer } from '../transport/peer-dialer.ts';
@@ -15,7 +15,7 @@ const timeoutMs = 5000;
  * @throws Error if the peer is unreachable or its response is malformed.
  */
 export async function askMembers(peerUrl: string, tls: CallerTls | undefined): Promise<KnownCluster> {
-  const channel = new PeerDialer(addressOf(peerUrl), tls).openChannel();
+  const channel = new PeerDialer(urlToAddress(peerUrl), tls).openChannel();
   try {
     const answer = await connectService(channel, peerService).Members(new Uint8Array(0), { timeoutMs });
     const { from, clusterId, members, isChanging } = decodeValue(answer);

@@ -7,11 +7,11 @@
  * URLs alone, so the members need not know each other's names.
  */
 import { type SrvRecord, promises as dns } from 'node:dns';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { discoveryFailed } from './discovery-failure.ts';
 import type { DiscoveryDomain } from '../config/discovery-options.ts';
 import type { ClusterMember } from '../cluster/membership.ts';
-import { addressOf } from '../cluster/urls.ts';
+import { urlToAddress } from '../cluster/urls.ts';
 
 /** Resolves names. Default: the machine's resolver. */
 export interface Resolver {
@@ -40,7 +40,7 @@ export async function membersOfDomain(
   resolver: Resolver = systemResolver,
 ): Promise<string> {
   const placeOf = async (url: string): Promise<string> => {
-    const { host, port, tls } = addressOf(url);
+    const { host, port, tls } = urlToAddress(url);
     return `${tls ? 'https' : 'http'}://${await resolver.address(host)}:${port}`;
   };
   const problems: string[] = [];
@@ -51,7 +51,7 @@ export async function membersOfDomain(
       const targets = await resolver.srv(record);
       urls.push(...targets.map((target) => `${scheme}://${target.name.replace(/\.$/, '')}:${target.port}`));
     } catch (error) {
-      problems.push(`${record}: ${messageOf(error)}`);
+      problems.push(`${record}: ${errorMessageOf(error)}`);
     }
   }
   if (urls.length === 0) throw discoveryFailed(problems.join('; '));
@@ -61,6 +61,6 @@ export async function membersOfDomain(
     let others = 0;
     return urls.map((url, i) => `${own.has(places[i] ?? '') ? name : others++}=${url}`).join(',');
   } catch (error) {
-    throw discoveryFailed(messageOf(error), error);
+    throw discoveryFailed(errorMessageOf(error), error);
   }
 }

@@ -48,7 +48,7 @@ export function parseInitialCluster(
 }
 
 /** The first 8 bytes of SHA-1 over the sorted peer URLs and the cluster token. */
-export function memberIdOf(peerUrls: readonly string[], token: string): bigint {
+export function deriveMemberId(peerUrls: readonly string[], token: string): bigint {
   const hash = createHash('sha1');
   hash.update([...peerUrls].sort().join(''));
   hash.update(token);
@@ -57,7 +57,7 @@ export function memberIdOf(peerUrls: readonly string[], token: string): bigint {
 
 /** The id of a member that joins a running cluster. The time of the addition, in seconds, replaces the token. */
 export function addedMemberId(peerUrls: readonly string[], wallMs: number): bigint {
-  return memberIdOf(peerUrls, String(Math.floor(wallMs / 1000)));
+  return deriveMemberId(peerUrls, String(Math.floor(wallMs / 1000)));
 }
 
 /** The first 8 bytes of SHA-1 over the sorted member ids. */
@@ -72,14 +72,14 @@ export function byId(a: bigint, b: bigint): number {
 }
 
 /** @throws OperatingError when `name` is not a member. */
-export function membershipOf(options: {
+export function buildMembership(options: {
   readonly name: string;
   readonly initialCluster: ReadonlyMap<string, readonly string[]>;
   readonly token: string;
 }): Membership {
   const members = [...options.initialCluster]
     .map(([name, urls]) => ({
-      id: memberIdOf(urls, options.token),
+      id: deriveMemberId(urls, options.token),
       name,
       peerUrls: [...urls].sort(),
       isLearner: false,
@@ -93,7 +93,7 @@ export function membershipOf(options: {
 }
 
 /** Returns the members with which the state begins. A member that joins a running cluster gets them from a snapshot instead. */
-export function initialMembershipOf({ isInitial, members }: Membership): InitialMembership | undefined {
+export function toInitialMembership({ isInitial, members }: Membership): InitialMembership | undefined {
   if (!isInitial) return undefined;
   const voters = members.map(({ id }) => id);
   return { members, config: encodeConfig({ voters, votersOutgoing: [], learners: [] }) };

@@ -23,7 +23,7 @@ export function urlProblem(text: string): string | undefined {
 
 /** The same for a URL of its clients, which may be the file of a Unix socket, as in etcd. */
 export function clientUrlProblem(text: string): string | undefined {
-  const socket = socketOf(text);
+  const socket = parseUnixSocketUrl(text);
   if (!socket) return urlProblem(text)?.replace('http:// or https://', 'http://, https://, unix:// or unixs://');
   if (socket.path === '') return `"${text}" has no socket path`;
   return /[?#]/.test(socket.path) ? `"${text}" must not have a query or a fragment` : undefined;
@@ -39,15 +39,15 @@ export interface SocketAddress {
  * The file that a URL names; undefined for a URL of a port. Host and path together are its name: `unix://localhost:2379` is a file
  * `localhost:2379` in the working directory, `unix:///run/x.sock` an absolute one.
  */
-export function socketOf(text: string): SocketAddress | undefined {
+export function parseUnixSocketUrl(text: string): SocketAddress | undefined {
   const [, scheme, path = ''] = /^(unixs?):(?:\/\/)?(.*)$/i.exec(text) ?? [];
   return scheme === undefined ? undefined : { path, tls: scheme.toLowerCase() === 'unixs' };
 }
 
 /** Returns the host of a URL for which a certificate is made. The file of a socket may be named like a host and a port. */
-export function hostOf(text: string): string | undefined {
-  const socket = socketOf(text);
-  return socket ? /^([^/:]+):\d+(?:\/|$)/.exec(socket.path)?.[1] : addressOf(text).host;
+export function certificateHost(text: string): string | undefined {
+  const socket = parseUnixSocketUrl(text);
+  return socket ? /^([^/:]+):\d+(?:\/|$)/.exec(socket.path)?.[1] : urlToAddress(text).host;
 }
 
 /** `URL` hides a port that is the scheme's default; etcd wants to see it. */
@@ -57,15 +57,15 @@ function portOf(text: string): number | undefined {
 }
 
 /** Returns the address to which a checked URL points. */
-export function addressOf(text: string): ListenAddress {
+export function urlToAddress(text: string): ListenAddress {
   const url = new URL(text);
   const host = url.hostname.startsWith('[') ? url.hostname.slice(1, -1) : url.hostname;
   return { host, port: portOf(text) ?? 0, tls: url.protocol === 'https:' };
 }
 
 /** Returns the address on which a member listens for a checked URL. */
-export function listenAddressOf(text: string): ListenAddress {
-  const address = addressOf(text);
+export function urlToListenAddress(text: string): ListenAddress {
+  const address = urlToAddress(text);
   // Machines resolve localhost differently; etcd takes IPv4.
   return address.host === 'localhost' ? { ...address, host: '127.0.0.1' } : address;
 }

@@ -75,7 +75,7 @@ export type Discovery = DiscoveryService | DiscoveryDomain;
 type Values = OptionValues<typeof discoveryOptionTable>;
 
 /** Undefined when the flags list the members. Also undefined when the flags are wrong; then a problem is added. */
-export function discoveryOf(
+export function parseDiscoveryOptions(
   values: Values & { readonly 'initial-cluster': string | undefined },
   problems: string[],
 ): Discovery | undefined {

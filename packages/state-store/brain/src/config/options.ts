@@ -12,21 +12,21 @@ import {
   parseOptions,
 } from '@flotilla/base';
 import { type RpcServerKind, rpcServerKinds } from '@flotilla/wire';
-import { type Membership, membershipOf, parseInitialCluster } from '../cluster/membership.ts';
+import { type Membership, buildMembership, parseInitialCluster } from '../cluster/membership.ts';
 import {
-  addressOf,
+  urlToAddress,
   clientUrlProblem,
-  hostOf,
+  certificateHost,
   isLoopback,
-  listenAddressOf,
-  socketOf,
+  urlToListenAddress,
+  parseUnixSocketUrl,
   urlProblem,
 } from '../cluster/urls.ts';
 import { tlsOptionTable } from '../tls/option-table.ts';
 import { type MemberTlsSettings, type TlsContext, tlsSettings } from '../tls/options.ts';
 import { type ConnectionSettings, connectionOptionTable, connectionSettings } from './connection-options.ts';
 import { type CorruptionSettings, corruptionOptionTable, corruptionSettings } from './corruption-options.ts';
-import { type Discovery, discoveryOf, discoveryOptionTable } from './discovery-options.ts';
+import { type Discovery, parseDiscoveryOptions, discoveryOptionTable } from './discovery-options.ts';
 import { type FeatureGates, parseGates } from './feature-gates.ts';
 import { idleFlags, idleOptionTable } from './idle-options.ts';
 import { type TokenSettings, parseTokenOptions } from './token-options.ts';
@@ -297,7 +297,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
   const tls = tlsSettings(values, { ...tlsOfUrls(values), dataDir }, problems);
   checkTiming(values, problems);
   const peerUrls = values['initial-advertise-peer-urls'];
-  const discovery = discoveryOf(values, problems);
+  const discovery = parseDiscoveryOptions(values, problems);
   const initialClusterToken = discovery?.kind === 'service' ? discovery.token : values['initial-cluster-token'];
   const initialCluster = parseInitialCluster(
     values['initial-cluster'] ?? peerUrls.map((url) => `${values.name}=${url}`).join(','),
@@ -319,7 +319,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
   return {
     name: values.name,
     dataDir,
-    membership: membershipOf({ name: values.name, initialCluster, token: initialClusterToken }),
+    membership: buildMembership({ name: values.name, initialCluster, token: initialClusterToken }),
     initialClusterState: values['initial-cluster-state'] === 'existing' ? 'existing' : 'new',
     initialClusterToken,
     discovery,
@@ -411,18 +411,18 @@ function checkUrls(values: BrainOptionValues, problems: string[]): void {
 
 /** Whether a URL leads to the same address as one of the others; port 0 never matches. */
 function isAmong(urls: readonly string[], url: string): boolean {
-  const socket = socketOf(url);
-  if (socket) return urls.some((other) => socketOf(other)?.path === socket.path);
-  const { host, port } = listenAddressOf(url);
-  const others = urls.filter((other) => !socketOf(other)).map(listenAddressOf);
+  const socket = parseUnixSocketUrl(url);
+  if (socket) return urls.some((other) => parseUnixSocketUrl(other)?.path === socket.path);
+  const { host, port } = urlToListenAddress(url);
+  const others = urls.filter((other) => !parseUnixSocketUrl(other)).map(urlToListenAddress);
   return port !== 0 && others.some((other) => other.host === host && other.port === port);
 }
 
 /** A client that reaches a member in clear text can do everything. */
 function openProblem(url: string): string | undefined {
   // Only processes on this machine can open a Unix socket.
-  if (socketOf(url)) return undefined;
-  const { host, tls } = addressOf(url);
+  if (parseUnixSocketUrl(url)) return undefined;
+  const { host, tls } = urlToAddress(url);
   if (tls || isLoopback(host)) return undefined;
   return `${host} is not a loopback address, and plaintext listeners are limited to loopback: use 127.0.0.1, or https`;
 }
@@ -444,7 +444,7 @@ function tlsOfUrls(values: BrainOptionValues): Pick<TlsContext, 'wanted' | 'host
 /** Returns each host once. Invalid URLs are reported elsewhere. */
 function hostsOf(urls: readonly string[]): readonly string[] {
   const good = urls.filter((url) => clientUrlProblem(url) === undefined);
-  return [...new Set(good.map(hostOf).filter((host) => host !== undefined))];
+  return [...new Set(good.map(certificateHost).filter((host) => host !== undefined))];
 }
 
 /** As in etcd, an empty list is no restriction. */

@@ -3,7 +3,7 @@
  * it runs, the leader compares all from time to time, and raises the CORRUPT alarm for a member that differs. All of it is off unless
  * flags turn it on, as in etcd.
  */
-import { type Clock, type Logger, OperatingError, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
 import type { NodeId } from '@flotilla/raft';
 import { etcdserverpb, fromUnsignedId, isRpcError } from '@flotilla/wire';
 import type { Leadership } from '../driver/leadership.ts';
@@ -14,7 +14,7 @@ import { idText } from '../log/startup-errors.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { CorruptionSettings } from '../config/corruption-options.ts';
 import { type PeerHash, contradict, damaged, minority } from './comparison.ts';
-import { encodeHashAnswer, hashOf, hashQuestion, readHashAnswer, readHashQuestion } from './member-hash.ts';
+import { encodeHashAnswer, hashMemberState, hashQuestion, readHashAnswer, readHashQuestion } from './member-hash.ts';
 
 /** A peer that can't be reached yet is tried again after this time. */
 const connectMs = 50;
@@ -60,7 +60,7 @@ export class CorruptionChecks {
     const { machine, clock, electionTimeoutMs, logger } = this.#options;
     const { revision } = machine.store;
     const deadlineMs = clock.monotonicMs() + electionTimeoutMs;
-    const own = await hashOf(machine, revision);
+    const own = await hashMemberState(machine, revision);
     const peers = own ? await this.#hashesOfOthers(revision, deadlineMs) : [];
     const different = own ? peers.filter(({ hash }) => contradict(hash, own)) : [];
     if (different.length > 0) throw differs(different, revision);
@@ -96,11 +96,11 @@ export class CorruptionChecks {
   /** Compares all members at the latest revision. */
   async #compareEverything(): Promise<void> {
     const { self, machine, reads } = this.#options;
-    const before = await hashOf(machine, machine.store.revision);
+    const before = await hashMemberState(machine, machine.store.revision);
     if (!before) return;
     const peers = await this.#hashesOfOthers(before.revision);
     await reads.confirm();
-    const after = await hashOf(machine, machine.store.revision);
+    const after = await hashMemberState(machine, machine.store.revision);
     if (!after) return;
     for (const id of damaged(self, { before, after, peers })) await this.#raise(id);
   }
@@ -110,7 +110,7 @@ export class CorruptionChecks {
     const { self, machine } = this.#options;
     const { compactRevision } = machine.store;
     if (compactRevision <= this.#checkedCompaction) return;
-    const own = await hashOf(machine, compactRevision);
+    const own = await hashMemberState(machine, compactRevision);
     if (!own) return;
     const peers = await this.#hashesOfOthers(compactRevision);
     const comparable = peers.filter(({ hash }) => hash.compactRevision === own.compactRevision);
@@ -124,7 +124,7 @@ export class CorruptionChecks {
 
   async #answerHash(revision: number): Promise<Uint8Array> {
     try {
-      return encodeHashAnswer(await hashOf(this.#options.machine, revision));
+      return encodeHashAnswer(await hashMemberState(this.#options.machine, revision));
     } catch (error) {
       // A damaged row is a failure of this member, no matter who asked for the hash.
       this.#options.onFailure(error);
@@ -143,7 +143,7 @@ export class CorruptionChecks {
     return hashes.filter((hash) => hash !== undefined);
   }
 
-  async #askHash(id: NodeId, revision: number, connectDeadlineMs: number): ReturnType<typeof hashOf> {
+  async #askHash(id: NodeId, revision: number, connectDeadlineMs: number): ReturnType<typeof hashMemberState> {
     const { transport, clock, requestTimeoutMs, logger, signal } = this.#options;
     while (!signal.aborted && !transport.connected(id) && clock.monotonicMs() < connectDeadlineMs) {
       await sleep(clock, connectMs, signal);
@@ -153,7 +153,7 @@ export class CorruptionChecks {
     try {
       return readHashAnswer(await transport.ask(id, hashQuestion(revision), AbortSignal.any([signal, timeout.signal])));
     } catch (error) {
-      logger.warn('corruption check skipped a member', { member: idText(id), reason: messageOf(error) });
+      logger.warn('corruption check skipped a member', { member: idText(id), reason: errorMessageOf(error) });
       return undefined;
     } finally {
       timer.cancel();

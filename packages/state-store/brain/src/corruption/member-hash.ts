@@ -16,7 +16,10 @@ export interface MemberHash {
 }
 
 /** @throws OperatingError `STATE_DAMAGED` when a row does not match its checksum. */
-export async function hashOf({ store, state }: StateMachine, revision: number): Promise<MemberHash | undefined> {
+export async function hashMemberState(
+  { store, state }: StateMachine,
+  revision: number,
+): Promise<MemberHash | undefined> {
   if (revision > store.revision) return undefined;
   const outcome: Outcome<StoredHash> = await state.hash({ upTo: revision });
   if (!outcome.ok) return undefined;

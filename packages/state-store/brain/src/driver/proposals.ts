@@ -18,7 +18,7 @@ import {
   encodeEntry,
   isFrom,
   maxCallerNameBytes,
-  sourceOf,
+  buildEntrySource,
   toRpcError,
 } from '@flotilla/store';
 import type { RequestDurations } from '../metrics/request-durations.ts';
@@ -73,7 +73,7 @@ export class Proposals {
   constructor(options: ProposalsOptions) {
     this.#options = options;
     const run = Buffer.from(options.randomness.bytes(4)).readUInt32BE();
-    this.#source = sourceOf({ memberId: options.self, run });
+    this.#source = buildEntrySource({ memberId: options.self, run });
   }
 
   /** Number of pending proposals. */

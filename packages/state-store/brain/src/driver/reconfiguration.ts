@@ -25,8 +25,8 @@ import {
   encodeEntry,
   etcdErrors,
   isFrom,
-  sourceOf,
-  textOf,
+  buildEntrySource,
+  formatCancelReason,
   toRpcError,
 } from '@flotilla/store';
 import { RpcError, StatusCode } from '@flotilla/wire';
@@ -89,7 +89,7 @@ export class Reconfiguration {
   constructor(options: ReconfigurationOptions) {
     this.#options = options;
     const run = Buffer.from(options.randomness.bytes(4)).readUInt32BE();
-    this.#source = sourceOf({ memberId: options.self, run });
+    this.#source = buildEntrySource({ memberId: options.self, run });
   }
 
   /**
@@ -192,7 +192,7 @@ export class Reconfiguration {
 
   #countPromotion(rejected: StoreErrorCode | undefined): void {
     const { learnerPromotions, failedLearnerPromotions } = this.#options.metrics;
-    if (rejected) failedLearnerPromotions.with(textOf(rejected)).add(1);
+    if (rejected) failedLearnerPromotions.with(formatCancelReason(rejected)).add(1);
     else learnerPromotions.add(1);
   }
 

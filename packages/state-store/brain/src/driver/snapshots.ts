@@ -3,7 +3,7 @@
  * newest written state, once that has reached the index that raft named. The receiver writes the state beside the
  * current one, and switches to it only when raft accepts the message.
  */
-import { type Logger, OperatingError, assert, messageOf } from '@flotilla/base';
+import { type Logger, OperatingError, assert, errorMessageOf } from '@flotilla/base';
 import type { Message, NodeId, Raft, SnapshotMessage, SnapshotMeta } from '@flotilla/raft';
 import type { ExportedSnapshot, IncomingSnapshot } from '@flotilla/store';
 import type { PeerTransport, SnapshotTransfer } from '../transport/transport.ts';
@@ -88,7 +88,7 @@ export class SnapshotSender {
       logger.info('sent a snapshot', fields);
       return true;
     } catch (error) {
-      if (!signal.aborted) logger.warn('failed to send a snapshot', { to, reason: messageOf(error) });
+      if (!signal.aborted) logger.warn('failed to send a snapshot', { to, reason: errorMessageOf(error) });
       return false;
     } finally {
       await exported?.close();
@@ -178,7 +178,7 @@ export class SnapshotReceiver {
       this.#options.logger.info('installed a snapshot', { index: snapshot.index, term: snapshot.term });
       waiting.settle();
     } catch (error) {
-      waiting.settle(error instanceof Error ? error : new Error(messageOf(error)));
+      waiting.settle(error instanceof Error ? error : new Error(errorMessageOf(error)));
       throw error;
     }
   }

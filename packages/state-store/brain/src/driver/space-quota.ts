@@ -2,7 +2,7 @@
  * The space quota of a member: an entry that needs room is refused before it is proposed once the rows in use have grown to
  * the quota, and an alarm then makes all members refuse such entries until an operator disarms it.
  */
-import { type EntryType, costAtMost, costOf } from '@flotilla/store';
+import { type EntryType, costAtMost, entryQuotaCost } from '@flotilla/store';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import type { BrainSettings } from '../config/options.ts';
 import type { StateMachine } from './state-machine.ts';
@@ -20,7 +20,7 @@ export class SpaceQuota {
     const { quotaBytes, maxTxnOps } = this.#settings;
     const spaceBytes = quotaBytes - this.#machine.state.sizeInUseBytes;
     if (costAtMost(body, maxTxnOps) < spaceBytes) return true;
-    const bytes = costOf(type, body);
+    const bytes = entryQuotaCost(type, body);
     return bytes === 0 || bytes < spaceBytes;
   }
 

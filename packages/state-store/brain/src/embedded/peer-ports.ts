@@ -7,7 +7,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { type AddressInfo, type Server, createServer } from 'node:net';
 import { join } from 'node:path';
-import { OperatingError, codeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
 import { listen } from '../http/listening.ts';
 
 export interface PeerPort {
@@ -57,7 +57,7 @@ async function readPorts(directory: string): Promise<readonly number[] | undefin
   try {
     text = await readFile(join(directory, fileName), 'utf8');
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (errorCodeOf(error) === 'ENOENT') return undefined;
     throw error;
   }
   const ports: unknown = JSON.parse(text);

@@ -15,13 +15,13 @@ import {
   RpcError,
   StatusCode,
   type UnaryHandler,
-  pushFormOf,
+  toPushHandler,
   runPushed,
 } from '@flotilla/wire';
 import { type JsonCodec, JsonMismatch, jsonCodec } from '@flotilla/wire/json';
 import { type Exchange, GatewayContext, type Reply } from './exchange.ts';
 import type { HandlerMap } from './handler-map.ts';
-import { errorBodyOf, httpStatusOf, statusOf } from './http-status.ts';
+import { toErrorBody, errorToHttpStatus, errorToStatusCode } from './http-status.ts';
 import { GatewayRequests, type ReceivedRequest, readJsonValues } from './json-requests.ts';
 import { LineSink } from './line-sink.ts';
 import { gatewayRoutes } from './routes.ts';
@@ -74,7 +74,7 @@ export function isGatewayPath(url: string | undefined): boolean {
 }
 
 /** How long a message's JSON form may be: base64 takes a third more than bytes, and names and quotes a little. */
-export function textBytesOf(messageBytes: number): number {
+export function maxJsonBytes(messageBytes: number): number {
   return 2 * messageBytes;
 }
 
@@ -99,7 +99,7 @@ async function answer(options: GatewayOptions, target: Target | undefined, excha
     exchange.reply.begin(200);
     exchange.reply.end(JSON.stringify(toJson(target, result)));
   } catch (error) {
-    observer.ended(statusOf(error), started);
+    observer.ended(errorToStatusCode(error), started);
     throw error;
   }
 }
@@ -109,7 +109,7 @@ async function* readRequests(
   target: Target,
   body: AsyncIterable<string>,
 ): AsyncGenerator<ReceivedRequest, void> {
-  for await (const value of readJsonValues(body, textBytesOf(options.maxMessageBytes)))
+  for await (const value of readJsonValues(body, maxJsonBytes(options.maxMessageBytes)))
     yield decodeRequest(options, target, value);
 }
 
@@ -155,17 +155,17 @@ function stream(
       onEnd: (error) => {
         if (error && !(error instanceof RpcError))
           logger.error('a handler failed', { path: target.method.path, err: error });
-        observer.ended(error === undefined ? StatusCode.OK : statusOf(error), started);
+        observer.ended(error === undefined ? StatusCode.OK : errorToStatusCode(error), started);
         resolve();
       },
     });
     const streamed = target.method.kind === 'bidi';
     const received = streamed ? new GatewayRequests(input as AsyncIterable<ReceivedRequest>, observer) : input;
-    runPushed(pushFormOf(target.handler as Parameters<typeof pushFormOf>[0]), { input: received, sink, context });
+    runPushed(toPushHandler(target.handler as Parameters<typeof toPushHandler>[0]), { input: received, sink, context });
   });
 }
 
 function fail(reply: Reply, error: unknown): void {
   if (reply.begun) return reply.destroy();
-  reply.reject(httpStatusOf(error), JSON.stringify(errorBodyOf(error)));
+  reply.reject(errorToHttpStatus(error), JSON.stringify(toErrorBody(error)));
 }

@@ -1,5 +1,5 @@
 /** A failed call over HTTP: the status of the response, and its body as grpc-gateway writes it. */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { RpcError, StatusCode } from '@flotilla/wire';
 
 const {
@@ -48,14 +48,14 @@ export interface ErrorBody {
   readonly message: string;
 }
 
-export function httpStatusOf(error: unknown): number {
-  return httpStatuses[statusOf(error)];
+export function errorToHttpStatus(error: unknown): number {
+  return httpStatuses[errorToStatusCode(error)];
 }
 
-export function errorBodyOf(error: unknown): ErrorBody {
-  return { code: statusOf(error), message: messageOf(error) };
+export function toErrorBody(error: unknown): ErrorBody {
+  return { code: errorToStatusCode(error), message: errorMessageOf(error) };
 }
 
-export function statusOf(error: unknown): StatusCode {
+export function errorToStatusCode(error: unknown): StatusCode {
   return error instanceof RpcError ? error.status : INTERNAL;
 }

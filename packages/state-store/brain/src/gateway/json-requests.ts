@@ -3,7 +3,7 @@
  * request takes the first; a stream takes them as they arrive. Integers that a number of JavaScript can't hold become `bigint`.
  */
 import { randomUUID } from 'node:crypto';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type CallObserver, type RequestStream, RpcError, StatusCode } from '@flotilla/wire';
 
 /** @throws RpcError for what is no JSON, and for a value that is longer than `maxBytes`. */
@@ -19,7 +19,7 @@ function parse(text: string): unknown {
     const value: unknown = JSON.parse(text);
     return hasLongInteger.test(text) ? parseWithLongIntegers(text) : value;
   } catch (error) {
-    throw new RpcError(StatusCode.INVALID_ARGUMENT, `proto: syntax error: ${messageOf(error)}`);
+    throw new RpcError(StatusCode.INVALID_ARGUMENT, `proto: syntax error: ${errorMessageOf(error)}`);
   }
 }
 

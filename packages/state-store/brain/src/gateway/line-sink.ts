@@ -1,7 +1,7 @@
 /** Responses of a stream as lines of JSON: `{"result": …}`, and `{"error": …}` when it ends with one. */
 import type { ResponseSink } from '@flotilla/wire';
 import type { Exchange } from './exchange.ts';
-import { errorBodyOf, httpStatusOf } from './http-status.ts';
+import { toErrorBody, errorToHttpStatus } from './http-status.ts';
 
 export interface LineSinkOptions {
   readonly toJson: (message: object) => object;
@@ -35,8 +35,8 @@ export class LineSink implements ResponseSink<unknown> {
   end(error?: Error): void {
     if (this.#isOver) return;
     const { reply } = this.#exchange;
-    this.#begin(error === undefined ? 200 : httpStatusOf(error));
-    if (error !== undefined) reply.line(JSON.stringify({ error: errorBodyOf(error) }));
+    this.#begin(error === undefined ? 200 : errorToHttpStatus(error));
+    if (error !== undefined) reply.line(JSON.stringify({ error: toErrorBody(error) }));
     reply.end();
     this.#over(error);
   }

@@ -3,7 +3,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import { type Logger, limitedWarnings, systemClock } from '@flotilla/base';
 import { type UpgradeListener, asksForWebSocket } from '@flotilla/wire';
 import { HttpExchange } from '../gateway/exchange.ts';
-import { type Gateway, isGatewayPath, textBytesOf } from '../gateway/gateway.ts';
+import { type Gateway, isGatewayPath, maxJsonBytes } from '../gateway/gateway.ts';
 import { createWebSockets } from '../gateway/web-sockets.ts';
 import type { Access, Rejection } from './access.ts';
 
@@ -24,7 +24,7 @@ export interface ClientRequests {
 
 export function clientRequests(options: ClientRequestsOptions): ClientRequests {
   const { access, gateway, maxMessageBytes, routes, logger } = options;
-  const webSockets = createWebSockets({ maxTextBytes: textBytesOf(maxMessageBytes), answer: gateway });
+  const webSockets = createWebSockets({ maxTextBytes: maxJsonBytes(maxMessageBytes), answer: gateway });
 
   const warn = limitedWarnings(logger, systemClock);
   const rejected = (request: IncomingMessage, response: ServerResponse, { status, text }: Rejection): void => {

@@ -1,5 +1,5 @@
 /** The checks behind `/livez`, `/readyz` and `/health`. */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { root } from '@flotilla/store';
 import { etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
@@ -87,7 +87,7 @@ async function problemOf(check: HealthCheck): Promise<string | undefined> {
     await check.run();
     return undefined;
   } catch (error) {
-    return messageOf(error);
+    return errorMessageOf(error);
   }
 }
 
@@ -108,6 +108,6 @@ export async function healthProblem(
     await reads.confirm();
     return '';
   } catch (error) {
-    return `RANGE ERROR:${messageOf(error)}`;
+    return `RANGE ERROR:${errorMessageOf(error)}`;
   }
 }

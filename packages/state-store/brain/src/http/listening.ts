@@ -1,7 +1,7 @@
 /** Binds a server to an address, or to the file of a Unix socket, and says clearly when that can't be. */
 import { lstat, unlink } from 'node:fs/promises';
 import net from 'node:net';
-import { OperatingError, codeOf, messageOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 
 /** An address; or the path of a socket, relative to the working directory or absolute. */
 export type ListenPlace = { readonly host: string; readonly port: number } | { readonly path: string };
@@ -22,9 +22,9 @@ export async function listen(server: net.Server, { place, flag, listener }: List
   } catch (error) {
     const name = 'path' in place ? place.path : `${place.host}:${place.port}`;
     const text =
-      codeOf(error) === 'EADDRINUSE'
+      errorCodeOf(error) === 'EADDRINUSE'
         ? `${name} is in use by another program: stop it, or change --${flag}`
-        : `can't listen on ${name}: ${messageOf(error)}. Change --${flag}`;
+        : `can't listen on ${name}: ${errorMessageOf(error)}. Change --${flag}`;
     throw new OperatingError('LISTEN_FAILED', text, { cause: error });
   }
 }
@@ -47,7 +47,7 @@ async function removeStale(path: string): Promise<void> {
   try {
     if ((await lstat(path)).isSocket() && (await isRejected(path))) await unlink(path);
   } catch (error) {
-    if (codeOf(error) !== 'ENOENT') throw error;
+    if (errorCodeOf(error) !== 'ENOENT') throw error;
   }
 }
 
@@ -59,6 +59,6 @@ function isRejected(path: string): Promise<boolean> {
       resolve(refused);
     };
     socket.once('connect', () => answer(false));
-    socket.once('error', (error) => answer(codeOf(error) === 'ECONNREFUSED'));
+    socket.once('error', (error) => answer(errorCodeOf(error) === 'ECONNREFUSED'));
   });
 }

@@ -1,6 +1,6 @@
 /** The endpoints that every port has over HTTP/1.1: health, version, metrics. */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import { type Logger, messageOf } from '@flotilla/base';
+import { type Logger, errorMessageOf } from '@flotilla/base';
 import { expositionType } from '@flotilla/base/metrics';
 import type { Member } from '../member/member.ts';
 import type { BrainMetrics, HealthMetrics } from '../metrics/metrics.ts';
@@ -48,7 +48,7 @@ export function createRoutes({ member, metrics, logger }: RoutesOptions): Reques
     respond(routes, request)
       .catch((error: unknown) => {
         logger.error('an HTTP request failed', { path: request.url, err: error });
-        return rejection(500, messageOf(error));
+        return rejection(500, errorMessageOf(error));
       })
       .then((reply) => send(response, reply, { headOnly: request.method === 'HEAD' }))
       .catch((error: unknown) => response.destroy(error instanceof Error ? error : undefined));

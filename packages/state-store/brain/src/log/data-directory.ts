@@ -7,7 +7,7 @@
  * are created in parallel.
  */
 import { join } from 'node:path';
-import { type Clock, type Logger, OperatingError, allEnded, codeOf, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, allEnded, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { type DurableLog, createLog, openDurableLog } from './durable-log.ts';
 import type { Files } from './files.ts';
 import { type ReadLog, type RecoveredLog, type RecoveryOptions, readLog } from './recovery.ts';
@@ -110,7 +110,7 @@ async function makeDirectory(files: Files, directory: string): Promise<void> {
   try {
     await files.makeDirectory(directory);
   } catch (error) {
-    const text = `the data directory ${directory} can't be created: ${messageOf(error)}. Use another --data-dir`;
+    const text = `the data directory ${directory} can't be created: ${errorMessageOf(error)}. Use another --data-dir`;
     throw new OperatingError('DATA_DIRECTORY', text, { cause: error });
   }
 }
@@ -154,7 +154,7 @@ async function unlessOnlyBegun<T>(
   try {
     return await read();
   } catch (error) {
-    if (!isPopulated(names) && codeOf(error) === 'DATA_CORRUPT') return undefined;
+    if (!isPopulated(names) && errorCodeOf(error) === 'DATA_CORRUPT') return undefined;
     throw error;
   }
 }
@@ -163,7 +163,7 @@ async function readable(files: Files, directory: string): Promise<readonly strin
   try {
     return await files.list(directory);
   } catch (error) {
-    if (codeOf(error) !== 'ENOTDIR') throw error;
+    if (errorCodeOf(error) !== 'ENOTDIR') throw error;
     const text = `the data directory ${directory} is a file. Use another --data-dir`;
     throw new OperatingError('DATA_DIRECTORY', text, { cause: error });
   }

@@ -4,7 +4,7 @@
  * another matter: what it was to make durable may be gone without a trace, so that fails the log (`sync-write.ts` tells the two
  * apart).
  */
-import { type Clock, type Logger, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf } from '@flotilla/base';
 import { isDiskFull } from '@flotilla/store';
 
 /** The first pause between two tries. It doubles each time. */
@@ -50,7 +50,7 @@ export class DiskSpaceWait {
     const { clock, logger, directory, who } = this.#options;
     const beganMs = clock.monotonicMs();
     if (this.#waiting++ === 0) {
-      const fields = { directory, reason: messageOf(failed) };
+      const fields = { directory, reason: errorMessageOf(failed) };
       logger.error(`no space left on the disk: ${who} is blocked until space is freed`, fields);
     }
     try {

@@ -12,7 +12,7 @@ const reserveBytes = 64 * 1024 * 1024;
 const reservePart = 1 / 16;
 
 /** Checks the free space of the real disk at each call. If it cannot be measured, it counts as enough. */
-export function diskSpaceOf(directory: string): DiskSpace {
+export function createDiskSpaceCheck(directory: string): DiskSpace {
   const ask = async (): Promise<boolean> => {
     const { bsize, blocks, bfree, bavail } = await statfs(directory);
     const free = bsize * (process.getuid?.() === 0 ? bfree : bavail);

@@ -17,7 +17,7 @@ import {
   allEnded,
   assert,
   endAll,
-  messageOf,
+  errorMessageOf,
 } from '@flotilla/base';
 import type { Entry, EntryId, HardState } from '@flotilla/raft';
 import type { Files, OpenFile } from './files.ts';
@@ -426,6 +426,6 @@ class SegmentedLog implements DurableLog {
 }
 
 function writeFailed(directory: string, error: unknown): Error {
-  const message = `writing the log in ${directory} failed: ${messageOf(error)}. Check the disk, then restart`;
+  const message = `writing the log in ${directory} failed: ${errorMessageOf(error)}. Check the disk, then restart`;
   return new OperatingError('LOG_WRITE_FAILED', message, { cause: error });
 }

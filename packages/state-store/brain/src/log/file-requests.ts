@@ -8,7 +8,7 @@
  * requests fail from then on.
  */
 import { Worker } from 'node:worker_threads';
-import { OperatingError, assert, messageOf } from '@flotilla/base';
+import { OperatingError, assert, errorMessageOf } from '@flotilla/base';
 import { FilePool } from './file-pool.ts';
 import type { FileReply, FileRequest } from './file-thread.ts';
 import { Mailbox, mailboxBytes } from './mailbox.ts';
@@ -121,7 +121,7 @@ export class FileRequests {
     const exited = new Promise((resolve) => worker.once('exit', resolve));
     const thread: RunningThread = { worker, mailbox: new Mailbox(memory), waiting: [], started: false, exited };
     worker.on('message', (reply: FileReply) => this.#settle(thread, reply));
-    worker.on('error', (error: unknown) => this.#fail(thread, messageOf(error)));
+    worker.on('error', (error: unknown) => this.#fail(thread, errorMessageOf(error)));
     worker.on('exit', (code) => this.#fail(thread, `exit code ${code}`));
     // Adding a listener keeps the process alive, so unref afterwards.
     worker.unref();

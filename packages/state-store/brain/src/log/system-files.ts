@@ -9,7 +9,7 @@
 import { closeSync, constants, mkdirSync, openSync, readFile, readdirSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { DiskLatency } from './disk-latency.ts';
 import { FileRequests } from './file-requests.ts';
 import type { FileWrite, Files, OpenFile } from './files.ts';
@@ -39,7 +39,7 @@ export function createSystemFiles(options: SystemFilesOptions = {}): Files {
       try {
         return readdirSync(path);
       } catch (error) {
-        if (codeOf(error) === 'ENOENT') return [];
+        if (errorCodeOf(error) === 'ENOENT') return [];
         throw error;
       }
     },
@@ -81,7 +81,7 @@ function openUnlessMissing(path: string): number | undefined {
   try {
     return openSync(path, 'r');
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (errorCodeOf(error) === 'ENOENT') return undefined;
     throw error;
   }
 }

@@ -1,11 +1,11 @@
 /** Starts a member from its disk: opens the files, fits log and state together, and makes raft and the state machine of them. */
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Config, type Raft, createRaft, decodeConfig } from '@flotilla/raft';
 import { type OpenedState, isDiskFull, openDiskDatabase, openState } from '@flotilla/store';
 import { StateMachine } from '../driver/state-machine.ts';
 import { type DataDirectory, openDataDirectory } from '../log/data-directory.ts';
 import { type FittingLog, forceNewCluster } from '../bootstrap/force-new-cluster.ts';
-import { initialMembershipOf } from '../cluster/membership.ts';
+import { toInitialMembership } from '../cluster/membership.ts';
 import { corrupt, missing } from '../log/startup-errors.ts';
 import type { BrainSettings } from '../config/options.ts';
 import { HeldState } from './held-state.ts';
@@ -57,7 +57,7 @@ export async function openData(
         opened = await openState({
           directory,
           ...identity,
-          initialMembership: initialMembershipOf(settings.membership),
+          initialMembership: toInitialMembership(settings.membership),
           valueCacheBytes: settings.valueCacheBytes,
           clock,
           onWrite,
@@ -94,7 +94,7 @@ function clearly(directory: string, error: unknown): unknown {
   if (error instanceof OperatingError || !isDiskFull(error)) return error;
   return new OperatingError(
     'DATA_NO_ROOM',
-    `no space left on the disk for ${directory} (${messageOf(error)}): free some space, then restart`,
+    `no space left on the disk for ${directory} (${errorMessageOf(error)}): free some space, then restart`,
     { cause: error },
   );
 }

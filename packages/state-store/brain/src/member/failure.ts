@@ -1,5 +1,5 @@
 /** Reports the failure that stops a member. It is reported once, and not at all while the member is closing. */
-import { type Logger, messageOf } from '@flotilla/base';
+import { type Logger, errorMessageOf } from '@flotilla/base';
 
 export interface Failure {
   readonly fail: (error: unknown) => void;
@@ -18,7 +18,7 @@ export function createFailure(options: {
       if (done) return;
       done = true;
       logger.error('stopping the member after a failure', { err: error });
-      onFailure(error instanceof Error ? error : new Error(messageOf(error)));
+      onFailure(error instanceof Error ? error : new Error(errorMessageOf(error)));
     },
     silence() {
       done = true;

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type OpenedState, type SnapshotSummary, convertEtcdSnapshot, summarizeSnapshot } from '@flotilla/store';
 
 const hashBytes = 32;
@@ -86,7 +86,7 @@ async function sizeOf(file: string): Promise<number> {
   try {
     return (await stat(file)).size;
   } catch (error) {
-    throw new OperatingError('SNAPSHOT_DAMAGED', `${file} can't be read: ${messageOf(error)}`, { cause: error });
+    throw new OperatingError('SNAPSHOT_DAMAGED', `${file} can't be read: ${errorMessageOf(error)}`, { cause: error });
   }
 }
 

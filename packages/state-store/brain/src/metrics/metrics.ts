@@ -8,7 +8,7 @@ import {
   type Tally,
   defaultBuckets,
   exponentialBuckets,
-  gaugeOf,
+  buildGauge,
   processMetrics,
 } from '@flotilla/base/metrics';
 import type { Alarm, MembershipView } from '@flotilla/store';
@@ -274,7 +274,7 @@ function clientMetrics(registry: Metrics, { extensive }: { readonly extensive: b
 
 function identityMetrics(memberId: bigint): readonly Metric[] {
   const constant = (name: string, help: string, labels: Record<string, string>): Metric =>
-    gaugeOf(name, help, [{ labels, value: 1 }]);
+    buildGauge(name, help, [{ labels, value: 1 }]);
   const versionHelp = 'Which version is running. 1 for current version.';
   return [
     constant('etcd_server_id', 'Server or member ID in hexadecimal format. 1 for current ID.', {
@@ -291,7 +291,7 @@ function alarmMetric(alarms: readonly Alarm[]): Metric {
     labels: { server_id: memberId.toString(16), alarm_type: etcdserverpb.AlarmType[type] ?? String(type) },
     value: 1,
   }));
-  return gaugeOf(
+  return buildGauge(
     'etcd_debugging_server_alarms',
     'Alarms for every member in the cluster: 1 for each active alarm.',
     samples,
@@ -301,5 +301,5 @@ function alarmMetric(alarms: readonly Alarm[]): Metric {
 /** The feature gates that change something here. */
 function gateMetric(on: ReadonlySet<Gate>): Metric {
   const samples = gates.map((name) => ({ labels: { name, stage: 'ALPHA' }, value: on.has(name) ? 1 : 0 }));
-  return gaugeOf('etcd_server_feature_enabled', 'Whether a feature is enabled: 1 is enabled, 0 is not.', samples);
+  return buildGauge('etcd_server_feature_enabled', 'Whether a feature is enabled: 1 is enabled, 0 is not.', samples);
 }

@@ -6,7 +6,7 @@ import {
   type Metrics,
   type Tally,
   exponentialBuckets,
-  gaugeOf,
+  buildGauge,
 } from '@flotilla/base/metrics';
 import type { MembershipView } from '@flotilla/store';
 import { idText } from '../log/startup-errors.ts';
@@ -70,7 +70,7 @@ class PeerConnections {
 export function knownPeersMetric(self: bigint, { members, removed }: MembershipView): Metric {
   const values = new Map([...members.keys()].map((id) => [id, 1]));
   for (const id of removed) values.set(id, 0);
-  return gaugeOf(
+  return buildGauge(
     'etcd_network_known_peers',
     'Whether a peer is a member: 1 while it is, 0 once it was removed.',
     [...values].map(([id, value]) => ({ labels: { Local: idText(self), Remote: idText(id) }, value })),

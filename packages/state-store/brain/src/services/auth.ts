@@ -2,18 +2,18 @@
  * `etcdserverpb.Auth`: changes of users and roles go through the log, with hashes in place of passwords; questions are
  * answered from local state after a ReadIndex round. The code that answers a request also checks the caller's rights.
  */
-import { type AuthEntryType, type Caller, permissionsOf, toRpcError } from '@flotilla/store';
+import { type AuthEntryType, type Caller, toWirePermissions, toRpcError } from '@flotilla/store';
 import { type CallContext, type Handlers, type authService, etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { requireLeader } from './require-leader.ts';
-import { type ResponseHeader, answered, headerOf } from './response-header.ts';
+import { type ResponseHeader, answered, createHeaderMaker } from './response-header.ts';
 
 interface Headed {
   readonly header: ResponseHeader;
 }
 
 export function authHandlers(member: Member): Handlers<typeof authService> {
-  const header = headerOf(member);
+  const header = createHeaderMaker(member);
   const { authentication, proposals, reads } = member;
 
   async function change(type: AuthEntryType, context: CallContext, body: Uint8Array): Promise<Headed> {
@@ -94,7 +94,7 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
       if (rejected && state.user(caller?.name ?? '')?.roles.includes(name) !== true) throw toRpcError(rejected);
       const role = state.role(name);
       if (!role) throw toRpcError('roleNotFound');
-      return { header: headerNow(), perm: permissionsOf(role) };
+      return { header: headerNow(), perm: toWirePermissions(role) };
     },
     async RoleList(_request, context) {
       requireRoot(member, await asker(context));

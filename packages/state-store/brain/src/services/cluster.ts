@@ -6,13 +6,13 @@ import { addedMemberId, byId } from '../cluster/membership.ts';
 import { urlProblem } from '../cluster/urls.ts';
 import type { Member } from '../member/member.ts';
 import { requireLeader } from './require-leader.ts';
-import { answered, headerOf } from './response-header.ts';
+import { answered, createHeaderMaker } from './response-header.ts';
 
 export function clusterHandlers(
   member: Member,
   { clock }: { readonly clock: Pick<Clock, 'wallMs'> },
 ): Handlers<typeof clusterService> {
-  const header = headerOf(member);
+  const header = createHeaderMaker(member);
   const { reconfiguration, rules, settings } = member;
   return {
     async MemberAdd(request, context) {

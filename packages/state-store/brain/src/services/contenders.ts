@@ -20,11 +20,11 @@ export async function sessionLease(client: LocalClient, lease: bigint): Promise<
   return lease === 0n ? await client.grantLease(sessionTtlSeconds) : lease;
 }
 
-export function prefixOf(name: Uint8Array): Uint8Array {
+export function contenderPrefix(name: Uint8Array): Uint8Array {
   return Buffer.concat([name, Buffer.from('/')]);
 }
 
-export function keyOf(prefix: Uint8Array, lease: bigint): Uint8Array {
+export function contenderKey(prefix: Uint8Array, lease: bigint): Uint8Array {
   return Buffer.concat([prefix, Buffer.from(lease.toString(16))]);
 }
 
@@ -32,7 +32,7 @@ export function keyOf(prefix: Uint8Array, lease: bigint): Uint8Array {
 export function oldest(prefix: Uint8Array): etcdserverpb.RangeRequest.$Properties {
   return {
     key: prefix,
-    range_end: endOf(prefix),
+    range_end: prefixRangeEnd(prefix),
     limit: 1,
     sort_target: SortTarget.CREATE,
     sort_order: SortOrder.ASCEND,
@@ -57,7 +57,7 @@ export async function waitForOlder(
 ): Promise<void> {
   const youngestOlder = {
     key: prefix,
-    range_end: endOf(prefix),
+    range_end: prefixRangeEnd(prefix),
     limit: 1,
     sort_target: SortTarget.CREATE,
     sort_order: SortOrder.DESCEND,
@@ -87,7 +87,7 @@ async function waitForDelete(
 }
 
 /** The first key after all that begin with `prefix`, which ends in a slash. */
-export function endOf(prefix: Uint8Array): Uint8Array {
+export function prefixRangeEnd(prefix: Uint8Array): Uint8Array {
   const end = Buffer.from(prefix);
   end[end.length - 1] = (end.at(-1) ?? 0) + 1;
   return end;

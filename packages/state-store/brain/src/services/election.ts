@@ -16,10 +16,10 @@ import {
 import type { Member } from '../member/member.ts';
 import {
   createdAt,
-  endOf,
-  keyOf,
+  prefixRangeEnd,
+  contenderKey,
   oldest,
-  prefixOf,
+  contenderPrefix,
   sessionLease,
   unknownError,
   waitForOlder,
@@ -54,7 +54,7 @@ export function electionHandlers(member: Member, clientOf: LocalClientOf): Handl
       requireLeader(member, context);
       const client = clientOf(context);
       return await withoutStatus(async () => {
-        const { header, response } = await client.range(oldest(prefixOf(name)));
+        const { header, response } = await client.range(oldest(contenderPrefix(name)));
         const kv = response.kvs?.[0];
         if (!kv) throw unknownError('election: no leader');
         return { header, kv };
@@ -63,7 +63,7 @@ export function electionHandlers(member: Member, clientOf: LocalClientOf): Handl
     async *Observe({ name }, context) {
       requireLeader(member, context);
       const client = clientOf(context);
-      yield* observe(client, prefixOf(name), context.signal);
+      yield* observe(client, contenderPrefix(name), context.signal);
     },
     async Resign({ leader }, context) {
       requireLeader(member, context);
@@ -91,8 +91,8 @@ async function campaign(
   { name, session, value }: { readonly name: Uint8Array; readonly session: bigint; readonly value: Uint8Array },
   { signal }: CallContext,
 ): Promise<v3electionpb.CampaignResponse.$Properties> {
-  const prefix = prefixOf(name);
-  const key = keyOf(prefix, session);
+  const prefix = contenderPrefix(name);
+  const key = contenderKey(prefix, session);
   const { header, response } = await client.txn({
     compare: [createdAt(key, 0)],
     success: [{ request_put: { key, value, lease: fromId(session) } }],
@@ -163,7 +163,7 @@ async function firstPut(
   { revision }: ResponseHeader,
   signal: AbortSignal,
 ): Promise<LeaderResponse | undefined> {
-  const request = { key: prefix, range_end: endOf(prefix), start_revision: revision ?? null };
+  const request = { key: prefix, range_end: prefixRangeEnd(prefix), start_revision: revision ?? null };
   for await (const { header, events } of client.watch(request, signal)) {
     const kv = events.find(isPut)?.kv;
     if (kv) return { header: { ...header, revision: kv.mod_revision ?? null }, kv };

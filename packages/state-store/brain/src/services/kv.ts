@@ -26,14 +26,14 @@ import {
 import type { Member } from '../member/member.ts';
 import { rangeStream } from './range-stream.ts';
 import { requireLeader } from './require-leader.ts';
-import { answered, encodedHeaderOf, headerOf } from './response-header.ts';
+import { answered, createHeaderEncoder, createHeaderMaker } from './response-header.ts';
 
 export function kvHandlers(member: Member): Handlers<typeof kvService> {
-  const header = headerOf(member);
+  const header = createHeaderMaker(member);
   const { maxTxnOps } = member.settings;
   const { requests: durations } = member.metrics;
 
-  const encodedHeader = encodedHeaderOf(member);
+  const encodedHeader = createHeaderEncoder(member);
 
   /** Proposes the request's own bytes. */
   async function write(type: AnsweredType, context: CallContext): Promise<Encoded> {
@@ -123,7 +123,7 @@ interface RangeCall {
  */
 async function answerRange(
   { machine }: Member,
-  headerOf: ReturnType<typeof encodedHeaderOf>,
+  headerOf: ReturnType<typeof createHeaderEncoder>,
   { request, context, caller }: RangeCall,
 ): Promise<Outcome<readonly Uint8Array[]>> {
   for (;;) {

@@ -10,7 +10,7 @@ import {
 import { type CallContext, type Handlers, etcdserverpb, fromId, type leaseService, pushed, toId } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { endWithoutLeader, requireLeader } from './require-leader.ts';
-import { answered, headerOf } from './response-header.ts';
+import { answered, createHeaderMaker } from './response-header.ts';
 
 type KeepAliveResponse = etcdserverpb.LeaseKeepAliveResponse.$Properties;
 
@@ -18,7 +18,7 @@ export function leaseHandlers(
   member: Member,
   { clock, randomness }: { readonly clock: Clock; readonly randomness: Randomness },
 ): Handlers<typeof leaseService> {
-  const header = headerOf(member);
+  const header = createHeaderMaker(member);
   const { electionTicks, heartbeatMs } = member.settings;
   const minTtlSeconds = minLeaseTtlSeconds({ electionTicks, heartbeatMs });
 

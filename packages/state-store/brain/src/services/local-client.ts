@@ -14,7 +14,7 @@ import {
   toId,
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
-import { type ResponseHeader, answered, headerOf } from './response-header.ts';
+import { type ResponseHeader, answered, createHeaderMaker } from './response-header.ts';
 import { messageOverheadBytes } from './watch.ts';
 
 /** From so many unread answers on, a watch pauses. */
@@ -62,7 +62,7 @@ function clientOf(
   context: CallContext,
 ): LocalClient {
   const { authentication } = member;
-  const header = headerOf(member);
+  const header = createHeaderMaker(member);
   const { membership, maxRequestBytes, maxTxnOps, electionTicks, heartbeatMs } = member.settings;
   const minTtlSeconds = minLeaseTtlSeconds({ electionTicks, heartbeatMs });
   return {

@@ -3,9 +3,9 @@ import { type CallContext, type Handlers, clampInteger, fromId, type lockService
 import type { Member } from '../member/member.ts';
 import {
   createdAt,
-  keyOf,
+  contenderKey,
   oldest,
-  prefixOf,
+  contenderPrefix,
   sessionLease,
   unknownError,
   waitForOlder,
@@ -43,8 +43,8 @@ async function lock(
   { name, session }: { readonly name: Uint8Array; readonly session: bigint },
   { signal }: CallContext,
 ): Promise<Held> {
-  const prefix = prefixOf(name);
-  const key = keyOf(prefix, session);
+  const prefix = contenderPrefix(name);
+  const key = contenderKey(prefix, session);
   const owner = { request_range: oldest(prefix) };
   const { header, response } = await client.txn({
     compare: [createdAt(key, 0)],

@@ -16,12 +16,12 @@ import type { Member } from '../member/member.ts';
 import { snapshotBlobs } from '../member/snapshot-file.ts';
 import { isLearner } from './learner-rules.ts';
 import { requireLeader } from './require-leader.ts';
-import { answered, headerOf } from './response-header.ts';
+import { answered, createHeaderMaker } from './response-header.ts';
 
 type AlarmMember = etcdserverpb.AlarmMember.$Properties;
 
 export function maintenanceHandlers(member: Member): Handlers<typeof maintenanceService> {
-  const header = headerOf(member);
+  const header = createHeaderMaker(member);
   return {
     Status(_request, context) {
       requireLeader(member, context);

@@ -6,7 +6,7 @@ import { checkRange, toRpcError } from '@flotilla/store';
 import { type CallContext, clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { requireLeader } from './require-leader.ts';
-import { answered, headerOf } from './response-header.ts';
+import { answered, createHeaderMaker } from './response-header.ts';
 
 type RangeRequest = etcdserverpb.RangeRequest.$Properties;
 type KeyValues = NonNullable<etcdserverpb.RangeResponse.$Properties['kvs']>;
@@ -27,7 +27,7 @@ export async function* rangeStream(
   if (request.serializable !== true) await member.reads.confirm();
   const caller = await member.authentication.callerOf(context);
 
-  const header = headerOf(member)(member.machine.store.revision);
+  const header = createHeaderMaker(member)(member.machine.store.revision);
   const asked = clampInteger(request.revision);
   const revision = asked > 0 ? asked : member.machine.store.revision;
   const limit = Math.max(0, clampInteger(request.limit));

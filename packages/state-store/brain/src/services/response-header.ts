@@ -8,7 +8,7 @@ export type ResponseHeader = etcdserverpb.ResponseHeader.$Properties;
 /** Makes headers for one member. */
 export type HeaderOf = (revision: number) => ResponseHeader;
 
-export function headerOf(member: Member): HeaderOf {
+export function createHeaderMaker(member: Member): HeaderOf {
   const { clusterId, self } = member.settings.membership;
   const cluster_id = fromUnsignedId(clusterId);
   const member_id = fromUnsignedId(self.id);
@@ -16,7 +16,7 @@ export function headerOf(member: Member): HeaderOf {
 }
 
 /** Makes headers of one member as bytes: the member's identity is encoded once. */
-export function encodedHeaderOf(member: Member): (revision: number) => Uint8Array {
+export function createHeaderEncoder(member: Member): (revision: number) => Uint8Array {
   const { clusterId, self } = member.settings.membership;
   const ids = { cluster_id: fromUnsignedId(clusterId), member_id: fromUnsignedId(self.id) };
   const start = Uint8Array.from(etcdserverpb.ResponseHeader.encode(ids).finish());

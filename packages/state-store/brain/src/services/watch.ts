@@ -1,5 +1,5 @@
 /** `etcdserverpb.Watch`: each call is a stream of the watch hub. */
-import { type Clock, messageOf } from '@flotilla/base';
+import { type Clock, errorMessageOf } from '@flotilla/base';
 import { type WatchStream, toRpcError } from '@flotilla/store';
 import {
   type CallContext,
@@ -40,7 +40,7 @@ export function watchHandlers(member: Member, clock: Clock): Handlers<typeof wat
 }
 
 function errorOf(error: unknown): Error {
-  return error instanceof Error ? error : new Error(messageOf(error));
+  return error instanceof Error ? error : new Error(errorMessageOf(error));
 }
 
 type WatchRequest = etcdserverpb.WatchRequest.$Properties;

@@ -3,7 +3,7 @@ import type { PeerCertificate } from 'node:tls';
 import { X509Certificate } from 'node:crypto';
 import dns from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import type { AllowedNames } from './options.ts';
 
 /** Returns the problem with a certificate's names, or undefined for one that is allowed. */
@@ -77,7 +77,7 @@ async function orNone<T>(asked: Promise<readonly T[]>): Promise<readonly T[]> {
   try {
     return await asked;
   } catch (error) {
-    if (codeOf(error) !== undefined) return [];
+    if (errorCodeOf(error) !== undefined) return [];
     throw error;
   }
 }

@@ -6,7 +6,7 @@
  * and the reason is logged once for each state of the files.
  */
 import { readFileSync, statSync } from 'node:fs';
-import { type Logger, OperatingError, messageOf } from '@flotilla/base';
+import { type Logger, OperatingError, errorMessageOf } from '@flotilla/base';
 
 export interface RenewedFilesOptions<T> {
   readonly files: readonly string[];
@@ -28,7 +28,7 @@ export class RenewedFiles<T> {
     try {
       this.#content = this.#read();
     } catch (error) {
-      throw new OperatingError('TLS_FILES', `${options.files.join(', ')}: ${messageOf(error)}`, { cause: error });
+      throw new OperatingError('TLS_FILES', `${options.files.join(', ')}: ${errorMessageOf(error)}`, { cause: error });
     }
   }
 
@@ -42,7 +42,10 @@ export class RenewedFiles<T> {
       this.#content = this.#read();
       logger.info('reloaded certificate files', { files });
     } catch (error) {
-      logger.warn('failed to reload certificate files; keeping the previous ones', { files, reason: messageOf(error) });
+      logger.warn('failed to reload certificate files; keeping the previous ones', {
+        files,
+        reason: errorMessageOf(error),
+      });
     }
     return this.#content;
   }

@@ -8,7 +8,7 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { type Logger, OperatingError, messageOf, writeFileAtomically } from '@flotilla/base';
+import { type Logger, OperatingError, errorMessageOf, writeFileAtomically } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { syncDirectoryNow } from '@flotilla/base/sync-directory';
 import type { PairFiles, SelfSigned } from './options.ts';
@@ -42,7 +42,7 @@ export async function ensureSelfSigned({ pair, selfSigned }: SelfSignedPair, log
   try {
     save(pair, { certificate, key }, selfSigned.dataDir);
   } catch (error) {
-    const text = `${pair.cert} can't be created: ${messageOf(error)}. Use another --data-dir, or provide certificates`;
+    const text = `${pair.cert} can't be created: ${errorMessageOf(error)}. Use another --data-dir, or provide certificates`;
     throw new OperatingError('TLS_FILES', text, { cause: error });
   }
   logger.info('created cert file', { path: pair.cert });
@@ -57,7 +57,7 @@ function checkPair({ cert, key }: PairFiles, logger: Logger): void {
       throw new Error('the key does not match the certificate');
     }
   } catch (error) {
-    const text = `${cert}, ${key}: ${messageOf(error)}. Remove both and restart to generate new ones`;
+    const text = `${cert}, ${key}: ${errorMessageOf(error)}. Remove both and restart to generate new ones`;
     throw new OperatingError('TLS_FILES', text, { cause: error });
   }
   if (Date.parse(certificate.validTo) > Date.now()) return;

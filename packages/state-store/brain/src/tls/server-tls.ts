@@ -5,7 +5,7 @@
 import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { type TLSSocket, createServer } from 'node:tls';
-import { type Logger, type Warn, codeOf, limitedWarnings, messageOf, systemClock } from '@flotilla/base';
+import { type Logger, type Warn, errorCodeOf, limitedWarnings, errorMessageOf, systemClock } from '@flotilla/base';
 import { addressProblem, nameProblem } from './certificate-check.ts';
 import { type CredentialSource, openCredentials } from './credentials.ts';
 import type { TlsSettings } from './options.ts';
@@ -69,9 +69,9 @@ export function createAcceptor(tls: ServerTls, { protocols, onSecure }: Acceptor
     });
   });
   server.on('tlsClientError', (error, secured) => {
-    const fields = { peer: peerOf(secured), reason: messageOf(error) };
+    const fields = { peer: peerOf(secured), reason: errorMessageOf(error) };
     // Clients that hang up or stay silent often only check whether the port is open.
-    const isSilent = ['ECONNRESET', 'ERR_TLS_HANDSHAKE_TIMEOUT'].includes(codeOf(error) ?? '');
+    const isSilent = ['ECONNRESET', 'ERR_TLS_HANDSHAKE_TIMEOUT'].includes(errorCodeOf(error) ?? '');
     if (isSilent) logger.debug('a TLS handshake was not completed', fields);
     else warn('a TLS handshake failed', fields);
     // Node only reports a handshake that has timed out, and leaves its socket open (CVE-2026-73500).
@@ -90,7 +90,8 @@ async function problemOf({ settings, revoked }: ServerTls, secured: TLSSocket): 
   const { allowed, checksAddress = false } = settings;
   const certificate: X509Certificate | undefined = secured.getPeerX509Certificate();
   if (!certificate) return 'the client presented no certificate';
-  if (!secured.authorized) return `the client's certificate is not trusted: ${messageOf(secured.authorizationError)}`;
+  if (!secured.authorized)
+    return `the client's certificate is not trusted: ${errorMessageOf(secured.authorizationError)}`;
   const problem = revoked?.problem(certificate) ?? nameProblem(certificate, allowed);
   if (problem !== undefined || !checksAddress) return problem;
   return await addressProblem(certificate, secured.remoteAddress ?? '');

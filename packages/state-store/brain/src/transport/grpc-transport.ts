@@ -1,7 +1,7 @@
 /** The transport over gRPC: a link to each other member. The receiving side is mounted by whoever owns the peer port. */
 import { type Clock, type Logger, type Randomness, createTaskGroup } from '@flotilla/base';
 import type { Message, NodeId } from '@flotilla/raft';
-import { addressOf } from '../cluster/urls.ts';
+import { urlToAddress } from '../cluster/urls.ts';
 import type { CallerTls } from '../tls/caller-tls.ts';
 import { createFrameEncoder } from './frame.ts';
 import { type Disconnection, type PeerAddress, PeerLink } from './peer-link.ts';
@@ -94,7 +94,7 @@ interface OpenLink {
 
 /** The first of its URLs. */
 function addressOfPeer({ id, peerUrls }: Peer): PeerAddress {
-  return { id, ...addressOf(peerUrls[0] ?? '') };
+  return { id, ...urlToAddress(peerUrls[0] ?? '') };
 }
 
 function byReceiver(messages: readonly Message[]): Map<NodeId, Message[]> {

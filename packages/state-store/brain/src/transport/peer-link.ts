@@ -8,9 +8,9 @@ import {
   type Clock,
   type Logger,
   type Randomness,
-  codeOf,
+  errorCodeOf,
   createBackoff,
-  messageOf,
+  errorMessageOf,
   sleep,
 } from '@flotilla/base';
 import type { NodeId } from '@flotilla/raft';
@@ -192,12 +192,12 @@ export class PeerLink {
 
   /** A member that stays away is mentioned once for each reason. */
   #logOnce(message: string, error: unknown): void {
-    const reason = `${message}: ${error === undefined ? '' : messageOf(error)}`;
+    const reason = `${message}: ${error === undefined ? '' : errorMessageOf(error)}`;
     if (reason === this.#logged) return;
     this.#logged = reason;
     const { peer, logger } = this.#options;
     const fields = { peer: peer.id.toString(16), address: `${peer.host}:${peer.port}` };
-    logger.warn(message, error === undefined ? fields : { ...fields, reason: messageOf(error) });
+    logger.warn(message, error === undefined ? fields : { ...fields, reason: errorMessageOf(error) });
   }
 
   #metadata(): Readonly<Record<string, string>> {
@@ -221,7 +221,7 @@ function probePort(address: { readonly host: string; readonly port: number }, si
     };
     const abort = (): void => finish('silent');
     socket.once('connect', () => finish('open'));
-    socket.once('error', (error) => finish(codeOf(error) === 'ECONNREFUSED' ? 'refused' : 'silent'));
+    socket.once('error', (error) => finish(errorCodeOf(error) === 'ECONNREFUSED' ? 'refused' : 'silent'));
     socket.setTimeout(1000, () => finish('silent'));
     signal.addEventListener('abort', abort, { once: true });
     if (signal.aborted) abort();

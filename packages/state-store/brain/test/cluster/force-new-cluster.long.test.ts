@@ -10,7 +10,7 @@ import {
   type MemberPlan,
   type MemberProcess,
   type TestClient,
-  clientOf,
+  createTestClient,
   planCluster,
   spawnMember,
   startMember,
@@ -34,7 +34,7 @@ async function started(t: Test, ...plans: readonly MemberPlan[]): Promise<readon
   const members = plans.map((plan) => {
     const process = spawnMember(plan);
     const target = `127.0.0.1:${plan.clientPort}`;
-    const client = clientOf(
+    const client = createTestClient(
       openChannel({ target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 100, keepaliveMs: 3_600_000 }),
     );
     t.teardown(async () => {
@@ -256,7 +256,7 @@ t.test('a start that is cut short anywhere is made good by the next one', async 
     );
     // Without the flag it is of the old cluster, or of the new one, and takes part in that as ever.
     const plain = await startMember(survivorPlan);
-    const client = clientOf(
+    const client = createTestClient(
       openChannel({ target: `127.0.0.1:${survivorPlan.clientPort}`, maxReceiveBytes: largestMessageBytes }),
     );
     const { memberCount } = plain.status();

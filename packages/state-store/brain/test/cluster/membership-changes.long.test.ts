@@ -1,10 +1,10 @@
 /** The members of a cluster change: as real processes. membership-process.long.test.ts does it for longer, and kills them. */
 import t from 'tap';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { fromUnsignedId } from '@flotilla/wire';
 import { startMember, stopProcess, until } from '../support/cluster.ts';
 import { addMember, planNewcomer, whenHealthy } from '../support/growing.ts';
-import { key, missingOf, openLive, startWriting } from '../support/live-cluster.ts';
+import { key, findMissingKeys, openLive, startWriting } from '../support/live-cluster.ts';
 
 // Each test has a cluster of its own, and mostly waits for it.
 t.jobs = 3;
@@ -42,7 +42,7 @@ t.test('a leader that removes itself hands over', async (t) => {
   const before = writing.acknowledged.length;
   await until(() => writing.acknowledged.length > before + 100);
   await writing.stop();
-  t.strictSame(await missingOf(live, writing.acknowledged), []);
+  t.strictSame(await findMissingKeys(live, writing.acknowledged), []);
 });
 
 t.test('a member that was away while all others changed is told by those that it does not know', async (t) => {
@@ -103,7 +103,7 @@ t.test('who can not join is told why', async (t) => {
     try {
       await startMember({ ...newcomer, options: { ...newcomer.options, 'initial-cluster': initialCluster } });
     } catch (error) {
-      return `${codeOf(error)} ${error instanceof Error ? error.message : ''}`;
+      return `${errorCodeOf(error)} ${error instanceof Error ? error.message : ''}`;
     }
     return 'joined';
   };

@@ -4,7 +4,7 @@ import t from 'tap';
 import { fromUnsignedId } from '@flotilla/wire';
 import { ignoreTransient, stopProcess, until } from '../support/cluster.ts';
 import { addMember, planNewcomer } from '../support/growing.ts';
-import { missingOf, openLive, startWriting } from '../support/live-cluster.ts';
+import { findMissingKeys, openLive, startWriting } from '../support/live-cluster.ts';
 
 t.test(
   'three members grow to five and shrink to one under load, and nothing acknowledged is lost',
@@ -27,13 +27,13 @@ t.test(
     await until(() => writing.acknowledged.length > shrunk + 100);
     await writing.stop();
     t.ok(shrunk > grown);
-    t.strictSame(await missingOf(live, writing.acknowledged), []);
+    t.strictSame(await findMissingKeys(live, writing.acknowledged), []);
 
     const [last] = live.members.values();
     if (!last) throw new Error('nobody is left');
     await stopProcess(last.process);
     live.start(last.plan);
-    t.strictSame(await missingOf(live, writing.acknowledged), [], 'nor after a restart of the one that is left');
+    t.strictSame(await findMissingKeys(live, writing.acknowledged), [], 'nor after a restart of the one that is left');
   },
 );
 
@@ -64,5 +64,5 @@ t.test('kill -9 of everybody between the steps of a change is recovered from', a
   // The removal may or may not have been decided before they died.
   const names = await live.names();
   t.ok(['m1 m2 m3 n1', 'm2 m3 n1'].includes(names), names);
-  t.strictSame(await missingOf(live, writing.acknowledged), []);
+  t.strictSame(await findMissingKeys(live, writing.acknowledged), []);
 });

@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { ForwardedProposals } from '@flotilla/brain';
-import { encodeEntry, sourceOf } from '@flotilla/store';
+import { encodeEntry, buildEntrySource } from '@flotilla/store';
 
-const sources = [1n, 2n].flatMap((memberId) => [7, 8].map((run) => sourceOf({ memberId, run })));
+const sources = [1n, 2n].flatMap((memberId) => [7, 8].map((run) => buildEntrySource({ memberId, run })));
 
 function data(requestId: number, source = sources[0] as Uint8Array): readonly Uint8Array[] {
   return [0, 1].map((i) => encodeEntry({ type: 'put', source, requestId: requestId + i, body: Buffer.from('b') }));

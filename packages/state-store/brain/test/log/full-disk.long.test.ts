@@ -5,7 +5,7 @@ import { type OpenDatabase, openDiskDatabase, spent } from '@flotilla/store';
 import { toId } from '@flotilla/wire';
 import t from 'tap';
 import { connect, ignoreTransient, planCluster, startMember, until } from '../support/cluster.ts';
-import { contentOf, entriesOf, openLog } from '../support/log-harness.ts';
+import { comparableLogContent, buildEntries, openLog } from '../support/log-harness.ts';
 import { type MemoryFiles, createMemoryFiles } from '../support/memory-files.ts';
 
 interface Filling {
@@ -54,7 +54,7 @@ for (const code of ['ENOSPC', 'EDQUOT']) {
     for (let round = 0; round < 6; round++) {
       await log.append({
         hardState: { term: 2 * round + 1, vote: 1n, commit: 0 },
-        entries: entriesOf(2 * round + 1, next, next + 3),
+        entries: buildEntries(2 * round + 1, next, next + 3),
       });
       next += 3;
       disk.error = errorOf(code);
@@ -63,7 +63,7 @@ for (const code of ['ENOSPC', 'EDQUOT']) {
       const appended = log
         .append({
           hardState: { term: 2 * round + 2, vote: 2n, commit: 0 },
-          entries: entriesOf(2 * round + 2, next, next + 2, 200),
+          entries: buildEntries(2 * round + 2, next, next + 2, 200),
         })
         .then(() => (isDone = true));
       next += 2;
@@ -82,7 +82,7 @@ for (const code of ['ENOSPC', 'EDQUOT']) {
     t.equal(durable.recovered.entries.length, next - 1);
     await log.close();
     const again = await openLog(memory);
-    t.strictSame(contentOf(again), contentOf(durable));
+    t.strictSame(comparableLogContent(again), comparableLogContent(durable));
     await Promise.all([again.log.close(), durable.log.close()]);
   });
 }
@@ -92,10 +92,10 @@ t.test('a log whose sync fails, or whose disk is broken, does not try again', as
     const disk: Filling = { error: undefined, rejections: 0 };
     const { log } = await openLog(filling(createMemoryFiles(), disk, (path) => path.endsWith('.log')));
     disk.error = errorOf(code);
-    await t.rejects(log.append({ entries: entriesOf(1, 1, 2) }), { code: 'LOG_WRITE_FAILED' });
+    await t.rejects(log.append({ entries: buildEntries(1, 1, 2) }), { code: 'LOG_WRITE_FAILED' });
     disk.error = undefined;
     await t.rejects(
-      log.append({ entries: entriesOf(1, 1, 2) }),
+      log.append({ entries: buildEntries(1, 1, 2) }),
       { code: 'LOG_WRITE_FAILED' },
       'it has failed for good',
     );
@@ -108,7 +108,7 @@ t.test('a log that is given up while it waits fails', async (t) => {
   const disk: Filling = { error: undefined, rejections: 0 };
   const { log } = await openLog(filling(createMemoryFiles(), disk, (path) => path.endsWith('.log')));
   disk.error = errorOf('ENOSPC');
-  const appended = log.append({ entries: entriesOf(1, 1, 2) });
+  const appended = log.append({ entries: buildEntries(1, 1, 2) });
   await until(() => disk.rejections > 1);
   log.giveUpWaiting();
   await t.rejects(appended, { code: 'LOG_WRITE_FAILED' });

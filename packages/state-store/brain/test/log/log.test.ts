@@ -1,10 +1,18 @@
 import fc from 'fast-check';
 import t from 'tap';
 import type { HardState } from '@flotilla/raft';
-import { contentOf, entriesOf, flip, identity, openLog, range, recordsEnd } from '../support/log-harness.ts';
+import {
+  comparableLogContent,
+  buildEntries,
+  flip,
+  identity,
+  openLog,
+  range,
+  recordsEnd,
+} from '../support/log-harness.ts';
 import { createMemoryFiles } from '../support/memory-files.ts';
 import { openDataDirectory } from '@flotilla/brain';
-import { codeOf, createManualClock, silentLogger, systemClock } from '@flotilla/base';
+import { errorCodeOf, createManualClock, silentLogger, systemClock } from '@flotilla/base';
 
 const firstSegment = '/data/log/0000000000000001.log';
 const hardState = (term: number, vote = 0n): HardState => ({ term, vote, commit: 0 });
@@ -12,9 +20,9 @@ const hardState = (term: number, vote = 0n): HardState => ({ term, vote, commit:
 t.test('a log holds after a restart what was appended before', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
-  await log.append({ hardState: hardState(1, 0xa1n), entries: entriesOf(1, 1, 4) });
-  await log.append({ entries: [...entriesOf(1, 4, 6), ...entriesOf(2, 6, 8)] });
-  await log.append({ hardState: hardState(3), entries: entriesOf(3, 7, 9) });
+  await log.append({ hardState: hardState(1, 0xa1n), entries: buildEntries(1, 1, 4) });
+  await log.append({ entries: [...buildEntries(1, 4, 6), ...buildEntries(2, 6, 8)] });
+  await log.append({ hardState: hardState(3), entries: buildEntries(3, 7, 9) });
   await log.close();
   const again = await openLog(files);
   t.strictSame(again.recovered.hardState, hardState(3));
@@ -39,7 +47,7 @@ t.test('everything that was appended survives the loss of all bytes that no sync
   for (let index = 1; index < 40; index++) {
     await log.append({
       ...(index % 7 === 0 ? { hardState: hardState(index) } : {}),
-      entries: entriesOf(index, index, index + 1),
+      entries: buildEntries(index, index, index + 1),
     });
     const crashed = await openLog(createMemoryFiles(files.durableImage()));
     t.equal(crashed.recovered.entries.at(-1)?.index, index);
@@ -53,11 +61,11 @@ t.test('everything that was appended survives the loss of all bytes that no sync
 t.test('a log that is cut at any byte of its last write opens with what was synced before', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files, { segmentBytes: 2000 });
-  await log.append({ hardState: hardState(1), entries: entriesOf(1, 1, 5) });
+  await log.append({ hardState: hardState(1), entries: buildEntries(1, 1, 5) });
   // The witness's mark follows once the log rests; here it is still at 0, which must make no difference.
   const synced = files.image();
   const before = recordsEnd(synced.get(firstSegment));
-  await log.append({ hardState: hardState(1), entries: [...entriesOf(1, 5, 8), ...entriesOf(2, 8, 9)] });
+  await log.append({ hardState: hardState(1), entries: [...buildEntries(1, 5, 8), ...buildEntries(2, 8, 9)] });
   const whole = files.image().get(firstSegment) ?? new Uint8Array();
   const end = recordsEnd(whole);
   for (let size = before; size <= end; size++) {
@@ -67,7 +75,7 @@ t.test('a log that is cut at any byte of its last write opens with what was sync
       const last = opened.recovered.entries.at(-1)?.index ?? 0;
       if (last < 4 || last > 8) t.fail(`cut at ${size}: ends with ${last}`);
       if (size === end) t.equal(last, 8);
-      await opened.log.append({ entries: entriesOf(9, last + 1, last + 3) });
+      await opened.log.append({ entries: buildEntries(9, last + 1, last + 3) });
       await opened.log.close();
     }
   }
@@ -79,7 +87,7 @@ t.test('no zeros are written ahead of large batches', async (t) => {
   const { log } = await openLog(files);
   const lengths = async (padding: number): Promise<{ readonly file: number; readonly records: number }> => {
     const next = log.synced.index + 1;
-    await log.append({ entries: entriesOf(1, next, next + 1, padding) });
+    await log.append({ entries: buildEntries(1, next, next + 1, padding) });
     const bytes = files.image().get(firstSegment) ?? new Uint8Array();
     return { file: bytes.length, records: recordsEnd(bytes) };
   };
@@ -96,12 +104,12 @@ t.test('no zeros are written ahead of large batches', async (t) => {
 });
 
 t.test('however a write is torn, the commit index names no entry that the write was to replace', async (t) => {
-  const suffix = { hardState: { term: 2, vote: 0n, commit: 8 }, entries: entriesOf(2, 5, 10) };
+  const suffix = { hardState: { term: 2, vote: 0n, commit: 8 }, entries: buildEntries(2, 5, 10) };
   const snapshot = { hardState: { term: 2, vote: 0n, commit: 20 }, installing: { index: 20, term: 2 } };
   for (const batch of [suffix, snapshot]) {
     const files = createMemoryFiles();
     const { log } = await openLog(files, { segmentBytes: 2000 });
-    await log.append({ hardState: { term: 1, vote: 0n, commit: 4 }, entries: entriesOf(1, 1, 11) });
+    await log.append({ hardState: { term: 1, vote: 0n, commit: 4 }, entries: buildEntries(1, 1, 11) });
     await log.append({ hardState: { term: 2, vote: 0n, commit: 4 } });
     const before = files.image().get(firstSegment) ?? new Uint8Array();
     await log.append(batch);
@@ -122,7 +130,7 @@ t.test('however a write is torn, the commit index names no entry that the write 
 t.test('what was not written yet is not reported, what was torn is', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
-  await log.append({ hardState: hardState(1), entries: entriesOf(1, 1, 5) });
+  await log.append({ hardState: hardState(1), entries: buildEntries(1, 1, 5) });
   const image = files.image();
   const bytes = image.get(firstSegment) ?? new Uint8Array();
   t.ok(bytes.length > recordsEnd(bytes) + 1000, 'zeros are written ahead');
@@ -135,7 +143,7 @@ t.test('what was not written yet is not reported, what was torn is', async (t) =
     const cut = await openLog(torn);
     t.strictSame(cut.warnings, ['truncated the unsynced tail of the log']);
     t.equal(cut.recovered.entries.at(-1)?.index, 4);
-    await cut.log.append({ entries: entriesOf(1, 5, 7) });
+    await cut.log.append({ entries: buildEntries(1, 5, 7) });
     await cut.log.close();
     const again = await openLog(torn);
     t.strictSame([again.warnings, again.recovered.entries.at(-1)?.index], [[], 6]);
@@ -149,8 +157,8 @@ t.test(
   async (t) => {
     const files = createMemoryFiles();
     const { log } = await openLog(files, { segmentBytes: 2000 });
-    await log.append({ hardState: hardState(1), entries: entriesOf(1, 1, 5) });
-    await log.append({ entries: entriesOf(1, 5, 9) });
+    await log.append({ hardState: hardState(1), entries: buildEntries(1, 1, 5) });
+    await log.append({ entries: buildEntries(1, 5, 9) });
     await log.close();
     const image = files.image();
     const whole = image.get(firstSegment) ?? new Uint8Array();
@@ -180,7 +188,7 @@ t.test('the loss of synced batches shows at once, before the mark of the witness
   const { log } = await openLog(files);
   const ends: number[] = [];
   for (let i = 1; i < 6; i++) {
-    await log.append({ hardState: hardState(1), entries: entriesOf(1, i, i + 1) });
+    await log.append({ hardState: hardState(1), entries: buildEntries(1, i, i + 1) });
     ends.push(recordsEnd(files.image().get(firstSegment)));
   }
   const image = files.image();
@@ -207,7 +215,7 @@ t.test('the mark of the witness follows a log that rests at once, and one that n
   let index = 0;
   const append = async (): Promise<void> => {
     index++;
-    await log.append({ hardState: hardState(0), entries: entriesOf(0, index, index + 1) });
+    await log.append({ hardState: hardState(0), entries: buildEntries(0, index, index + 1) });
   };
   let before = '';
   /** Whether the witness was written since this was last asked. */
@@ -238,9 +246,9 @@ t.test('the mark of the witness follows a log that rests at once, and one that n
 t.test('damage before a whole batch is refused, although no mark speaks of it', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
-  for (let i = 1; i < 3; i++) await log.append({ hardState: hardState(0), entries: entriesOf(0, i, i + 1) });
+  for (let i = 1; i < 3; i++) await log.append({ hardState: hardState(0), entries: buildEntries(0, i, i + 1) });
   const end = recordsEnd(files.image().get(firstSegment));
-  await log.append({ hardState: hardState(0), entries: entriesOf(0, 3, 4) });
+  await log.append({ hardState: hardState(0), entries: buildEntries(0, 3, 4) });
   const image = files.image();
   const bytes = Uint8Array.from(image.get(firstSegment) ?? []).fill(0, 4096, 12_288);
   for (const bit of range(12_288 * 8, end * 8, 23)) {
@@ -254,12 +262,12 @@ t.test('a flipped bit in anything that was synced is refused, or changes nothing
   const files = createMemoryFiles();
   const { log } = await openLog(files, { segmentBytes: 300 });
   for (let i = 0; i < 8; i++)
-    await log.append({ hardState: hardState(i + 1), entries: entriesOf(i + 1, i * 2 + 1, i * 2 + 3) });
+    await log.append({ hardState: hardState(i + 1), entries: buildEntries(i + 1, i * 2 + 1, i * 2 + 3) });
   await log.close();
   const image = files.image();
   const names = [...image.keys()].filter((path) => path.endsWith('.log')).sort();
   t.ok(names.length > 2);
-  const whole = contentOf(await openLog(createMemoryFiles(image)));
+  const whole = comparableLogContent(await openLog(createMemoryFiles(image)));
   for (const path of names) {
     const bytes = image.get(path) ?? new Uint8Array();
     const end = recordsEnd(bytes);
@@ -278,9 +286,9 @@ t.test('a flipped bit in anything that was synced is refused, or changes nothing
       ...range(640, 98_304, 7919),
       ...range(end * 8, bytes.length * 8, 97),
     ]) {
-      const opened = await openLog(createMemoryFiles(new Map(image).set(path, flip(bytes, bit)))).catch(codeOf);
+      const opened = await openLog(createMemoryFiles(new Map(image).set(path, flip(bytes, bit)))).catch(errorCodeOf);
       if (typeof opened === 'object') {
-        t.strictSame(contentOf(opened), whole, `bit ${bit} of ${path}`);
+        t.strictSame(comparableLogContent(opened), whole, `bit ${bit} of ${path}`);
         await opened.log.close();
       } else t.equal(opened, 'DATA_CORRUPT');
     }
@@ -290,7 +298,7 @@ t.test('a flipped bit in anything that was synced is refused, or changes nothing
 t.test('a segment whose marks are both damaged is refused', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
-  for (let i = 1; i < 4; i++) await log.append({ hardState: hardState(1), entries: entriesOf(1, i, i + 1) });
+  for (let i = 1; i < 4; i++) await log.append({ hardState: hardState(1), entries: buildEntries(1, i, i + 1) });
   await log.close();
   const image = files.image();
   const bytes = image.get(firstSegment) ?? new Uint8Array();
@@ -317,16 +325,16 @@ t.test('what a killed process had written without a sync is durable once the log
     },
   });
   const { log } = await openLog(files);
-  await log.append({ hardState: hardState(1), entries: entriesOf(1, 1, 3) });
+  await log.append({ hardState: hardState(1), entries: buildEntries(1, 1, 3) });
   hang = true;
-  void log.append({ hardState: hardState(2, 0xa2n), entries: entriesOf(2, 3, 5) });
+  void log.append({ hardState: hardState(2, 0xa2n), entries: buildEntries(2, 3, 5) });
   await underWay;
   hang = false;
   const again = await openLog(files);
   t.equal(again.recovered.entries.at(-1)?.index, 4);
   t.strictSame(files.durableImage(), files.image());
   const lost = await openLog(createMemoryFiles(files.durableImage()));
-  t.strictSame(contentOf(lost), contentOf(again));
+  t.strictSame(comparableLogContent(lost), comparableLogContent(again));
   await lost.log.close();
   await again.log.close();
 });
@@ -334,7 +342,7 @@ t.test('what a killed process had written without a sync is durable once the log
 t.test('a flipped bit in either slot of the witness changes neither term nor vote', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files, { segmentBytes: 2000 });
-  await log.append({ hardState: hardState(4, 0xa2n), entries: entriesOf(4, 1, 3) });
+  await log.append({ hardState: hardState(4, 0xa2n), entries: buildEntries(4, 1, 3) });
   await log.append({ hardState: hardState(5, 0xa3n) });
   await log.close();
   const image = files.image();
@@ -355,7 +363,7 @@ t.test('a flipped bit in either slot of the witness changes neither term nor vot
 t.test('a missing file is refused', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files, { segmentBytes: 200 });
-  for (let i = 1; i < 12; i++) await log.append({ hardState: hardState(i), entries: entriesOf(i, i, i + 1) });
+  for (let i = 1; i < 12; i++) await log.append({ hardState: hardState(i), entries: buildEntries(i, i, i + 1) });
   await log.close();
   const image = files.image();
   const paths = [...image.keys()];
@@ -395,7 +403,7 @@ t.test('a directory that was only begun is made anew', async (t) => {
 t.test('the log is read while the state is loaded, and stays as it was when the state is refused', async (t) => {
   const written = createMemoryFiles();
   const { log } = await openLog(written);
-  await log.append({ hardState: hardState(3, 0xa1n), entries: entriesOf(3, 1, 4) });
+  await log.append({ hardState: hardState(3, 0xa1n), entries: buildEntries(3, 1, 4) });
   await log.close();
   const image = written.image();
   const segment = image.get(firstSegment) ?? new Uint8Array();
@@ -447,11 +455,11 @@ t.test("another member's directory is refused with what to do", async (t) => {
 t.test('the front is removed by whole segments, and the log opens behind it', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files, { segmentBytes: 200 });
-  for (let i = 1; i < 30; i++) await log.append({ hardState: hardState(3, 0xa1n), entries: entriesOf(3, i, i + 1) });
+  for (let i = 1; i < 30; i++) await log.append({ hardState: hardState(3, 0xa1n), entries: buildEntries(3, i, i + 1) });
   const before = log.segmentCount;
   await log.truncateFront(20);
   t.ok(log.segmentCount < before);
-  await log.append({ entries: entriesOf(3, 30, 31) });
+  await log.append({ entries: buildEntries(3, 30, 31) });
   await log.close();
   const again = await openLog(files);
   t.ok(again.recovered.base.index <= 20 && again.recovered.base.index > 10);
@@ -464,7 +472,7 @@ t.test('the front is removed by whole segments, and the log opens behind it', as
 t.test('a snapshot restarts the log, wherever it is interrupted', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
-  await log.append({ hardState: hardState(2), entries: entriesOf(2, 1, 5) });
+  await log.append({ hardState: hardState(2), entries: buildEntries(2, 1, 5) });
   await log.append({ hardState: hardState(3), installing: { index: 90, term: 3 } });
   const announced = await openLog(createMemoryFiles(files.durableImage()));
   t.strictSame(announced.recovered.installing, { index: 90, term: 3 });
@@ -472,9 +480,9 @@ t.test('a snapshot restarts the log, wherever it is interrupted', async (t) => {
   await announced.log.close();
   await log.restart({ index: 90, term: 3 });
   t.strictSame(log.synced, { index: 90, term: 3 });
-  await log.append({ entries: entriesOf(3, 91, 93) });
+  await log.append({ entries: buildEntries(3, 91, 93) });
   const crashed = await openLog(createMemoryFiles(files.durableImage()));
-  t.strictSame(contentOf(crashed), {
+  t.strictSame(comparableLogContent(crashed), {
     hardState: hardState(3),
     base: { index: 90, term: 3 },
     entries: ['91:3:91@3', '92:3:92@3'],
@@ -515,7 +523,7 @@ t.test('random histories: the log equals a list, through restarts and crashes in
         if (op.kind === 'append') {
           if (op.raise) state = hardState(state.term + 1);
           const first = Math.max(compacted + 1, last() + 1 - op.back);
-          const entries = entriesOf(state.term, first, first + op.count);
+          const entries = buildEntries(state.term, first, first + op.count);
           if (entries.length > 0) model = model.filter(({ index }) => index < first).concat(entries);
           await log.append({ hardState: state, entries });
         } else if (op.kind === 'truncate') {
@@ -535,7 +543,7 @@ t.test('random histories: the log equals a list, through restarts and crashes in
               .sort()
               .at(-1) ?? '';
           const from = recordsEnd(durable.get(name));
-          const pending = entriesOf(state.term, last() + 1, last() + 4);
+          const pending = buildEntries(state.term, last() + 1, last() + 4);
           await log.append({ entries: pending });
           const written = files.image().get(name) ?? new Uint8Array();
           const to = recordsEnd(written);

@@ -11,7 +11,7 @@ import {
   openDataDirectory,
 } from '@flotilla/brain';
 import { silentLogger, systemClock } from '@flotilla/base';
-import { entriesOf, identity } from '../support/log-harness.ts';
+import { buildEntries, identity } from '../support/log-harness.ts';
 
 function directoryOf(t: Test): string {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'flotilla-files-'));
@@ -155,13 +155,13 @@ t.test('a thread that ends by itself fails the log, with a message that says so'
   });
   let next = 1;
   const append = async (): Promise<void> => {
-    for (; ; next++) await log.append({ entries: entriesOf(1, next, next + 1) });
+    for (; ; next++) await log.append({ entries: buildEntries(1, next, next + 1) });
   };
   await t.rejects(append(), {
     code: 'LOG_WRITE_FAILED',
     message: /writing the log in .* failed: the file I\/O thread exited: exit code 3/,
   });
-  await t.rejects(log.append({ entries: entriesOf(1, next, next + 1) }), { code: 'LOG_WRITE_FAILED' });
+  await t.rejects(log.append({ entries: buildEntries(1, next, next + 1) }), { code: 'LOG_WRITE_FAILED' });
   await log.close();
 });
 

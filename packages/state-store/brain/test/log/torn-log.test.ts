@@ -4,7 +4,7 @@
  */
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
-import { entriesOf, openLog } from '../support/log-harness.ts';
+import { buildEntries, openLog } from '../support/log-harness.ts';
 import { type Change, type Image, createMemoryFiles } from '../support/memory-files.ts';
 
 interface Crash {
@@ -62,7 +62,7 @@ async function crashesOf(seed: number): Promise<readonly Crash[]> {
     next = { term, last: first + count - 1, lastTerm: term };
     await log.append({
       hardState: { term, vote: 0n, commit: 0 },
-      entries: entriesOf(term, first, first + count, Math.floor(random.next() * 90)),
+      entries: buildEntries(term, first, first + count, Math.floor(random.next() * 90)),
     });
     done = next;
     if (term % 8 === 0) await log.truncateFront(done.last - 2);
@@ -97,7 +97,7 @@ t.test('whatever part of a write reaches the disk, all that had returned before 
       }
       await log.append({
         hardState: { term: 99, vote: 0n, commit: 0 },
-        entries: entriesOf(99, last.index + 1, last.index + 3),
+        entries: buildEntries(99, last.index + 1, last.index + 3),
       });
       await log.close();
       checked++;
@@ -113,7 +113,7 @@ t.test('power that is lost while a restart of the log is recovered leaves a log'
     onChange: () => (killed ? new Promise<void>(() => undefined) : undefined),
   });
   const { log } = await openLog(files);
-  await log.append({ hardState: { term: 1, vote: 0n, commit: 0 }, entries: entriesOf(1, 1, 5) });
+  await log.append({ hardState: { term: 1, vote: 0n, commit: 0 }, entries: buildEntries(1, 1, 5) });
   killed = true;
   const before = files.image().size;
   void log.restart({ index: 9, term: 1 });

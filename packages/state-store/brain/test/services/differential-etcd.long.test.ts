@@ -4,13 +4,19 @@ import { seed, sized } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { clampInteger, etcdserverpb, fromId, isRpcError, toId } from '@flotilla/wire';
-import { answerOf, comparable, expectedOf, withOneAnswer, withoutIds } from '@flotilla/store/test/support/differential';
+import {
+  askEndpoint,
+  comparable,
+  expectedAnswers,
+  withOneAnswer,
+  withoutIds,
+} from '@flotilla/store/test/support/differential';
 import { hasEtcd, startEtcd } from '@flotilla/store/test/support/etcd';
 import { faultyOperation } from '@flotilla/store/test/support/faulty-operations';
 import { type OperationAt, operation } from '@flotilla/store/test/support/operations';
 import { plain } from '@flotilla/wire/test/support/plain';
 import { type TestClient, connect, planCluster, startAll } from '../support/cluster.ts';
-import { lineOf, openWatch } from '../support/watch-client.ts';
+import { formatWatchResponse, openWatch } from '../support/watch-client.ts';
 
 const b = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 const everything = { key: b('\0'), range_end: b('\0') };
@@ -55,13 +61,13 @@ t.test('random requests with several faults', { skip }, async (t) => {
 
 async function compareRandom(t: Test, drawn: fc.Arbitrary<OperationAt>, count: number): Promise<void> {
   await withBoth(t, async ({ ours, theirs, level }) => {
-    const expected = expectedOf(level);
+    const expected = expectedAnswers(level);
     let differing: unknown;
     let revision = 1;
     for (const operationAt of fc.sample(drawn, { seed, numRuns: count })) {
       const asked = withOneAnswer(operationAt(revision), level);
       const [our, their] = await Promise.all(
-        [ours, theirs].map(async ({ kv, lease }) => comparable(asked, await answerOf({ ...kv, ...lease }, asked))),
+        [ours, theirs].map(async ({ kv, lease }) => comparable(asked, await askEndpoint({ ...kv, ...lease }, asked))),
       );
       const header = (our as { header?: { revision?: string } }).header;
       revision = Number(header?.revision ?? revision);
@@ -228,7 +234,8 @@ async function watchWalk(client: TestClient): Promise<readonly string[]> {
   const { kv } = client;
   const lines: string[] = [];
   const watch = openWatch(client);
-  const see = async (count: number): Promise<void> => void lines.push(...(await watch.next(count)).map(lineOf));
+  const see = async (count: number): Promise<void> =>
+    void lines.push(...(await watch.next(count)).map(formatWatchResponse));
   const ask = async (request: etcdserverpb.WatchCreateRequest.$Properties): Promise<void> => {
     watch.create(request);
     await see(1);
@@ -267,7 +274,7 @@ async function watchWalk(client: TestClient): Promise<readonly string[]> {
   await see(1);
   await ask({ key: b('end'), watch_id: 70 });
   await kv.Put({ key: b('end') });
-  lines.push(...(await watch.next(2)).map(lineOf).toSorted((one, other) => (one < other ? -1 : 1)));
+  lines.push(...(await watch.next(2)).map(formatWatchResponse).toSorted((one, other) => (one < other ? -1 : 1)));
   watch.close();
   return lines;
 }

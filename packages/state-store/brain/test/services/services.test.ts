@@ -264,7 +264,10 @@ t.test('counters that many clients increment through all members lose nothing an
         if (!txn.succeeded) continue;
         done++;
         const after = await client.kv.Range({ key: key('n') });
-        t.ok(Number(decodeUtf8(after.kvs[0]?.value)) > now, 'a read after an acknowledged write sees it or a later one');
+        t.ok(
+          Number(decodeUtf8(after.kvs[0]?.value)) > now,
+          'a read after an acknowledged write sees it or a later one',
+        );
       }
     };
     await Promise.all([...clients, ...clients].map(work));

@@ -1,5 +1,5 @@
 /** A member as a process of its own, for tests; the real command is the cli's. */
-import { createLogger, messageOf } from '@flotilla/base';
+import { createLogger, errorMessageOf } from '@flotilla/base';
 import { type Brain, startBrain } from '@flotilla/brain';
 import { mirroredFiles } from './mirrored-files.ts';
 import { parseBrainSettings } from './parse-settings.ts';
@@ -23,6 +23,6 @@ process.once('disconnect', () => process.exit(1));
 process.channel?.unref();
 
 main().catch((error: unknown) => {
-  process.stderr.write(`${messageOf(error)}\n`);
+  process.stderr.write(`${errorMessageOf(error)}\n`);
   process.exitCode = 1;
 });

@@ -6,7 +6,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { markHandled, messageOf } from '@flotilla/base';
+import { markHandled, errorMessageOf } from '@flotilla/base';
 import { type Brain, type BrainOptionValues, type BrainOptions, brainSettings, startBrain } from '@flotilla/brain';
 import {
   type Channel,
@@ -105,10 +105,10 @@ export interface TestClient {
 
 export function connect(target: string): TestClient {
   // No pings: a member that a test stops for a while must not lose its clients.
-  return clientOf(openChannel({ target, maxReceiveBytes: largestMessageBytes, keepaliveMs: 3_600_000 }));
+  return createTestClient(openChannel({ target, maxReceiveBytes: largestMessageBytes, keepaliveMs: 3_600_000 }));
 }
 
-export function clientOf(channel: Channel): TestClient {
+export function createTestClient(channel: Channel): TestClient {
   return {
     channel,
     kv: connectService(channel, kvService),
@@ -183,6 +183,6 @@ export async function stopProcess(
 export function ignoreTransient(alsoExpected?: RegExp): (error: unknown) => void {
   return (error) => {
     if (isRpcError(error, StatusCode.UNAVAILABLE) || isRpcError(error, StatusCode.DEADLINE_EXCEEDED)) return;
-    if (!alsoExpected?.test(messageOf(error))) throw error;
+    if (!alsoExpected?.test(errorMessageOf(error))) throw error;
   };
 }

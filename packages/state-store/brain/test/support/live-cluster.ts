@@ -10,7 +10,7 @@ import {
   type MemberProcess,
   type TestClient,
   ignoreTransient,
-  clientOf,
+  createTestClient,
   planCluster,
   spawnMember,
   stopProcess,
@@ -42,7 +42,7 @@ export class LiveCluster {
     // Members go away again and again: a client must not wait long before it tries one again.
     const target = `127.0.0.1:${member.clientPort}`;
     const client = (): TestClient =>
-      clientOf(openChannel({ target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 100 }));
+      createTestClient(openChannel({ target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 100 }));
     const started = running ?? { plan: member, process, client: client() };
     this.members.set(member.name, started);
     return started;
@@ -168,7 +168,7 @@ export function startWriting(t: Test, live: LiveCluster): { readonly acknowledge
   return { acknowledged, stop };
 }
 
-export async function missingOf(live: LiveCluster, acknowledged: readonly string[]): Promise<readonly string[]> {
+export async function findMissingKeys(live: LiveCluster, acknowledged: readonly string[]): Promise<readonly string[]> {
   const { client } = await live.any();
   const { kvs } = await client.kv.Range({ key: key('w'), range_end: key('x'), keys_only: true }, { timeoutMs: 60_000 });
   const found = new Set(kvs.map((kv) => Buffer.from(kv.key ?? []).toString()));

@@ -34,7 +34,7 @@ export async function openLog(
 }
 
 /** Entries [first, end) of `term`; their data says index and term. */
-export function entriesOf(term: number, first: number, end: number, padding = 0): Entry[] {
+export function buildEntries(term: number, first: number, end: number, padding = 0): Entry[] {
   return Array.from({ length: end - first }, (_, i) => ({
     term,
     index: first + i,
@@ -44,7 +44,7 @@ export function entriesOf(term: number, first: number, end: number, padding = 0)
 }
 
 /** Returns the content of a log, in a form that can be compared. */
-export function contentOf({ recovered }: Pick<LogHarness, 'recovered'>): unknown {
+export function comparableLogContent({ recovered }: Pick<LogHarness, 'recovered'>): unknown {
   return {
     hardState: recovered.hardState,
     base: recovered.base,

@@ -13,7 +13,7 @@ import type { PairFiles } from '@flotilla/wire/test/support/certificates';
 import type { ClusterPlan } from './cluster.ts';
 
 /** Remembers its lines. */
-export function loggerOf(lines: string[]): Logger {
+export function recordingLogger(lines: string[]): Logger {
   const log = (message: string, fields?: LogFields): void => {
     lines.push(`${message} ${JSON.stringify(fields ?? {})}`);
   };
@@ -54,7 +54,7 @@ export async function shake(target: string, options: ConnectionOptions): Promise
   return socket;
 }
 
-export async function serialOf(target: string, options: ConnectionOptions): Promise<string> {
+export async function readCertificateSerial(target: string, options: ConnectionOptions): Promise<string> {
   const socket = await shake(target, options);
   const { serialNumber = '' } = socket.getPeerX509Certificate() ?? {};
   socket.destroy();
@@ -101,7 +101,7 @@ export async function startMembers(
   const logs = plan.members.map((): string[] => []);
   const brains = await Promise.all(
     plan.members.map(({ options }, i) =>
-      startBrain({ settings: brainSettings({ ...options, ...optionsOf(i) }), logger: loggerOf(logs[i] ?? []) }),
+      startBrain({ settings: brainSettings({ ...options, ...optionsOf(i) }), logger: recordingLogger(logs[i] ?? []) }),
     ),
   );
   t.teardown(async () => {

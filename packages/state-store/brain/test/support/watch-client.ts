@@ -53,7 +53,7 @@ export function openWatch({ watch }: Pick<TestClient, 'watch'>, options: CallOpt
 }
 
 /** A response in one line: revision, id, what it says, events. */
-export function lineOf(response: WatchResponse): string {
+export function formatWatchResponse(response: WatchResponse): string {
   const compacted = clampInteger(response.compact_revision);
   const parts = [
     `${clampInteger(response.header?.revision)} #${clampInteger(response.watch_id)}`,

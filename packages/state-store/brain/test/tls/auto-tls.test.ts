@@ -12,11 +12,11 @@ import { certificateFiles } from '@flotilla/wire/test/support/certificate-files'
 import { type ClusterPlan, planCluster, startMember } from '../support/cluster.ts';
 import {
   get,
-  loggerOf,
+  recordingLogger,
   pem,
   put,
   serialIn,
-  serialOf,
+  readCertificateSerial,
   startMembers,
   unverified,
   withHttpsPeers,
@@ -57,7 +57,7 @@ async function planOne(t: Test): Promise<{
     async run(options = {}, ask) {
       const [member] = plan.members;
       const settings = brainSettings({ ...member?.options, ...options });
-      const brain = await startBrain({ settings, logger: loggerOf(log) });
+      const brain = await startBrain({ settings, logger: recordingLogger(log) });
       try {
         await brain.ready;
         await ask?.();
@@ -79,7 +79,10 @@ t.test('three members make their certificates, and each other, clients and a res
     t.equal(await put(target), 'RpcError', 'in clear text');
     t.match(await get(`https://${target}/health`, caOf(madeIn(plan, i))), /^200 {"health":"true"/);
     const peerTarget = new URL(brains[i]?.peerUrls[0] ?? '').host;
-    t.equal(await serialOf(peerTarget, { rejectUnauthorized: false }), serialIn(madeIn(plan, i, 'peer').cert));
+    t.equal(
+      await readCertificateSerial(peerTarget, { rejectUnauthorized: false }),
+      serialIn(madeIn(plan, i, 'peer').cert),
+    );
     t.match(await get(`https://${peerTarget}/version`, caOf(madeIn(plan, i, 'peer'))), /^200 /);
     await t.rejects(get(`http://${peerTarget}/version`), { code: 'ECONNRESET' }, 'in clear text');
     t.ok(logs[i]?.some((line) => line.startsWith('--peer-auto-tls: peers are not verified')));

@@ -10,11 +10,11 @@ import { type CertificateFiles, certificateFiles } from '@flotilla/wire/test/sup
 import { type ClusterPlan, planCluster, until } from '../support/cluster.ts';
 import {
   get,
-  loggerOf,
+  recordingLogger,
   pem,
   put,
   serialIn,
-  serialOf,
+  readCertificateSerial,
   shake,
   startMembers,
   withHttpsPeers,
@@ -39,7 +39,7 @@ async function startOne(t: Test, options: Partial<BrainOptionValues>): Promise<S
   const urls = { 'listen-client-urls': [`https://${target}`], 'advertise-client-urls': [`https://${target}`] };
   const brain = await startBrain({
     settings: brainSettings({ ...member?.options, ...urls, ...options }),
-    logger: loggerOf(log),
+    logger: recordingLogger(log),
   });
   t.teardown(() => brain.close());
   await brain.ready;
@@ -201,7 +201,7 @@ t.test('a renewed certificate is used from the next handshake on, and connection
   const { ca } = files.authority;
   const client = pem(await files.make('client'));
   const first = serialIn(server.cert);
-  t.equal(await serialOf(target, { ca, ...client }), first);
+  t.equal(await readCertificateSerial(target, { ca, ...client }), first);
   const channel = openChannel({ target, tls: { ca, ...client } });
   t.teardown(() => channel.close());
   const watch = openWatch({ watch: connectService(channel, watchService) });
@@ -210,13 +210,13 @@ t.test('a renewed certificate is used from the next handshake on, and connection
 
   const renewed = await files.make('renewed');
   await copyFile(renewed.key, server.key);
-  t.equal(await serialOf(target, { ca, ...client }), first, 'half of a pair is no pair');
-  t.equal(await serialOf(target, { ca, ...client }), first);
+  t.equal(await readCertificateSerial(target, { ca, ...client }), first, 'half of a pair is no pair');
+  t.equal(await readCertificateSerial(target, { ca, ...client }), first);
   t.equal(log.filter((line) => line.includes('keeping the previous ones')).length, 1, 'said once');
   await writeFile(server.cert, readFileSync(renewed.cert, 'utf8').slice(0, 100));
-  t.equal(await serialOf(target, { ca, ...client }), first, 'half of a certificate is none');
+  t.equal(await readCertificateSerial(target, { ca, ...client }), first, 'half of a certificate is none');
   await copyFile(renewed.cert, server.cert);
-  t.equal(await serialOf(target, { ca, ...client }), serialIn(renewed.cert));
+  t.equal(await readCertificateSerial(target, { ca, ...client }), serialIn(renewed.cert));
 
   const next = await createAuthority('next');
   const [nextClient, nextServer] = [await next.issue({ commonName: 'client' }), await next.issue({ commonName: 's' })];
@@ -283,7 +283,7 @@ t.test('members know each other by certificate, and nobody else gets at the peer
     const name = `m${i + 1}`;
     await writePair(files.directory, name, await next.issue({ commonName: name }));
     const target = new URL(brains[i]?.peerUrls[0] ?? '').host;
-    t.equal(await serialOf(target, { ca: next.ca, ...pem(pair) }), serialIn(pair.cert));
+    t.equal(await readCertificateSerial(target, { ca: next.ca, ...pem(pair) }), serialIn(pair.cert));
   }
   await writeFile(files.ca, next.ca);
   for (const target of plan.endpoints) t.equal(await put(target), 'ok', 'streams from before go on');

@@ -14,7 +14,7 @@ export type EntryMeaning =
   | { readonly kind: 'alarm'; readonly member: string; readonly active: boolean }
   | { readonly kind: 'other' };
 
-export function meaningOf({ type, body }: Pick<Entry, 'type' | 'body'>): EntryMeaning {
+export function interpretEntry({ type, body }: Pick<Entry, 'type' | 'body'>): EntryMeaning {
   switch (type) {
     case 'put':
       return { kind: 'input', input: putOf(etcdserverpb.PutRequest.decode(body)) };

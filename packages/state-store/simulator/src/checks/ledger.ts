@@ -17,7 +17,7 @@ import {
 } from '../linearizability/etcd-model.ts';
 import { type AuthModel, applyAuthEntry, authOff, mayAccess, mayApply } from './auth-model.ts';
 import type { CommitPace } from './commit-pace.ts';
-import { meaningOf } from './entry-inputs.ts';
+import { interpretEntry } from './entry-inputs.ts';
 import { FenceChecks } from './fence-checks.ts';
 import type { MembershipModel } from './membership-model.ts';
 import type { Scheduler } from '../environment/scheduler.ts';
@@ -174,7 +174,7 @@ export class Ledger {
 
   /** The keys after an entry that is not empty. */
   #apply(entry: DecodedEntry, before: KeyspaceState): KeyspaceState {
-    const meaning = meaningOf(entry);
+    const meaning = interpretEntry(entry);
     switch (meaning.kind) {
       case 'input': {
         if (!this.#mayApply(entry, meaning.input, before)) return before;

@@ -59,28 +59,28 @@ function compareOf({ key, target, equals }: Compare): etcdserverpb.Compare.$Prop
   return { ...common, target: CompareTarget.VERSION, version: number };
 }
 
-export function revisionOf(header: Header): number {
+export function headerRevision(header: Header): number {
   return clampInteger(header?.revision);
 }
 
 export function putOutput({ header }: etcdserverpb.PutResponse.$Properties): EtcdOutput {
-  return { revision: revisionOf(header), succeeded: true, answers: [{ kind: 'put' }] };
+  return { revision: headerRevision(header), succeeded: true, answers: [{ kind: 'put' }] };
 }
 
 export function deleteOutput({ header, deleted }: etcdserverpb.DeleteRangeResponse.$Properties): EtcdOutput {
   return {
-    revision: revisionOf(header),
+    revision: headerRevision(header),
     succeeded: true,
     answers: [{ kind: 'delete', deleted: clampInteger(deleted) }],
   };
 }
 
 export function rangeOutput({ header, kvs }: etcdserverpb.RangeResponse.$Properties): EtcdOutput {
-  return { revision: revisionOf(header), succeeded: true, answers: [{ kind: 'range', rows: rowsOf(kvs) }] };
+  return { revision: headerRevision(header), succeeded: true, answers: [{ kind: 'range', rows: rowsOf(kvs) }] };
 }
 
 export function txnOutput({ header, succeeded, responses }: etcdserverpb.TxnResponse.$Properties): EtcdOutput {
-  return { revision: revisionOf(header), succeeded: succeeded ?? false, answers: (responses ?? []).map(answerOf) };
+  return { revision: headerRevision(header), succeeded: succeeded ?? false, answers: (responses ?? []).map(answerOf) };
 }
 
 function answerOf(response: etcdserverpb.ResponseOp.$Properties): KeyAnswer {
@@ -92,10 +92,10 @@ function answerOf(response: etcdserverpb.ResponseOp.$Properties): KeyAnswer {
 }
 
 function rowsOf(kvs: readonly mvccpb.KeyValue.$Properties[] | null | undefined): readonly KeyRow[] {
-  return (kvs ?? []).map(rowOf);
+  return (kvs ?? []).map(toKeyRow);
 }
 
-export function rowOf(kv: mvccpb.KeyValue.$Properties): KeyRow {
+export function toKeyRow(kv: mvccpb.KeyValue.$Properties): KeyRow {
   return {
     key: textOfBytes(kv.key),
     value: textOfBytes(kv.value),

@@ -2,11 +2,11 @@
  * The administrator: makes users and roles, turns authentication on, and keeps changing permissions while requests of
  * those users are under way.
  */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type CallContext, authpb, etcdserverpb } from '@flotilla/wire';
 import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
-import { contextOf } from './calls.ts';
+import { buildCallContext } from './calls.ts';
 import { type ClientContext, pass } from './client-context.ts';
 
 const roles = ['low', 'high'] as const;
@@ -85,12 +85,12 @@ export class AuthClient {
     const signal = new AbortController().signal;
     while (!this.#shared.isOver) {
       const result = await calls.make('a1', this.#chance.pick(machines), async (services) => {
-        await change(services, (bytes) => contextOf('a1', bytes, signal));
+        await change(services, (bytes) => buildCallContext('a1', bytes, signal));
       });
       if (result.kind === 'answered') return marks.hit('users or roles changed');
       if (
         result.kind === 'failed' &&
-        /already exists|not found|not granted|is not enabled/.test(messageOf(result.error))
+        /already exists|not found|not granted|is not enabled/.test(errorMessageOf(result.error))
       )
         return;
       await pass(scheduler, this.#chance.between(5, 100));

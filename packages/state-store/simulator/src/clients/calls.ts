@@ -82,7 +82,12 @@ export class Calls {
 }
 
 /** The context of a call with these request bytes, from a caller whose certificate names `user`. Default: root. */
-export function contextOf(host: string, requestBytes: Uint8Array, signal: AbortSignal, user = 'root'): CallContext {
+export function buildCallContext(
+  host: string,
+  requestBytes: Uint8Array,
+  signal: AbortSignal,
+  user = 'root',
+): CallContext {
   return {
     signal,
     metadata: () => undefined,

@@ -10,9 +10,9 @@ import { textOfBytes } from '../checks/entry-inputs.ts';
 import type { MemberRun } from '../machines/member-run.ts';
 import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
-import { type CallResult, contextOf } from './calls.ts';
+import { type CallResult, buildCallContext } from './calls.ts';
 import { type ClientContext, pass } from './client-context.ts';
-import { revisionOf, txnRequest } from '../checks/requests.ts';
+import { headerRevision, txnRequest } from '../checks/requests.ts';
 import { decoded } from './streams.ts';
 
 type LeaderKey = v3electionpb.LeaderKey.$Properties;
@@ -111,10 +111,12 @@ export class ElectionClient {
       const result = await this.#call(({ election }) => election.Leader(request, this.#context()));
       if (result.kind !== 'answered') continue;
       const answer = decoded(result.value, v3electionpb.LeaderResponse);
-      if (revisionOf(answer.header) < revision) {
-        this.#violate(`is told who led at revision ${revisionOf(answer.header)}, after revision ${revision} was known`);
+      if (headerRevision(answer.header) < revision) {
+        this.#violate(
+          `is told who led at revision ${headerRevision(answer.header)}, after revision ${revision} was known`,
+        );
       }
-      this.#compare(answer, this.#oldestAt(revisionOf(answer.header)), 'is told of');
+      this.#compare(answer, this.#oldestAt(headerRevision(answer.header)), 'is told of');
     }
   }
 
@@ -182,7 +184,7 @@ export class ElectionClient {
     return this.#shared.calls.make(this.#name, this.#chance.pick(this.#shared.machines), invoke);
   }
 
-  #context(bytes: Uint8Array = new Uint8Array(0)): ReturnType<typeof contextOf> {
-    return contextOf(this.#name, bytes, new AbortController().signal);
+  #context(bytes: Uint8Array = new Uint8Array(0)): ReturnType<typeof buildCallContext> {
+    return buildCallContext(this.#name, bytes, new AbortController().signal);
   }
 }

@@ -1,12 +1,12 @@
 /** A client that reads and writes keys, one call after the other, at one member until a call there fails. */
 import { type RpcError, etcdserverpb, isRpcError } from '@flotilla/wire';
-import { isRecord, messageOf } from '@flotilla/base';
+import { isRecord, errorMessageOf } from '@flotilla/base';
 import type { Compare, EtcdInput, EtcdOutput, KeyOperation } from '../linearizability/etcd-model.ts';
 import type { Machine } from '../machines/machine.ts';
 import type { MemberRun } from '../machines/member-run.ts';
 import type { Chance } from '../environment/chance.ts';
 import { users } from './auth-client.ts';
-import { type CallResult, contextOf } from './calls.ts';
+import { type CallResult, buildCallContext } from './calls.ts';
 import { type ClientContext, pass } from './client-context.ts';
 import { decoded } from './streams.ts';
 import {
@@ -189,7 +189,7 @@ export class KeyClient {
     const interval = this.#interval();
     const revision = Math.max(1, knownRevision - this.#chance.below(50));
     const result = await this.#range(rangeRequest(interval, { revision }));
-    if (result.kind === 'failed' && messageOf(result.error).includes('compacted')) {
+    if (result.kind === 'failed' && errorMessageOf(result.error).includes('compacted')) {
       if (revision >= ledger.compactRevision) {
         this.#shared.verdict.violate(
           `${this.#name}: revision ${revision} is said to be compacted, but ${ledger.compactRevision} is the newest`,
@@ -208,7 +208,7 @@ export class KeyClient {
     const revision = Math.max(1, this.#shared.knownRevision - this.#chance.below(100));
     const bytes = etcdserverpb.CompactionRequest.encode({ revision, physical: this.#chance.happens(0.3) }).finish();
     const result = await this.#shared.calls.make(this.#name, this.#machine, ({ kv }) =>
-      kv.Compact(etcdserverpb.CompactionRequest.decode(bytes), contextOf(this.#name, bytes, neverAborted)),
+      kv.Compact(etcdserverpb.CompactionRequest.decode(bytes), buildCallContext(this.#name, bytes, neverAborted)),
     );
     if (result.kind === 'answered') this.#shared.marks.hit('keyspace compacted');
     return result.kind === 'answered' || result.kind === 'failed';
@@ -222,7 +222,10 @@ export class KeyClient {
       targetID: BigInt.asIntN(64, target.id).toString() as never,
     }).finish();
     const result = await this.#shared.calls.make(this.#name, leader, ({ maintenance }) =>
-      maintenance.MoveLeader(etcdserverpb.MoveLeaderRequest.decode(bytes), contextOf(this.#name, bytes, neverAborted)),
+      maintenance.MoveLeader(
+        etcdserverpb.MoveLeaderRequest.decode(bytes),
+        buildCallContext(this.#name, bytes, neverAborted),
+      ),
     );
     if (result.kind === 'answered' && target !== leader) this.#shared.marks.hit('leadership moved by a client');
     return true;
@@ -232,7 +235,10 @@ export class KeyClient {
     const bytes = etcdserverpb.RangeRequest.encode(request).finish();
     return this.#shared.calls.make(this.#name, this.#machine, async ({ kv }) =>
       decoded(
-        await kv.Range(etcdserverpb.RangeRequest.decode(bytes), contextOf(this.#name, bytes, neverAborted, this.#user)),
+        await kv.Range(
+          etcdserverpb.RangeRequest.decode(bytes),
+          buildCallContext(this.#name, bytes, neverAborted, this.#user),
+        ),
         etcdserverpb.RangeResponse,
       ),
     );
@@ -243,7 +249,7 @@ export class KeyClient {
     bytes: Uint8Array,
     invoke: (
       services: NonNullable<MemberRun['services']>,
-      context: ReturnType<typeof contextOf>,
+      context: ReturnType<typeof buildCallContext>,
     ) => Promise<EtcdOutput>,
   ): Promise<boolean> {
     const { scheduler, calls, history, underWay, marks } = this.#shared;
@@ -251,7 +257,7 @@ export class KeyClient {
     const operation = { client: this.#number, input, calledAt, result: undefined };
     underWay.add(operation);
     const result = await calls.make(this.#name, this.#machine, (services) =>
-      invoke(services, contextOf(this.#name, bytes, neverAborted, this.#user)),
+      invoke(services, buildCallContext(this.#name, bytes, neverAborted, this.#user)),
     );
     underWay.delete(operation);
     if (result.kind === 'unreached' || isRejectedByLearner(result)) return false;
@@ -318,7 +324,7 @@ function isDefinite(error: unknown): error is RpcError {
 
 /** A learner forwards no requests. */
 function isRejectedByLearner(result: CallResult<unknown>): boolean {
-  return result.kind === 'failed' && messageOf(result.error).includes('not supported for learner');
+  return result.kind === 'failed' && errorMessageOf(result.error).includes('not supported for learner');
 }
 
 function sortedText(rows: readonly unknown[]): string {

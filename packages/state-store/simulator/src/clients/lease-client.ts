@@ -9,7 +9,7 @@ import { checkpointStepMs } from '@flotilla/store';
 import { clampInteger, etcdserverpb, fromId, toId } from '@flotilla/wire';
 import type { Machine } from '../machines/machine.ts';
 import type { Chance } from '../environment/chance.ts';
-import { contextOf } from './calls.ts';
+import { buildCallContext } from './calls.ts';
 import { callStream, decoded } from './streams.ts';
 import { type ClientContext, pass } from './client-context.ts';
 
@@ -190,7 +190,7 @@ export class LeaseClient {
       const answers = callStream(
         lease.LeaseKeepAlive,
         requests,
-        contextOf(this.#name, new Uint8Array(0), controller.signal),
+        buildCallContext(this.#name, new Uint8Array(0), controller.signal),
       );
       for await (const answer of answers) {
         requests.end();
@@ -233,7 +233,7 @@ export class LeaseClient {
     if (result.kind === 'answered') this.#shared.acknowledged++;
   }
 
-  #context(body: Uint8Array): ReturnType<typeof contextOf> {
-    return contextOf(this.#name, body, new AbortController().signal);
+  #context(body: Uint8Array): ReturnType<typeof buildCallContext> {
+    return buildCallContext(this.#name, body, new AbortController().signal);
   }
 }

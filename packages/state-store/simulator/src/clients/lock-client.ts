@@ -7,7 +7,7 @@ import { fencePrefix } from '../checks/fence-checks.ts';
 import type { Machine } from '../machines/machine.ts';
 import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
-import { type CallResult, contextOf } from './calls.ts';
+import { type CallResult, buildCallContext } from './calls.ts';
 import { type ClientContext, pass } from './client-context.ts';
 import { rangeRequest, txnRequest } from '../checks/requests.ts';
 import { decoded } from './streams.ts';
@@ -102,7 +102,7 @@ export class LockClient {
     return this.#shared.calls.make(this.#name, machine, invoke);
   }
 
-  #context(bytes: Uint8Array): ReturnType<typeof contextOf> {
-    return contextOf(this.#name, bytes, new AbortController().signal);
+  #context(bytes: Uint8Array): ReturnType<typeof buildCallContext> {
+    return buildCallContext(this.#name, bytes, new AbortController().signal);
   }
 }

@@ -5,7 +5,7 @@
  * It does what operators are told to do: a removed member's machine goes on until its member has stopped by itself,
  * because the others may need its vote until then.
  */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
 import type { Fleet } from '../machines/fleet.ts';
 import type { Machine } from '../machines/machine.ts';
@@ -14,7 +14,7 @@ import { type ChangeName, type MembershipPlan, mostMembers } from '../plan/membe
 import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { Members } from '../checks/membership-model.ts';
-import { type CallResult, contextOf } from './calls.ts';
+import { type CallResult, buildCallContext } from './calls.ts';
 import { type ClientContext, pass } from './client-context.ts';
 import type { DiskLosses } from './disk-losses.ts';
 
@@ -189,7 +189,7 @@ export class MembershipClient {
         return;
       }
       if (result.kind !== 'unreached') this.#losses?.changeIsUncertain();
-      if (result.kind === 'failed') this.#failed(messageOf(result.error));
+      if (result.kind === 'failed') this.#failed(errorMessageOf(result.error));
       await pass(scheduler, this.#chance.between(20, 200));
     }
   }
@@ -255,8 +255,8 @@ export class MembershipClient {
     return this.#shared.calls.make('p1', machine, invoke);
   }
 
-  #context(): ReturnType<typeof contextOf> {
-    return contextOf('p1', new Uint8Array(0), new AbortController().signal);
+  #context(): ReturnType<typeof buildCallContext> {
+    return buildCallContext('p1', new Uint8Array(0), new AbortController().signal);
   }
 }
 

@@ -1,7 +1,7 @@
 /** The operator of a small quota: when there is an alarm, drops old revisions and disarms it. */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { Chance } from '../environment/chance.ts';
-import { contextOf } from './calls.ts';
+import { buildCallContext } from './calls.ts';
 import { type ClientContext, pass } from './client-context.ts';
 import { decoded } from './streams.ts';
 
@@ -56,7 +56,7 @@ export class SpaceClient {
     );
   }
 
-  #context(bytes: Uint8Array): ReturnType<typeof contextOf> {
-    return contextOf('s1', bytes, new AbortController().signal);
+  #context(bytes: Uint8Array): ReturnType<typeof buildCallContext> {
+    return buildCallContext('s1', bytes, new AbortController().signal);
   }
 }

@@ -3,7 +3,14 @@
  * answers.
  */
 import { type AsyncQueue, createAsyncQueue } from '@flotilla/base';
-import { type CallContext, Encoded, type HandlerOf, type RequestStream, pushFormOf, runPushed } from '@flotilla/wire';
+import {
+  type CallContext,
+  Encoded,
+  type HandlerOf,
+  type RequestStream,
+  toPushHandler,
+  runPushed,
+} from '@flotilla/wire';
 import type { BidiMethod } from '@flotilla/wire';
 
 /** Answers that may wait for the client until the handler is asked to stop. */
@@ -39,7 +46,7 @@ export function callStream<ReqIn, Req, ResIn, Res>(
       settle();
     },
   };
-  runPushed(pushFormOf(handler as Parameters<typeof pushFormOf>[0]), { input, sink: sink as never, context });
+  runPushed(toPushHandler(handler as Parameters<typeof toPushHandler>[0]), { input, sink: sink as never, context });
   async function* read(): AsyncGenerator<ResIn | Encoded, void> {
     for await (const answer of answers) {
       yield answer;

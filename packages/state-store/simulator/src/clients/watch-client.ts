@@ -8,10 +8,10 @@ import { Encoded, clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { KeyEvent } from '../checks/ledger.ts';
 import type { MemberRun } from '../machines/member-run.ts';
 import type { Chance } from '../environment/chance.ts';
-import { contextOf } from './calls.ts';
+import { buildCallContext } from './calls.ts';
 import { callStream } from './streams.ts';
 import { type ClientContext, pass } from './client-context.ts';
-import { revisionOf, rowOf } from '../checks/requests.ts';
+import { headerRevision, toKeyRow } from '../checks/requests.ts';
 
 type WatchResponse = etcdserverpb.WatchResponse.$Properties;
 
@@ -107,7 +107,7 @@ export class WatchClient {
     const responses = callStream(
       services.watch.Watch,
       requests,
-      contextOf(this.#name, new Uint8Array(0), controller.signal),
+      buildCallContext(this.#name, new Uint8Array(0), controller.signal),
     );
     const pump = async (): Promise<void> => {
       for await (const response of responses) {
@@ -143,7 +143,7 @@ export class WatchClient {
 
   #receive(response: WatchResponse): void {
     const { marks } = this.#shared;
-    const revision = revisionOf(response.header);
+    const revision = headerRevision(response.header);
     if (response.canceled === true) return this.#canceled(response);
     if (response.created === true) {
       if (this.#next === 0) this.#next = revision + 1;
@@ -226,9 +226,9 @@ export class WatchClient {
   }
 
   #textOfSeen({ type, kv, prev_kv }: NonNullable<WatchResponse['events']>[number]): string {
-    const row = rowOf(kv ?? {});
+    const row = toKeyRow(kv ?? {});
     const isDelete = Number(type) === 1;
-    const before = prev_kv ? ` was ${rowText(rowOf(prev_kv))}` : '';
+    const before = prev_kv ? ` was ${rowText(toKeyRow(prev_kv))}` : '';
     return `${row.key}=${isDelete ? 'deleted' : rowText(row)}${before}`;
   }
 }

@@ -15,7 +15,7 @@ export interface FilesOptions {
   readonly onUse: (what: 'write' | 'synced' | 'writeNow', path: string) => void;
 }
 
-export function filesOf(options: FilesOptions): Files {
+export function createSimulatedFiles(options: FilesOptions): Files {
   const { process, volume, drive } = options;
   return {
     async makeDirectory(path) {

@@ -32,7 +32,7 @@ export interface StateOptions {
   readonly onBatch?: () => void;
 }
 
-export function databasesOf(options: StateOptions): OpenDatabase {
+export function createDatabaseOpener(options: StateOptions): OpenDatabase {
   const { process, volume, drive } = options;
   return async ({ directory, createIfMissing }) => {
     await drive.read(process);
@@ -121,7 +121,7 @@ function openDatabase(
 }
 
 /** A record is replaced as a whole: after a crash it is the old one, or the new one. */
-export function stateDirectoryOf({ process, volume, drive, marks }: StateOptions, path: string): StateDirectory {
+export function createStateDirectory({ process, volume, drive, marks }: StateOptions, path: string): StateDirectory {
   const prefix = `${path}/`;
   return {
     path,

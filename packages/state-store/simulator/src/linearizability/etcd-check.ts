@@ -8,7 +8,7 @@ import {
   type KeyspaceState,
   type LogFacts,
   revisionAwareEtcdModel,
-  valuesOf,
+  writableValues,
 } from './etcd-model.ts';
 import type { History, Operation } from './history.ts';
 import { type SearchOptions, type Verdict, checkLinearizable } from './search.ts';
@@ -32,7 +32,7 @@ export function checkEtcdHistory(
 }
 
 function mayHaveHappened({ input, result }: EtcdOperation, written: ReadonlyMap<string, number>): boolean {
-  const values = valuesOf(input);
+  const values = writableValues(input);
   return result !== undefined || values.length === 0 || values.some((value) => written.has(value));
 }
 

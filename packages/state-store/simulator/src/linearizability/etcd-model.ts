@@ -129,7 +129,7 @@ export function revisionAwareEtcdModel(
     if (output) return agree(output, expected, { revisions: true }) ? after : undefined;
     if (after.revision === state.revision) return after;
     if (written) {
-      const values = valuesOf(input);
+      const values = writableValues(input);
       const isItsOwn = values.some((value) => written.get(value) === after.revision);
       if (!isItsOwn && (values.length > 0 || writtenRevisions.has(after.revision))) return undefined;
     }
@@ -156,9 +156,9 @@ function modelOf(
 }
 
 /** The values that an operation may write. */
-export function valuesOf(input: EtcdInput): string[] {
+export function writableValues(input: EtcdInput): string[] {
   if (input.kind === 'put') return [input.value];
-  return input.kind === 'txn' ? [...input.success, ...input.failure].flatMap(valuesOf) : [];
+  return input.kind === 'txn' ? [...input.success, ...input.failure].flatMap(writableValues) : [];
 }
 
 /** Facts about revisions, from the answers that clients got. */

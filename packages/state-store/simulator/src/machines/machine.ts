@@ -2,7 +2,7 @@
  * A machine with its disk, and the member that runs on it, which can be started, killed, shut down cleanly or lose
  * power.
  */
-import { codeOf, messageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import {
   type BrainSettings,
   type Member,
@@ -18,10 +18,10 @@ import { Process } from '../environment/process.ts';
 import type { PeerPorts } from '../network/peers.ts';
 import { type FaultPoint, FaultPoints } from '../plan/fault-points.ts';
 import { DiskFaults, DriveFailures, type EndKind } from './disk-faults.ts';
-import { memberEnvironmentOf } from './member-environment.ts';
+import { createMemberEnvironment } from './member-environment.ts';
 import type { MemberRun } from './member-run.ts';
 import type { RunContext } from './run-context.ts';
-import { servicesOf } from './services.ts';
+import { createMemberServices } from './services.ts';
 import { checkCaughtUp, checkStart, compareState } from './state-checks.ts';
 
 /** A newcomer that could not join is started again after this time. */
@@ -224,7 +224,7 @@ export class Machine {
     checkStart(this.name, member.machine.store, this.#runContext);
     // A real process answers clients only after it has caught up. Here they are answered at once, which is a harder
     // test.
-    run.services = servicesOf(member, environment);
+    run.services = createMemberServices(member, environment);
     const publishing = new AbortController();
     const clientUrls = this.settings.advertiseClientUrls;
     const { lastIndex: committed } = this.#runContext.ledger;
@@ -236,8 +236,8 @@ export class Machine {
   }
 
   #failed(run: MemberRun, error: unknown, how: EndKind): void {
-    this.#note(`${how}: ${messageOf(error)}`);
-    const code = codeOf(error) ?? '';
+    this.#note(`${how}: ${errorMessageOf(error)}`);
+    const code = errorCodeOf(error) ?? '';
     if (this.#fate.isNoticed(code, { isSettled: this.isSettled })) return this.kill();
     if (code === 'MEMBER_REMOVED' && this.#leaves()) return this.kill();
     // The cluster does not know this member yet, or nobody could be asked.
@@ -248,7 +248,7 @@ export class Machine {
     }
     if (!this.#driveFailures.explain(code, how)) {
       const stack = error instanceof Error ? (error.stack ?? '') : '';
-      this.#runContext.verdict.violate(`${this.name} ${how}: ${messageOf(error)}\n${stack}`);
+      this.#runContext.verdict.violate(`${this.name} ${how}: ${errorMessageOf(error)}\n${stack}`);
     }
     if (this.#run === run) this.kill();
   }
@@ -362,7 +362,7 @@ export class Machine {
   }
 
   #environmentOf(run: MemberRun): MemberEnvironment {
-    return memberEnvironmentOf(run, {
+    return createMemberEnvironment(run, {
       name: this.name,
       id: () => this.id,
       volume: this.volume,

@@ -1,10 +1,10 @@
 /** The environment of one run of a member: virtual clock, files, database and transport, and raft with the checks. */
-import { type LogFields, type Logger, messageOf } from '@flotilla/base';
+import { type LogFields, type Logger, errorMessageOf } from '@flotilla/base';
 import type { MemberEnvironment } from '@flotilla/brain';
 import { ObservedRaft } from '../checks/observed-raft.ts';
 import type { Drive } from '../disk/drive.ts';
-import { filesOf } from '../disk/volume-files.ts';
-import { databasesOf, stateDirectoryOf } from '../disk/volume-state.ts';
+import { createSimulatedFiles } from '../disk/volume-files.ts';
+import { createDatabaseOpener, createStateDirectory } from '../disk/volume-state.ts';
 import type { Volume } from '../disk/volume.ts';
 import { startVirtualTransport } from '../network/virtual-transport.ts';
 import type { Chance } from '../environment/chance.ts';
@@ -32,7 +32,7 @@ export interface MachineContext {
   readonly onFailure: (error: Error) => void;
 }
 
-export function memberEnvironmentOf(run: MemberRun, host: MachineContext): MemberEnvironment {
+export function createMemberEnvironment(run: MemberRun, host: MachineContext): MemberEnvironment {
   const { process } = run;
   const { volume, drive, faultPoints } = host;
   const { marks, metrics, segmentBytes } = host.runContext;
@@ -42,9 +42,9 @@ export function memberEnvironmentOf(run: MemberRun, host: MachineContext): Membe
     randomness: host.chance.fork().randomness,
     logger: loggerOf(run, host),
     files: memberFilesOf(run, host),
-    openDatabase: databasesOf({ ...state, onBatch: () => faultPoints.comes('stateWrite') }),
+    openDatabase: createDatabaseOpener({ ...state, onBatch: () => faultPoints.comes('stateWrite') }),
     diskSpace: { isLow: () => drive.isFull },
-    openStateDirectory: (path) => stateDirectoryOf(state, path),
+    openStateDirectory: (path) => createStateDirectory(state, path),
     endOfTurn: process.endOfTurn,
     soon: process.endOfTurn,
     segmentBytes,
@@ -63,7 +63,7 @@ function memberFilesOf(
   { volume, drive, faultPoints, runContext }: MachineContext,
 ): MemberEnvironment['files'] {
   const { marks, writesOnTheSpot } = runContext;
-  return filesOf({
+  return createSimulatedFiles({
     process: run.process,
     volume,
     drive,
@@ -132,7 +132,7 @@ function loggerOf({ process }: MemberRun, { name, runContext: { marks, trace } }
     if (!process.isAlive) return;
     if (message.startsWith('truncated the unsynced tail')) marks.hit('log tail cut at a start');
     if (message === 'installed a snapshot') marks.hit('snapshot installed');
-    const reason = fields?.['reason'] ?? (fields?.['err'] === undefined ? undefined : messageOf(fields['err']));
+    const reason = fields?.['reason'] ?? (fields?.['err'] === undefined ? undefined : errorMessageOf(fields['err']));
     trace.note(name, `log: ${message}${typeof reason === 'string' ? ` (${reason})` : ''}`);
   };
   const logger: Logger = { debug: () => undefined, info: line, warn: line, error: line, child: () => logger };

@@ -44,7 +44,7 @@ export interface Services {
   readonly cluster: Required<ReturnType<typeof clusterHandlers>>;
 }
 
-export function servicesOf(member: Member, environment: MemberEnvironment): Services {
+export function createMemberServices(member: Member, environment: MemberEnvironment): Services {
   const mounted = <T extends ServiceTable>(
     table: T,
     handlers: Handlers<T>,

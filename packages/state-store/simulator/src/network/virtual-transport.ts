@@ -4,7 +4,7 @@
  * dropped; a broken connection and a port that refuses are evidence that the process is dead. Messages travel as the
  * real frames.
  */
-import { createAsyncQueue, markHandled, messageOf } from '@flotilla/base';
+import { createAsyncQueue, markHandled, errorMessageOf } from '@flotilla/base';
 import { type Peer, type PeerTransport, type SnapshotTransfer, decodeFrame, encodeFrames } from '@flotilla/brain';
 import type { Message, NodeId } from '@flotilla/raft';
 import type { Marks } from '../environment/marks.ts';
@@ -196,7 +196,7 @@ class Link {
             (error: unknown) =>
               connection.send(
                 1,
-                () => reject(error instanceof Error ? error : new Error(messageOf(error))),
+                () => reject(error instanceof Error ? error : new Error(errorMessageOf(error))),
                 'reliably',
               ),
           );

@@ -6,7 +6,7 @@ import type { Test } from 'tap';
 const spare = 0.03;
 
 /** Runs the seeds in one thread of the farm: tap follows every promise of its own thread, which makes a run several times dearer there. */
-export async function reportsOf(seeds: readonly number[]): Promise<readonly RunReport[]> {
+export async function runSeedsInThread(seeds: readonly number[]): Promise<readonly RunReport[]> {
   const reports: RunReport[] = [];
   await runSeeds({ seeds, threads: 1, onReport: (report) => reports.push(report) });
   return reports;

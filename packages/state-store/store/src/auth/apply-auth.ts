@@ -190,7 +190,7 @@ function decodeHash(text: string): Uint8Array | undefined {
 }
 
 /** A role's permissions in wire format; the root role has all. */
-export function permissionsOf({ name, permissions }: Role): authpb.Permission.$Properties[] {
+export function toWirePermissions({ name, permissions }: Role): authpb.Permission.$Properties[] {
   if (name === root) return [{ permType: authpb.Permission.Type.READWRITE, key: noBytes, range_end: Buffer.of(0) }];
   return permissions.map(toMessage);
 }

@@ -9,7 +9,7 @@ import { assert } from '@flotilla/base';
 import { authpb } from '@flotilla/wire';
 import type { Caller } from '../requests/entry.ts';
 import type { StoreErrorCode } from '../requests/errors.ts';
-import { intervalOf } from '../requests/interval.ts';
+import { toKeyInterval } from '../requests/interval.ts';
 import { KeyRanges } from './key-ranges.ts';
 import type { Permission } from './permission.ts';
 
@@ -136,7 +136,7 @@ export class AuthState implements AuthView {
     const user = this.#users.get(caller.name);
     if (!user) return 'permissionDenied';
     if (user.roles.includes(root)) return undefined;
-    return this.#grantedTo(user)[access].covers(intervalOf(key, range_end)) ? undefined : 'permissionDenied';
+    return this.#grantedTo(user)[access].covers(toKeyInterval(key, range_end)) ? undefined : 'permissionDenied';
   }
 
   observe(observer: AuthObserver): () => void {
@@ -215,7 +215,7 @@ export class AuthState implements AuthView {
       new KeyRanges(
         permissions
           .filter((permission) => permission.type === type || permission.type === READWRITE)
-          .map(({ key, rangeEnd }) => intervalOf(key, rangeEnd)),
+          .map(({ key, rangeEnd }) => toKeyInterval(key, rangeEnd)),
       );
     const granted = { read: rangesOf(READ), write: rangesOf(WRITE) };
     this.#granted.set(user.name, granted);

@@ -7,8 +7,8 @@ import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { framedLength, withHeader, writeFramed } from '../encoding/framing.ts';
 import { varintLength, writeVarint } from '../encoding/varint.ts';
 import type { Outcome } from '../requests/errors.ts';
-import { intervalOf } from '../requests/interval.ts';
-import { type RangeRequest, type ReadView, findVersions, hasFilters, range, revisionOf } from './range.ts';
+import { toKeyInterval } from '../requests/interval.ts';
+import { type RangeRequest, type ReadView, findVersions, hasFilters, range, resolveReadRevision } from './range.ts';
 
 /** Makes the bytes of the `ResponseHeader` of a revision. */
 export type EncodedHeader = (revision: number) => Uint8Array;
@@ -17,7 +17,7 @@ const tags = { header: 0x0a, kvs: 0x12, more: 0x18, count: 0x20 } as const;
 const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
 
 export function encodedRange(view: ReadView, request: RangeRequest, headerOf: EncodedHeader): Outcome<Uint8Array> {
-  const revision = revisionOf(view, request);
+  const revision = resolveReadRevision(view, request);
   if (typeof revision !== 'number') return revision;
   const header = headerOf(view.revision);
   if (!isPlain(request)) {
@@ -26,7 +26,7 @@ export function encodedRange(view: ReadView, request: RangeRequest, headerOf: En
       ? { ...outcome, response: withHeader(header, etcdserverpb.RangeResponse.encode(outcome.response).finish()) }
       : outcome;
   }
-  const interval = intervalOf(request.key, request.range_end);
+  const interval = toKeyInterval(request.key, request.range_end);
   const limit = Math.max(0, clampInteger(request.limit));
   const read = (id: number): Uint8Array | undefined => view.keyspace.bytesAt(id, revision);
   const { versions, count } = findVersions(view, { interval, revision, limit: limit || Infinity }, read);

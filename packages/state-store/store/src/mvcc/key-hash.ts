@@ -5,7 +5,7 @@
  * Invariant: no free slot lies between a key's home slot and the slot it is in, so a removal moves the run after it.
  */
 import type { KeyId, KeyTable } from './key-table.ts';
-import { wordOf } from './key-words.ts';
+import { readKeyWord } from './key-words.ts';
 
 const initialSlots = 2048;
 
@@ -86,7 +86,7 @@ export class KeyHash {
 function hashOf(key: Uint8Array): number {
   let hash = key.length;
   for (let at = 0; at < key.length; at += 4) {
-    hash = Math.imul(hash ^ wordOf(key, at, key.length), 0x9e3779b1);
+    hash = Math.imul(hash ^ readKeyWord(key, at, key.length), 0x9e3779b1);
     hash ^= hash >>> 15;
   }
   hash = Math.imul(hash ^ (hash >>> 13), 0x85ebca6b);

@@ -7,7 +7,7 @@
  */
 import { assert } from '@flotilla/base';
 import { keyOffset } from './key-value.ts';
-import { wordOf } from './key-words.ts';
+import { readKeyWord } from './key-words.ts';
 import { type Handle, Slabs } from './slabs.ts';
 
 /** Names a key's row. */
@@ -176,10 +176,10 @@ export class KeyTable {
     return this.slabs.offsetOf(this.#handle(id)) + keyOffset(this.keyLength(id));
   }
 
-  /** Four bytes of the key, see {@link wordOf}. */
+  /** Four bytes of the key, see {@link readKeyWord}. */
   keyWord(id: KeyId, from: number): number {
     const start = this.keyStart(id);
-    return wordOf(this.memoryOf(id), start + from, start + this.keyLength(id));
+    return readKeyWord(this.memoryOf(id), start + from, start + this.keyLength(id));
   }
 
   /** Order of the row's key and another. */

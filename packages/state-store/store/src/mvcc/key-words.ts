@@ -16,7 +16,7 @@ export interface KeyList {
   compareAt(position: number, key: Uint8Array): number;
   /** The key at a position, as a view that the caller must not keep. */
   keyAt(position: number): Uint8Array;
-  /** Four bytes of the key at a position, as {@link wordOf} has them. */
+  /** Four bytes of the key at a position, as {@link readKeyWord} has them. */
   wordAt(position: number, from: number): number;
 }
 
@@ -42,12 +42,12 @@ export class KeyWords {
   insert(position: number, key: Uint8Array, count: number): void {
     if (count === this.#words.length) this.#grow();
     if (position < count) this.#words.copyWithin(position + 1, position, count);
-    this.#words[position] = wordOf(key, this.#prefixLength, key.length);
+    this.#words[position] = readKeyWord(key, this.#prefixLength, key.length);
   }
 
   /** Replaces the word at a position with that of another key, which `accepts` must allow. */
   replace(position: number, key: Uint8Array): void {
-    this.#words[position] = wordOf(key, this.#prefixLength, key.length);
+    this.#words[position] = readKeyWord(key, this.#prefixLength, key.length);
   }
 
   remove(position: number, count: number): void {
@@ -82,7 +82,7 @@ export class KeyWords {
       if (difference !== 0) return difference < 0 ? 0 : count;
     }
     const words = this.#words;
-    const word = wordOf(key, prefixLength, key.length);
+    const word = readKeyWord(key, prefixLength, key.length);
     let low = 0;
     let high = count;
     while (low < high) {
@@ -108,7 +108,7 @@ const worthwhileBytes = 2;
  * Returns four bytes as one number, padded with zeros from `end` on. If two keys are equal before `at`, the smaller key
  * never has the larger word.
  */
-export function wordOf(bytes: Uint8Array, at: number, end: number): number {
+export function readKeyWord(bytes: Uint8Array, at: number, end: number): number {
   if (at + 4 <= end) {
     const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16);
     return (high | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number)) >>> 0;

@@ -2,7 +2,7 @@
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
 import { type Outcome, type Rejection, reject } from '../requests/errors.ts';
-import { type Interval, intervalOf } from '../requests/interval.ts';
+import { type Interval, toKeyInterval } from '../requests/interval.ts';
 import type { KeyId } from './key-table.ts';
 import { type KeyVersion, toMessage } from './key-value.ts';
 import type { Keyspace } from './keyspace.ts';
@@ -27,7 +27,7 @@ interface Found<T> {
 const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
 
 /** The revision that a request is about, where 0 or less is the newest; or why it is refused. */
-export function revisionOf(view: ReadView, request: RangeRequest): number | Rejection {
+export function resolveReadRevision(view: ReadView, request: RangeRequest): number | Rejection {
   const asked = clampInteger(request.revision);
   if (asked > view.revision) return reject('futureRevision');
   const revision = asked <= 0 ? view.revision : asked;
@@ -35,9 +35,9 @@ export function revisionOf(view: ReadView, request: RangeRequest): number | Reje
 }
 
 export function range(view: ReadView, request: RangeRequest): Outcome<RangeResponse> {
-  const revision = revisionOf(view, request);
+  const revision = resolveReadRevision(view, request);
   if (typeof revision !== 'number') return revision;
-  const interval = intervalOf(request.key, request.range_end);
+  const interval = toKeyInterval(request.key, request.range_end);
   const limit = Math.max(0, clampInteger(request.limit));
   const read = (id: KeyId): KeyVersion | undefined => view.keyspace.at(id, revision);
   const fetched = findVersions(view, { interval, revision, limit: fetchLimit(request, limit) }, read);

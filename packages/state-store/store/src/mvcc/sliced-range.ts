@@ -16,11 +16,11 @@ import { noBytes } from '../encoding/bytes.ts';
 import { type Framed, framedLength, writeFramed } from '../encoding/framing.ts';
 import { varintLength, writeVarint } from '../encoding/varint.ts';
 import { type Outcome, reject } from '../requests/errors.ts';
-import { type Interval, intervalOf } from '../requests/interval.ts';
+import { type Interval, toKeyInterval } from '../requests/interval.ts';
 import { type EncodedHeader, encodedRange } from './encoded-range.ts';
 import type { KeyId } from './key-table.ts';
 import { decodeKeyVersion, encodeInto, encodedLength } from './key-value.ts';
-import { type RangeRequest, type ReadView, hasFilters, revisionOf } from './range.ts';
+import { type RangeRequest, type ReadView, hasFilters, resolveReadRevision } from './range.ts';
 
 /** How much of a range is read in one step. */
 export interface SliceLimits {
@@ -63,7 +63,7 @@ export function* slicedRange(
 
 /** Whether the range may cover many keys, and can be answered in one pass over them in key order. */
 function isSliceable(request: RangeRequest, { keys }: SliceLimits): boolean {
-  if (intervalOf(request.key, request.range_end).isPoint || hasFilters(request)) return false;
+  if (toKeyInterval(request.key, request.range_end).isPoint || hasFilters(request)) return false;
   if ((request.sort_target ?? SortTarget.KEY) !== SortTarget.KEY || request.sort_order === SortOrder.DESCEND)
     return false;
   if (clampInteger(request.revision) > 0) return true;
@@ -79,7 +79,7 @@ function* oneAttempt(
   { headerOf, limits }: { readonly headerOf: EncodedHeader; readonly limits: SliceLimits },
 ): Generator<void, Outcome<readonly Uint8Array[]> | undefined> {
   const view = viewOf();
-  const revision = revisionOf(view, request);
+  const revision = resolveReadRevision(view, request);
   if (typeof revision !== 'number') return revision;
   const header = frames([{ tag: tags.header, content: headerOf(view.revision) }]);
   const reading = new Reading(request, revision);
@@ -113,7 +113,7 @@ class Reading {
 
   constructor(request: RangeRequest, revision: number) {
     this.#revision = revision;
-    this.#interval = intervalOf(request.key, request.range_end);
+    this.#interval = toKeyInterval(request.key, request.range_end);
     this.#start = this.#interval.start;
     this.#isCount = request.count_only === true;
     this.#keysOnly = request.keys_only === true;

@@ -7,7 +7,7 @@
 import { assert } from '@flotilla/base';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
 import type { KeyId, KeyTable } from './key-table.ts';
-import { type KeyList, KeyWords, wordOf } from './key-words.ts';
+import { type KeyList, KeyWords, readKeyWord } from './key-words.ts';
 
 const blockCapacity = 512;
 /** The number of keys in a newly built block. The rest is room for inserts. */
@@ -214,7 +214,7 @@ export class SortedKeys implements KeyList {
 
   wordAt(block: number, from: number): number {
     const key = this.keyAt(block);
-    return wordOf(key, from, key.length);
+    return readKeyWord(key, from, key.length);
   }
 
   #addLive(block: Block, change: 1 | -1): void {

@@ -6,7 +6,7 @@ import { assert } from '@flotilla/base';
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
 import { type Outcome, type StoreErrorCode, reject } from '../requests/errors.ts';
-import { type Interval, contains, intervalOf } from '../requests/interval.ts';
+import { type Interval, contains, toKeyInterval } from '../requests/interval.ts';
 import type { KeyId } from './key-table.ts';
 import type { Keyspace } from './keyspace.ts';
 import { type RangeRequest, type ReadView, range } from './range.ts';
@@ -81,7 +81,7 @@ function holds({ keyspace }: ReadView, compare: Compare): boolean {
   if (!compare.range_end || compare.range_end.length === 0) {
     return holdsFor(keyspace, compare, keyspace.findLive(compare.key ?? noBytes));
   }
-  const { start, end } = intervalOf(compare.key, compare.range_end);
+  const { start, end } = toKeyInterval(compare.key, compare.range_end);
   let found = false;
   let all = true;
   keyspace.order.scan(start, end, (id) => {
@@ -183,7 +183,7 @@ function rejectedAfterDelete(branch: Branch, deleted: Interval[]): StoreErrorCod
     const rejected = nested && rejectedAfterDelete(nested, deleted);
     if (rejected) return rejected;
     const request = op.request_delete_range;
-    if (request) deleted.push(intervalOf(request.key, request.range_end));
+    if (request) deleted.push(toKeyInterval(request.key, request.range_end));
   }
   return undefined;
 }

@@ -5,7 +5,7 @@
 import { type etcdserverpb, toId } from '@flotilla/wire';
 import { assert } from '@flotilla/base';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
-import { intervalOf } from '../requests/interval.ts';
+import { toKeyInterval } from '../requests/interval.ts';
 import type { LeaseRecord } from './lease-table.ts';
 import type { KeyId } from './key-table.ts';
 import { toMessage } from './key-value.ts';
@@ -72,7 +72,7 @@ export class WriteTxn implements ReadView {
     const { keyspace } = this;
     keyspace.counts.deletes++;
     if (request.prev_kv === true) keyspace.counts.ranges++;
-    const { start, end } = intervalOf(request.key, request.range_end);
+    const { start, end } = toKeyInterval(request.key, request.range_end);
     const ids: KeyId[] = [];
     if (end === undefined || compareBytes(start, end) < 0) {
       keyspace.order.scan(start, end, (id) => {

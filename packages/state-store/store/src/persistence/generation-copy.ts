@@ -10,7 +10,7 @@ import { constants } from 'node:fs';
 import { copyFile, link, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { codeOf, syncDirectory } from '@flotilla/base';
+import { errorCodeOf, syncDirectory } from '@flotilla/base';
 
 const attempts = 50;
 const pauseMs = 20;
@@ -47,7 +47,7 @@ async function copyUnlessChanged(from: string, to: string): Promise<boolean> {
     return before.size === after.size && [...before].every(([name, size]) => after.get(name) === size);
   } catch (error) {
     // A file was removed during the copy.
-    if (codeOf(error) === 'ENOENT') return false;
+    if (errorCodeOf(error) === 'ENOENT') return false;
     throw error;
   }
 }
@@ -57,7 +57,7 @@ async function copyOne(from: string, to: string, mustCopy: boolean): Promise<voi
     try {
       return await link(from, to);
     } catch (error) {
-      if (!noLinks.has(codeOf(error) ?? '')) throw error;
+      if (!noLinks.has(errorCodeOf(error) ?? '')) throw error;
     }
   }
   await copyFile(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);

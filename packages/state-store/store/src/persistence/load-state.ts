@@ -17,7 +17,7 @@ import {
   decodeUser,
   formatKey,
   headKey,
-  nameOf,
+  parseRowName,
   openRow,
   pageKey,
   stateDamaged,
@@ -58,7 +58,7 @@ export async function loadState(
   const addRow = ({ key, value }: Row): void => {
     const { content, checksum } = openRow(key, value);
     ledger.enter(key, { checksum, bytes: key.length + value.length });
-    const name = nameOf(key);
+    const name = parseRowName(key);
     if (name.type === 'page') restore.addPage(name.page, content);
     else if (name.type === 'lease') machine.leaseTable.grant(decodeLease(name.id, content));
     else if (name.type === 'alarm') machine.alarms.raise(name.alarm);

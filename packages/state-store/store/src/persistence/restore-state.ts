@@ -8,7 +8,7 @@ import { findGeneration, generationName, recordGeneration } from './generations.
 import { openDiskDatabase } from './database/disk-database.ts';
 import { initialMembershipRows } from './membership-rows.ts';
 import { RowLedger } from './row-ledger.ts';
-import { type Head, type RowName, nameOf, openRow } from './format/rows.ts';
+import { type Head, type RowName, parseRowName, openRow } from './format/rows.ts';
 import { SnapshotReader, snapshotDamaged } from './snapshot-stream.ts';
 import type { RowChange } from './database/state-database.ts';
 import { openStateDirectory } from './state-directory.ts';
@@ -78,7 +78,7 @@ function bumped(head: Head, by: number): Head {
 function keptRows(rows: readonly RowChange[], ledger: RowLedger): RowChange[] {
   const kept: RowChange[] = [];
   for (const { key, value } of rows) {
-    if (value && !membershipRows.has(nameOf(key).type)) kept.push(ledger.put(key, openRow(key, value).content));
+    if (value && !membershipRows.has(parseRowName(key).type)) kept.push(ledger.put(key, openRow(key, value).content));
   }
   return kept;
 }

@@ -12,7 +12,7 @@
  * head, and that is the one of the old database, or of the batch that failed. To write a batch again changes nothing.
  */
 import { join } from 'node:path';
-import { OperatingError, codeOf, endAll } from '@flotilla/base';
+import { OperatingError, errorCodeOf, endAll } from '@flotilla/base';
 import { generationName, recordGeneration } from './generations.ts';
 import { isDiskFull, spent } from './database/disk-full.ts';
 import { decodeHead, headKey, openRow, stateDamaged } from './format/rows.ts';
@@ -162,7 +162,7 @@ export class RetryingDatabase implements StateDatabase {
     try {
       await write(database);
     } catch (error) {
-      if (codeOf(error) === 'STATE_SPENT' && database === this.#now.database) this.#isSpent = true;
+      if (errorCodeOf(error) === 'STATE_SPENT' && database === this.#now.database) this.#isSpent = true;
       throw error;
     }
   }

@@ -1,7 +1,7 @@
 /** Reads the summary of a snapshot without building its state. */
 import { crc32 } from '@flotilla/base';
 import { RecordCursor } from '../mvcc/page.ts';
-import { nameOf, openRow } from './format/rows.ts';
+import { parseRowName, openRow } from './format/rows.ts';
 import { SnapshotReader } from './snapshot-stream.ts';
 
 export interface SnapshotSummary {
@@ -24,7 +24,7 @@ export async function summarizeSnapshot(chunks: AsyncIterable<Uint8Array>): Prom
     for (const { key, value } of reader.read(chunk.slice())) {
       if (!value) continue;
       hash = crc32(value, crc32(key, hash));
-      keyCount += nameOf(key).type === 'page' ? changesIn(openRow(key, value).content) : 1;
+      keyCount += parseRowName(key).type === 'page' ? changesIn(openRow(key, value).content) : 1;
     }
   }
   return { revision: reader.finish().revision, keyCount, hash };

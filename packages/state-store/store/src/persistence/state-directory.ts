@@ -10,7 +10,7 @@
 import { type Dirent, mkdirSync, readFileSync, readdirSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { codeOf, writeFileAtomically, writeFileDurably } from '@flotilla/base';
+import { errorCodeOf, writeFileAtomically, writeFileDurably } from '@flotilla/base';
 import { copyAtRest } from './generation-copy.ts';
 import type { MemoryDatabases } from './database/memory-database.ts';
 import type { SyncOptions } from './database/state-database.ts';
@@ -44,7 +44,7 @@ export function openStateDirectory(path: string, { syncs = true }: SyncOptions =
       try {
         return readFileSync(currentPath);
       } catch (error) {
-        if (codeOf(error) === 'ENOENT') return undefined;
+        if (errorCodeOf(error) === 'ENOENT') return undefined;
         throw error;
       }
     },
@@ -58,7 +58,7 @@ export function openStateDirectory(path: string, { syncs = true }: SyncOptions =
       try {
         return readdirSync(path).filter((name) => generationPattern.test(name));
       } catch (error) {
-        if (codeOf(error) === 'ENOENT') return [];
+        if (errorCodeOf(error) === 'ENOENT') return [];
         throw error;
       }
     },
@@ -105,7 +105,7 @@ async function entriesIn(directory: string): Promise<readonly Dirent[]> {
   try {
     return await readdir(directory, { recursive: true, withFileTypes: true });
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return [];
+    if (errorCodeOf(error) === 'ENOENT') return [];
     throw error;
   }
 }
@@ -115,7 +115,7 @@ async function sizeOfFile(path: string): Promise<number> {
   try {
     return (await stat(path)).size;
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return 0;
+    if (errorCodeOf(error) === 'ENOENT') return 0;
     throw error;
   }
 }

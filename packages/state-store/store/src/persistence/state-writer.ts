@@ -7,7 +7,7 @@
  * It also finishes compactions, in slices, once the batch that holds them is written: otherwise the state on disk could
  * lack versions without recording the compaction that dropped them.
  */
-import { type Clock, OperatingError, type Timer, codeOf, messageOf } from '@flotilla/base';
+import { type Clock, OperatingError, type Timer, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { AuthChanges, Role, User } from '../auth/auth-state.ts';
 import { type Compaction, startCompaction } from '../mvcc/compaction.ts';
 import type { AppliedBatch, StateMachine } from '../state-machine.ts';
@@ -193,7 +193,7 @@ export class StateWriter {
     this.#writing = this.#write({ sync: sync || isDue })
       .catch((error: unknown) => {
         // The state was closed while the batch waited for room. The log, or a newer state, holds the batch's changes.
-        if (codeOf(error) !== 'STATE_CLOSED') this.#fail(error);
+        if (errorCodeOf(error) !== 'STATE_CLOSED') this.#fail(error);
       })
       .finally(() => {
         this.#writing = undefined;
@@ -318,7 +318,7 @@ function changesRows({ leases, alarms, membership, auth }: AppliedBatch): boolea
 }
 
 function writeFailure(error: unknown): OperatingError {
-  const message = `the applied state could not be written (${messageOf(error)}): free some disk space, then restart`;
+  const message = `the applied state could not be written (${errorMessageOf(error)}): free some disk space, then restart`;
   return new OperatingError('STATE_WRITE_FAILED', message, { cause: error });
 }
 

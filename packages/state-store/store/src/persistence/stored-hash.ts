@@ -10,7 +10,7 @@ import { type Outcome, reject } from '../requests/errors.ts';
 import { isKept } from '../state-hash.ts';
 import type { StateMachine } from '../state-machine.ts';
 import type { StateDatabase, StateSnapshot } from './database/state-database.ts';
-import { decodeHead, headKey, nameOf, openRow, stateDamaged } from './format/rows.ts';
+import { decodeHead, headKey, parseRowName, openRow, stateDamaged } from './format/rows.ts';
 
 export interface StoredHash {
   /** The hash of the changes up to `revision`. */
@@ -73,7 +73,7 @@ async function hashSnapshot(
     if (machine.compactRevision !== compactRevision) return undefined;
     if (key.length === 1) continue;
     const { content } = openRow(key, value);
-    if (nameOf(key).type === 'page') revisions = hashPage(machine, content, { seed: revisions, upTo, keptAt });
+    if (parseRowName(key).type === 'page') revisions = hashPage(machine, content, { seed: revisions, upTo, keptAt });
     else rest = crc32(content, crc32(key, rest));
   }
   return { revisions, everything: crc32(Buffer.from(String(revisions)), rest), revision: upTo, compactRevision };

@@ -94,7 +94,7 @@ const types: readonly (EntryType | undefined)[] = Array.from({ length: 256 }, (_
   (Object.keys(typeNumbers) as EntryType[]).find((type) => typeNumbers[type] === number),
 );
 
-/** The proposer: one run of one member. See {@link sourceOf}. */
+/** The proposer: one run of one member. See {@link buildEntrySource}. */
 export type EntrySource = Uint8Array;
 
 export interface Entry {
@@ -108,7 +108,7 @@ export interface Entry {
 }
 
 /** @param run a 32-bit number that almost certainly differs from that of every earlier run of the member. */
-export function sourceOf({ memberId, run }: { readonly memberId: bigint; readonly run: number }): EntrySource {
+export function buildEntrySource({ memberId, run }: { readonly memberId: bigint; readonly run: number }): EntrySource {
   const source = Buffer.alloc(sourceBytes);
   source.writeBigUInt64BE(memberId);
   source.writeUInt32BE(run, 8);

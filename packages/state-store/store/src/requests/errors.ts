@@ -136,7 +136,7 @@ export function toRpcError(code: StoreErrorCode): RpcError {
 }
 
 /** Formats an error as a watch's cancel reason: etcd's text without the status. */
-export function textOf(code: StoreErrorCode): string {
+export function formatCancelReason(code: StoreErrorCode): string {
   return etcdErrors[code].text;
 }
 

@@ -12,7 +12,7 @@ export interface Interval {
   readonly isPoint: boolean;
 }
 
-export function intervalOf(key: Uint8Array | null | undefined, rangeEnd: Uint8Array | null | undefined): Interval {
+export function toKeyInterval(key: Uint8Array | null | undefined, rangeEnd: Uint8Array | null | undefined): Interval {
   const start = key ?? noBytes;
   if (!rangeEnd || rangeEnd.length === 0) return { start, end: keyAfter(start), isPoint: true };
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) return { start, end: undefined, isPoint: false };

@@ -12,7 +12,7 @@ export function costAtMost(body: Uint8Array, maxTxnOps: number): number {
 }
 
 /** The bytes that an entry may add; 0 for one that adds none. */
-export function costOf(type: EntryType, body: Uint8Array): number {
+export function entryQuotaCost(type: EntryType, body: Uint8Array): number {
   switch (type) {
     case 'put':
       return putCost(etcdserverpb.PutRequest.decode(body));

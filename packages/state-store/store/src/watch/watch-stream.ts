@@ -8,8 +8,8 @@
 import { type Clock, type Randomness, type Timer, assert } from '@flotilla/base';
 import { type Encoded, type ResponseSink, clampInteger, etcdserverpb } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
-import { textOf, toRpcError } from '../requests/errors.ts';
-import { type Interval, intervalOf } from '../requests/interval.ts';
+import { formatCancelReason, toRpcError } from '../requests/errors.ts';
+import { type Interval, toKeyInterval } from '../requests/interval.ts';
 import { EventBatch, type FramedEvent, type WatchHeader, headerMessage } from './event-batch.ts';
 import { Watcher, type WatcherSink } from './watcher.ts';
 
@@ -167,7 +167,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
     const interval = watchInterval(request);
     const startRevision = clampInteger(request.start_revision);
     const askedId = clampInteger(request.watch_id);
-    if (startRevision < 0) return this.#refuse(textOf('compacted'));
+    if (startRevision < 0) return this.#refuse(formatCancelReason('compacted'));
     if (rejection !== undefined) return this.#refuse(rejection);
     if (interval.end && compareBytes(interval.start, interval.end) >= 0) {
       return this.#refuse('mvcc: watcher range is empty');
@@ -302,7 +302,7 @@ function isAt(watcher: Watcher, revision: number): boolean {
 
 /** As a range, but an empty key is the smallest one. */
 function watchInterval({ key, range_end }: CreateRequest): Interval {
-  return intervalOf(key?.length ? key : Buffer.from([0]), range_end);
+  return toKeyInterval(key?.length ? key : Buffer.from([0]), range_end);
 }
 
 /** Splits events over responses no larger than a limit; each has at least one event, and the order is kept. */

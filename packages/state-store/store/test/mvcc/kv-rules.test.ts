@@ -2,7 +2,7 @@
 import t from 'tap';
 import { fromId } from '@flotilla/wire';
 import { checkPut, checkRange, createStore } from '@flotilla/store';
-import { type RangeRequest, b, text, all, put, remove, storeWith, rangeOf, compact } from '../support/kv-harness.ts';
+import { type RangeRequest, b, text, all, put, remove, storeWith, runRange, compact } from '../support/kv-harness.ts';
 import { entryData, execute, nextEntry } from '../support/server.ts';
 
 t.test('a fresh store is at revision 1 and its first write makes 2', (t) => {
@@ -23,26 +23,26 @@ t.test('a range needs a key and known sort options', (t) => {
 
 t.test('range_end decides the interval', (t) => {
   const store = storeWith(put('a'), put('ab'), put('b'), put('c'));
-  t.same(rangeOf(store, { key: b('a') }), { keys: 'a', count: 1, more: false }, 'none: the one key');
+  t.same(runRange(store, { key: b('a') }), { keys: 'a', count: 1, more: false }, 'none: the one key');
   t.same(
-    rangeOf(store, { key: b('ab'), range_end: b('\0') }),
+    runRange(store, { key: b('ab'), range_end: b('\0') }),
     { keys: 'ab b c', count: 3, more: false },
     'zero byte: all from it',
   );
-  t.same(rangeOf(store, all), { keys: 'a ab b c', count: 4, more: false }, 'both zero bytes: everything');
-  t.same(rangeOf(store, { key: b('a'), range_end: b('b') }), { keys: 'a ab', count: 2, more: false });
-  t.same(rangeOf(store, { key: b('b'), range_end: b('a') }), { keys: '', count: 0, more: false }, 'backwards: empty');
-  t.same(rangeOf(store, { key: b('b'), range_end: b('b') }), { keys: '', count: 0, more: false });
+  t.same(runRange(store, all), { keys: 'a ab b c', count: 4, more: false }, 'both zero bytes: everything');
+  t.same(runRange(store, { key: b('a'), range_end: b('b') }), { keys: 'a ab', count: 2, more: false });
+  t.same(runRange(store, { key: b('b'), range_end: b('a') }), { keys: '', count: 0, more: false }, 'backwards: empty');
+  t.same(runRange(store, { key: b('b'), range_end: b('b') }), { keys: '', count: 0, more: false });
   t.end();
 });
 
 t.test('revisions are read as long as they are not compacted', (t) => {
   const store = storeWith(put('a', '1'), put('a', '2'), put('a', '3'));
-  t.equal(rangeOf(store, { key: b('a'), revision: 5 }), 'futureRevision');
-  t.match(rangeOf(store, { key: b('a'), revision: -5 }), { count: 1 }, 'a negative one is the newest');
+  t.equal(runRange(store, { key: b('a'), revision: 5 }), 'futureRevision');
+  t.match(runRange(store, { key: b('a'), revision: -5 }), { count: 1 }, 'a negative one is the newest');
   t.equal(compact(store, 3), 4);
-  t.equal(rangeOf(store, { key: b('a'), revision: 2 }), 'compacted');
-  t.match(rangeOf(store, { key: b('a'), revision: 3 }), { count: 1 }, 'the compacted one itself is readable');
+  t.equal(runRange(store, { key: b('a'), revision: 2 }), 'compacted');
+  t.match(runRange(store, { key: b('a'), revision: 3 }), { count: 1 }, 'the compacted one itself is readable');
   const outcome = store.range({ key: b('a'), revision: 3 });
   t.match(outcome, { ok: true, revision: 4 }, 'the header has the newest revision');
   t.equal(outcome.ok && text(outcome.response.kvs?.[0]?.value), '2');
@@ -52,27 +52,27 @@ t.test('revisions are read as long as they are not compacted', (t) => {
 t.test('a target without an order sorts ascending, but the limit takes the first keys', (t) => {
   const store = storeWith(put('a', '3'), put('b', '1'), put('c', '2'));
   const byValue = { ...all, sort_target: 4 } as const;
-  t.match(rangeOf(store, byValue), { keys: 'b c a' });
-  t.match(rangeOf(store, { ...byValue, limit: 1 }), { keys: 'b', more: true }, 'of a and b, the first two keys');
-  t.match(rangeOf(store, { ...byValue, sort_order: 1, limit: 1 }), { keys: 'b', more: true });
-  t.match(rangeOf(store, { ...byValue, sort_order: 2, limit: 1 }), { keys: 'a', more: true });
-  t.match(rangeOf(store, { ...all, sort_order: 2 }), { keys: 'c b a' });
-  t.match(rangeOf(storeWith(put('a', '3'), put('b', '2'), put('c', '1')), { ...byValue, limit: 1 }), { keys: 'b' });
+  t.match(runRange(store, byValue), { keys: 'b c a' });
+  t.match(runRange(store, { ...byValue, limit: 1 }), { keys: 'b', more: true }, 'of a and b, the first two keys');
+  t.match(runRange(store, { ...byValue, sort_order: 1, limit: 1 }), { keys: 'b', more: true });
+  t.match(runRange(store, { ...byValue, sort_order: 2, limit: 1 }), { keys: 'a', more: true });
+  t.match(runRange(store, { ...all, sort_order: 2 }), { keys: 'c b a' });
+  t.match(runRange(storeWith(put('a', '3'), put('b', '2'), put('c', '1')), { ...byValue, limit: 1 }), { keys: 'b' });
   t.end();
 });
 
 t.test('count is of the interval, whatever the limit and the filters', (t) => {
   const store = storeWith(put('a'), put('b'), put('c'), put('c'));
-  t.same(rangeOf(store, { ...all, limit: 2 }), { keys: 'a b', count: 3, more: true });
-  t.same(rangeOf(store, { ...all, limit: 3 }), { keys: 'a b c', count: 3, more: false });
-  t.same(rangeOf(store, { ...all, min_mod_revision: 4 }), { keys: 'c', count: 3, more: false });
-  t.same(rangeOf(store, { ...all, max_mod_revision: 3 }), { keys: 'a b', count: 3, more: false });
-  t.same(rangeOf(store, { ...all, min_create_revision: 3, max_create_revision: 3 }), {
+  t.same(runRange(store, { ...all, limit: 2 }), { keys: 'a b', count: 3, more: true });
+  t.same(runRange(store, { ...all, limit: 3 }), { keys: 'a b c', count: 3, more: false });
+  t.same(runRange(store, { ...all, min_mod_revision: 4 }), { keys: 'c', count: 3, more: false });
+  t.same(runRange(store, { ...all, max_mod_revision: 3 }), { keys: 'a b', count: 3, more: false });
+  t.same(runRange(store, { ...all, min_create_revision: 3, max_create_revision: 3 }), {
     keys: 'b',
     count: 3,
     more: false,
   });
-  t.same(rangeOf(store, { ...all, count_only: true, limit: 1 }), { keys: '', count: 3, more: false });
+  t.same(runRange(store, { ...all, count_only: true, limit: 1 }), { keys: '', count: 3, more: false });
   t.end();
 });
 
@@ -91,9 +91,9 @@ t.test('count is exact over more keys than a block of the index holds', (t) => {
   ] as const) {
     const inside = live.filter((key) => key >= from && (to === '' || key < to));
     const request = { key: b(from), range_end: b(to || '\0') };
-    t.match(rangeOf(store, { ...request, limit: 1 }), { count: inside.length });
-    t.match(rangeOf(store, { ...request, count_only: true }), { count: inside.length });
-    t.match(rangeOf(store, request), { count: inside.length, keys: inside.sort().join(' ') });
+    t.match(runRange(store, { ...request, limit: 1 }), { count: inside.length });
+    t.match(runRange(store, { ...request, count_only: true }), { count: inside.length });
+    t.match(runRange(store, request), { count: inside.length, keys: inside.sort().join(' ') });
   }
   t.end();
 });
@@ -160,10 +160,10 @@ t.test('a compaction must go forward and not beyond the newest revision', (t) =>
 t.test('a compaction keeps the newest version of each key at or under it', (t) => {
   const store = storeWith(put('a', '1'), put('b', '1'), put('a', '2'), remove('b'), put('c'));
   compact(store, 5);
-  t.match(rangeOf(store, { ...all, revision: 5 }), { keys: 'a', count: 1 });
-  t.match(rangeOf(store, { ...all, revision: 6 }), { keys: 'a c', count: 2 });
+  t.match(runRange(store, { ...all, revision: 5 }), { keys: 'a', count: 1 });
+  t.match(runRange(store, { ...all, revision: 6 }), { keys: 'a c', count: 2 });
   compact(store, 6);
-  t.match(rangeOf(store, { ...all, revision: 6 }), { keys: 'a c', count: 2 });
+  t.match(runRange(store, { ...all, revision: 6 }), { keys: 'a c', count: 2 });
   execute(store, { type: 'put', request: { key: b('b') } });
   const outcome = store.range({ key: b('b') });
   t.equal(outcome.ok && outcome.response.kvs?.[0]?.version, 1, 'a key that was forgotten is born again');

@@ -12,8 +12,8 @@ import {
   get,
   nested,
   storeWith,
-  rangeOf,
-  txnOf,
+  runRange,
+  runTxn,
   compact,
 } from '../support/kv-harness.ts';
 import { execute } from '../support/server.ts';
@@ -56,7 +56,7 @@ t.test('no branch may write a key twice', (t) => {
 
 t.test('compares are all decided before the first write', (t) => {
   const store = storeWith(put('a', '1'));
-  const outcome = txnOf(store, {
+  const outcome = runTxn(store, {
     compare: [{ key: b('a'), target: 3, value: b('1') }],
     success: [
       put('a', '2'),
@@ -66,13 +66,13 @@ t.test('compares are all decided before the first write', (t) => {
     ],
   });
   t.match(outcome, { revision: 3, response: { succeeded: true } });
-  t.match(rangeOf(store, all), { keys: 'a b' });
+  t.match(runRange(store, all), { keys: 'a b' });
   t.end();
 });
 
 t.test('a missing key compares as zeros, and never by value', (t) => {
   const succeeded = (compare: etcdserverpb.Compare.$Properties, store = storeWith(put('x', 'v'))) => {
-    const outcome = txnOf(store, { compare: [compare] });
+    const outcome = runTxn(store, { compare: [compare] });
     return typeof outcome === 'object' && outcome.response.succeeded;
   };
   t.equal(succeeded({ key: b('no'), target: 1, create_revision: 0 }), true);
@@ -87,7 +87,7 @@ t.test('a missing key compares as zeros, and never by value', (t) => {
 
 t.test('operations see earlier writes of their txn, and share its revision', (t) => {
   const store = storeWith(put('a', 'old'), put('b', 'old'));
-  const outcome = txnOf(store, {
+  const outcome = runTxn(store, {
     success: [get('a'), put('a', 'new'), get('a'), get('a', { revision: 2 }), remove('b'), get('b')],
   });
   if (typeof outcome === 'string') return (t.fail(outcome), t.end());
@@ -103,19 +103,19 @@ t.test('operations see earlier writes of their txn, and share its revision', (t)
 
 t.test('a txn that is refused has changed nothing', (t) => {
   const store = storeWith(put('a'));
-  t.equal(txnOf(store, { success: [put('b'), get('a', { revision: 9 })] }), 'futureRevision');
-  t.equal(txnOf(store, { success: [put('b'), put('c', '', { lease: 9 })] }), 'leaseNotFound');
-  t.equal(txnOf(store, { success: [put('b'), put('c', '', { ignore_value: true })] }), 'keyNotFound');
+  t.equal(runTxn(store, { success: [put('b'), get('a', { revision: 9 })] }), 'futureRevision');
+  t.equal(runTxn(store, { success: [put('b'), put('c', '', { lease: 9 })] }), 'leaseNotFound');
+  t.equal(runTxn(store, { success: [put('b'), put('c', '', { ignore_value: true })] }), 'keyNotFound');
   compact(store, 2);
-  t.equal(txnOf(store, { success: [put('b'), get('a', { revision: 1 })] }), 'compacted');
-  t.equal(txnOf(store, { success: [put('b'), get('a', { revision: -1 })] }), 'compacted', 'negative is compared');
+  t.equal(runTxn(store, { success: [put('b'), get('a', { revision: 1 })] }), 'compacted');
+  t.equal(runTxn(store, { success: [put('b'), get('a', { revision: -1 })] }), 'compacted', 'negative is compared');
   t.equal(
-    txnOf(store, { success: [remove('a', '\0'), put('a', '', { ignore_value: true })] }),
+    runTxn(store, { success: [remove('a', '\0'), put('a', '', { ignore_value: true })] }),
     'keyNotFound',
     'also where an etcd would crash',
   );
   t.equal(store.revision, 2);
-  t.match(rangeOf(store, all), { keys: 'a' });
+  t.match(runRange(store, all), { keys: 'a' });
   t.end();
 });
 
@@ -137,14 +137,14 @@ t.test('the first operation with a fault decides, and of a put its lease before 
   for (const [code, first] of codes) {
     for (const [, second] of codes) {
       if (first === second && !first.request_range) continue;
-      t.equal(txnOf(store, { success: [put('e'), first, second] }), code);
-      t.equal(txnOf(store, { success: [put('e'), nested([first]), second] }), code, 'a nested one in its place');
-      t.equal(txnOf(store, { success: [remove('e'), first, nested([], [second])] }), code);
+      t.equal(runTxn(store, { success: [put('e'), first, second] }), code);
+      t.equal(runTxn(store, { success: [put('e'), nested([first]), second] }), code, 'a nested one in its place');
+      t.equal(runTxn(store, { success: [remove('e'), first, nested([], [second])] }), code);
     }
   }
-  t.equal(txnOf(store, { success: [future, compacted] }), 'futureRevision', 'one that only reads too');
-  t.equal(txnOf(store, { success: [compacted, future] }), 'compacted');
-  t.equal(txnOf(store, { success: [put('e'), get('e', { revision: 5 })] }), 'futureRevision', 'as of before the txn');
+  t.equal(runTxn(store, { success: [future, compacted] }), 'futureRevision', 'one that only reads too');
+  t.equal(runTxn(store, { success: [compacted, future] }), 'compacted');
+  t.equal(runTxn(store, { success: [put('e'), get('e', { revision: 5 })] }), 'futureRevision', 'as of before the txn');
   t.equal(store.revision, 4);
   t.end();
 });
@@ -158,8 +158,8 @@ t.test('a put that is alone is asked for its lease first too', (t) => {
 
 t.test('a txn that changes nothing makes no revision', (t) => {
   const store = storeWith(put('a'));
-  t.match(txnOf(store, { success: [remove('x')] }), { revision: 2 });
-  t.match(txnOf(store, {}), { revision: 2, response: { succeeded: true } });
+  t.match(runTxn(store, { success: [remove('x')] }), { revision: 2 });
+  t.match(runTxn(store, {}), { revision: 2, response: { succeeded: true } });
   t.end();
 });
 

@@ -19,8 +19,8 @@ import {
   spent,
 } from '@flotilla/store';
 import t from 'tap';
-import { openOn, puts, valueFilesOf } from '../support/disk-harness.ts';
-import { rangeOf } from '../support/kv-harness.ts';
+import { openOn, puts, listValueFiles } from '../support/disk-harness.ts';
+import { runRange } from '../support/kv-harness.ts';
 import { applyAll, applyAndFlush, finished, optionsFor, put } from '../support/persistence-harness.ts';
 
 /** A disk under databases that a test fills. */
@@ -165,7 +165,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
         const written = state.flush().then(() => (isWritten = true));
         await disk.waiting();
         const expected = { keys: 'k3', count: 1, more: false };
-        t.same(rangeOf(store, { key: Buffer.from('k3'), revision: before }), expected, 'the past can be read');
+        t.same(runRange(store, { key: Buffer.from('k3'), revision: before }), expected, 'the past can be read');
         disk.retry();
         await disk.waiting();
         t.notOk(isWritten);
@@ -173,7 +173,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
         disk.makeSpace();
         await written;
         t.equal(state.durable.index, store.appliedIndex);
-        t.same(rangeOf(store, { key: Buffer.from('k3'), revision: before }), expected);
+        t.same(runRange(store, { key: Buffer.from('k3'), revision: before }), expected);
         let bytes = 0;
         for await (const chunk of snapshot.chunks) bytes += chunk.length;
         t.equal(bytes, snapshot.sizeBytes, 'who reads a snapshot of before reads on');
@@ -400,7 +400,7 @@ t.test('a full disk that is tried again and again leaves no value files behind',
   isFull = true;
   for (let i = 0; i < 20; i++)
     await t.rejects(database.batch(puts({ a: 2, b: 2 }), { sync: true }), { code: 'ENOSPC' });
-  t.equal(valueFilesOf(directory).length, 1);
+  t.equal(listValueFiles(directory).length, 1);
   isFull = false;
   await database.batch(puts({ a: 3, b: 3 }), { sync: true });
   t.equal((await readdir(join(directory, 'values'))).length, 1, 'what it put out of use is removed');

@@ -12,9 +12,9 @@ import {
   manifestIn,
   memoryDirectory,
   openLevel,
-  openingOf,
+  tryOpening,
   tablesIn,
-  trialsOf,
+  createDamageTrials,
 } from '../support/level-directory.ts';
 
 const blockBytes = 32 * 1024;
@@ -46,21 +46,21 @@ t.test('a manifest of several blocks is read', async (t) => {
   const [table] = tablesIn(join(root, 'whole')) as [string];
   const whole = readFileSync(join(root, 'whole', table));
   copyWith(join(root, 'whole'), join(root, 'damaged'), { name: table, bytes: flipped(whole, 30, 4) });
-  t.match(await openingOf(join(root, 'damaged')), rejectedAt(table, 0), 'to its end: the last table is checked');
+  t.match(await tryOpening(join(root, 'damaged')), rejectedAt(table, 0), 'to its end: the last table is checked');
 
   const randomness = seededRandomness(3);
   for (let i = 0; i < 60; i++) {
     const offset = Math.floor(randomness.next() * bytes.length);
     copyWith(join(root, 'whole'), join(root, 'trial'), { name, bytes: flipped(bytes, offset, 1 << (i % 8)) });
-    t.match(await openingOf(join(root, 'trial')), rejectedAt(name), `a flip at ${offset}`);
+    t.match(await tryOpening(join(root, 'trial')), rejectedAt(name), `a flip at ${offset}`);
   }
 
   // A whole record in a later block, behind a block of zeros: LevelDB would forget what was between.
   const zeros = Buffer.from(bytes);
   zeros.fill(0, 0, blockBytes);
   copyWith(join(root, 'whole'), join(root, 'trial'), { name, bytes: zeros });
-  t.match(await openingOf(join(root, 'trial')), rejectedAt(name, 0));
-  t.strictSame(await openingOf(join(root, 'whole')), rows);
+  t.match(await tryOpening(join(root, 'trial')), rejectedAt(name, 0));
+  t.strictSame(await tryOpening(join(root, 'whole')), rows);
 });
 
 t.test('a manifest of a small database', async (t) => {
@@ -68,7 +68,7 @@ t.test('a manifest of a small database', async (t) => {
   const [directory, trial] = [join(root, 'whole'), join(root, 'trial')];
   const { name, rows } = await makeDatabase(directory, { edits: 3, keyOf: (i) => `key ${i}` });
   const bytes = readFileSync(join(directory, name));
-  const open = trialsOf(directory, trial);
+  const open = createDamageTrials(directory, trial);
   const cutOff: unknown[] = [];
 
   t.test(
@@ -129,7 +129,7 @@ t.test('a manifest of a small database', async (t) => {
   t.test('leaves the directory as it was when it is refused', async (t) => {
     copyWith(directory, trial, { name, bytes: flipped(bytes, 0, 1) });
     const before = readdirSync(trial).map((file) => [file, readFileSync(join(trial, file), 'hex')]);
-    t.match(await openingOf(trial), rejectedAt(name, 0));
+    t.match(await tryOpening(trial), rejectedAt(name, 0));
     t.strictSame(
       readdirSync(trial).map((file) => [file, readFileSync(join(trial, file), 'hex')]),
       before,

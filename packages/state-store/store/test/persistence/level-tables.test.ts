@@ -12,9 +12,9 @@ import {
   isRejection,
   memoryDirectory,
   openLevel,
-  openingOf,
+  tryOpening,
   tablesIn,
-  trialsOf,
+  createDamageTrials,
 } from '../support/level-directory.ts';
 
 const footerBytes = 48;
@@ -53,7 +53,7 @@ for (const compression of [true, false]) {
     const tables = tablesIn(directory);
     // Where nothing is compressed, bytes are many and alike.
     const step = compression ? 1 : 7;
-    const openWith = trialsOf(directory, trial);
+    const openWith = createDamageTrials(directory, trial);
     const rejected = (text: string) => ({ code: 'STATE_DAMAGED', message: new RegExp(`${text}.*Replace this member`) });
 
     t.test('a database of several tables is opened, again and again', async (t) => {
@@ -61,7 +61,7 @@ for (const compression of [true, false]) {
       const kinds = tables.map((name) => readFileSync(join(directory, name)).at(-footerBytes - 5));
       t.strictSame(new Set(kinds), new Set([compression ? 1 : 0]), 'their indexes are compressed, or not');
       copyWith(directory, trial, { name: 'LOG', bytes: Buffer.of() });
-      for (let i = 0; i < 3; i++) t.strictSame(await openingOf(trial), rows);
+      for (let i = 0; i < 3; i++) t.strictSame(await tryOpening(trial), rows);
     });
 
     t.test('a flip of any byte of a table is found, or changes nothing', async (t) => {
@@ -114,13 +114,13 @@ for (const compression of [true, false]) {
     t.test('a table that is missing is refused', async (t) => {
       copyWith(directory, trial, { name: 'LOG', bytes: Buffer.of() });
       rmSync(join(trial, tables[0] as string));
-      t.match(await openingOf(trial), rejected(`${tables[0] as string} is missing`));
+      t.match(await tryOpening(trial), rejected(`${tables[0] as string} is missing`));
     });
 
     t.test('bytes behind the end of a table change nothing', async (t) => {
       copyWith(directory, trial, { name: 'LOG', bytes: Buffer.of() });
       for (const name of tables) appendFileSync(join(trial, name), 'leftover');
-      t.strictSame(await openingOf(trial), rows);
+      t.strictSame(await tryOpening(trial), rows);
     });
 
     t.test('what a crash leaves beside the live tables is not looked at', async (t) => {
@@ -131,7 +131,7 @@ for (const compression of [true, false]) {
       writeFileSync(join(trial, '001000.ldb'), '');
       writeFileSync(join(trial, '001001.dbtmp'), 'MANIFEST-0');
       writeFileSync(join(trial, 'MANIFEST-001002'), 'half of a mani');
-      t.strictSame(await openingOf(trial), rows);
+      t.strictSame(await tryOpening(trial), rows);
     });
   });
 }
@@ -148,7 +148,7 @@ t.test('the length of a key that is too short for one, at which LevelDB ends the
   // A key begins with how much it shares with the one before, and how much it does not: LevelDB adds eight bytes to each.
   t.strictSame([...whole.subarray(0, 2)], [0, 9]);
   copyWith(directory, join(root, 'trial'), { name, bytes: flipped(whole, 1, 8) });
-  t.match(await openingOf(join(root, 'trial')), {
+  t.match(await tryOpening(join(root, 'trial')), {
     code: 'STATE_DAMAGED',
     message: new RegExp(`${name}, offset 0: checksum mismatch in a block`),
   });

@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import { join } from 'node:path';
 import t from 'tap';
 import { hashState, openDiskDatabase, openState } from '@flotilla/store';
-import { openOn, valueFilesOf } from '../support/disk-harness.ts';
+import { openOn, listValueFiles } from '../support/disk-harness.ts';
 import {
   applyAndFlush,
   createMachine,
@@ -64,7 +64,7 @@ t.test('a state of format 1 on disk goes on with its rows in LevelDB and new one
   await applyAndFlush(opened, sampleEntries(100, 2));
   await opened.state.close();
   const generation = join(directory, 'generation-000001');
-  t.strictSame(valueFilesOf(generation), []);
+  t.strictSame(listValueFiles(generation), []);
   const database = await openOn(generation);
   await database.batch([formatRow(database.get(formatKey) ?? new Uint8Array(0), 1)], { sync: true });
   await database.close();
@@ -76,7 +76,7 @@ t.test('a state of format 1 on disk goes on with its rows in LevelDB and new one
   );
   const expected = hashState(again.store);
   await again.state.close();
-  t.equal(valueFilesOf(generation).length, 1);
+  t.equal(listValueFiles(generation).length, 1);
   const closed = await openDiskDatabase({ directory: generation, createIfMissing: false });
   t.equal(closed.get(formatKey)?.[0], 2, 'which an older version refuses');
   await closed.close();

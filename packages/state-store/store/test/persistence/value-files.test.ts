@@ -15,17 +15,17 @@ import fc from 'fast-check';
 import t from 'tap';
 import type { CreateValueFile, RowChange } from '@flotilla/store';
 import {
-  contentOf,
+  readDatabaseContent,
   deletion,
   describe,
   fileBytes,
-  imageOf,
+  copyCrashImage,
   largeValue,
   openOn,
   puts,
   valueBytes,
-  valueFileBytesOf,
-  valueFilesOf,
+  sumValueFileBytes,
+  listValueFiles,
 } from '../support/disk-harness.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
@@ -37,21 +37,21 @@ t.test(
     const directory = join(t.testdir(), 'database');
     const database = await openOn(directory);
     await database.batch([...puts({ a: 1 }), small('b', 'small')], { sync: true });
-    t.strictSame(valueFilesOf(directory), [], 'one large value is not worth a sync of its own');
+    t.strictSame(listValueFiles(directory), [], 'one large value is not worth a sync of its own');
     await database.batch([...puts({ a: 2, c: 2, d: 2 }), small('e', 'small')], { sync: false });
-    t.equal(valueFileBytesOf(directory), 3 * valueBytes);
+    t.equal(sumValueFileBytes(directory), 3 * valueBytes);
     t.equal(describe(database.get(bytes('a'))), 'a@2');
     await database.batch(puts({ c: 3 }), { sync: false });
     t.equal(describe(database.get(bytes('c'))), 'c@3', 'LevelDB has it again');
     await database.batch([deletion('d'), ...puts({ a: 4 }), deletion('a'), small('a', 'again')], { sync: false });
     await database.batch([...puts({ f: 4, g: 4 }), small('f', 'the last one counts')], { sync: false });
     const expected = { a: 'again', b: 'small', c: 'c@3', e: 'small', f: 'the last one counts', g: 'g@4' };
-    t.strictSame(await contentOf(database), expected);
+    t.strictSame(await readDatabaseContent(database), expected);
     await database.close();
     const again = await openOn(directory);
-    t.strictSame(await contentOf(again), expected);
+    t.strictSame(await readDatabaseContent(again), expected);
     await again.batch(puts({ h: 5, i: 5 }), { sync: false });
-    t.equal(valueFilesOf(directory).length, 2, 'a start begins a new file');
+    t.equal(listValueFiles(directory).length, 2, 'a start begins a new file');
     await again.close();
   },
 );
@@ -93,7 +93,7 @@ t.test('whatever is written, deleted, moved and opened again is what a plain map
         if (found !== whole && !`${whole}|`.startsWith(found)) throw new Error(`${name} is ${found}, not ${whole}`);
       }
     }
-    const rows = await contentOf(database);
+    const rows = await readDatabaseContent(database);
     if (Object.keys(rows).join() !== [...expected.keys()].sort().join()) throw new Error('other rows');
     if (Object.values(rows).includes('broken')) throw new Error('a row is broken');
     await database.close();
@@ -106,7 +106,7 @@ t.test('a crash at any step of a batch leaves all of it or nothing', async (t) =
   const root = t.testdir();
   const directory = join(root, 'database');
   const images: string[] = [];
-  const image = (name: string): void => void images.push(imageOf(directory, join(root, name)));
+  const image = (name: string): void => void images.push(copyCrashImage(directory, join(root, name)));
   const createFile: CreateValueFile = (path) => {
     image('before the file');
     writeFileSync(path, '');
@@ -141,9 +141,9 @@ t.test('a crash at any step of a batch leaves all of it or nothing', async (t) =
   const found = await Promise.all(
     images.map(async (image) => {
       const crashed = await openOn(image);
-      const content = await contentOf(crashed);
+      const content = await readDatabaseContent(crashed);
       await crashed.batch(puts({ x: 9, y: 9 }), { sync: true });
-      t.strictSame(await contentOf(crashed), { ...content, x: 'x@9', y: 'y@9' }, `it goes on from ${image}`);
+      t.strictSame(await readDatabaseContent(crashed), { ...content, x: 'x@9', y: 'y@9' }, `it goes on from ${image}`);
       await crashed.close();
       return states.findIndex((state) => JSON.stringify(state) === JSON.stringify(content));
     }),
@@ -163,20 +163,20 @@ t.test(
     };
     await database.batch(puts({ a: 0, b: 0 }), { sync: true });
     const synced = statSync(logOf(directory)).size;
-    const states = [await contentOf(database)];
+    const states = [await readDatabaseContent(database)];
     for (let version = 1; version <= 5; version++) {
       await database.batch([...puts({ a: version, [`c${version}`]: version }), deletion('b')], { sync: false });
-      states.push(await contentOf(database));
+      states.push(await readDatabaseContent(database));
     }
-    const image = imageOf(directory, join(root, 'image'));
+    const image = copyCrashImage(directory, join(root, 'image'));
     await database.close();
     const whole = statSync(logOf(image)).size;
     const seen = new Set<number>();
     for (let length = synced; length <= whole; length += 7) {
-      const cut = imageOf(image, join(root, `cut ${length}`));
+      const cut = copyCrashImage(image, join(root, `cut ${length}`));
       truncateSync(logOf(cut), length);
       const crashed = await openOn(cut);
-      const content = await contentOf(crashed);
+      const content = await readDatabaseContent(crashed);
       const at = states.findIndex((state) => JSON.stringify(state) === JSON.stringify(content));
       if (at < 0) t.fail(`after ${length} bytes of LevelDB's log: ${JSON.stringify(content)}`);
       seen.add(at);
@@ -195,22 +195,22 @@ t.test(
     const directory = join(t.testdir(), 'database');
     const database = await openOn(directory, { fileBytes: 100_000 });
     await database.batch(puts({ a: 0, b: 0, c: 0 }), { sync: true });
-    const [first] = valueFilesOf(directory);
+    const [first] = listValueFiles(directory);
     await database.batch(puts({ a: 1, b: 1, c: 1 }), { sync: false });
-    t.equal(valueFilesOf(directory)[0], first, 'LevelDB may still lose that they are dead');
+    t.equal(listValueFiles(directory)[0], first, 'LevelDB may still lose that they are dead');
     await database.batch([small('s', 'x')], { sync: true });
-    const [second] = valueFilesOf(directory);
+    const [second] = listValueFiles(directory);
     t.not(second, first);
     const early = database.snapshot();
     await database.batch(puts({ a: 2, b: 2, c: 2 }), { sync: true });
-    t.equal(valueFilesOf(directory)[0], second, 'a snapshot may read them');
+    t.equal(listValueFiles(directory)[0], second, 'a snapshot may read them');
     const late = database.snapshot();
     t.equal(describe(early.get(bytes('a'))), 'a@1');
     const rows: string[] = [];
     for await (const { value } of early.rows()) rows.push(describe(value));
     t.strictSame(rows, ['a@1', 'b@1', 'c@1', 'x']);
     await early.close();
-    t.not(valueFilesOf(directory)[0], second, 'a later snapshot does not hold it');
+    t.not(listValueFiles(directory)[0], second, 'a later snapshot does not hold it');
     t.equal(describe(late.get(bytes('a'))), 'a@2');
     await late.close();
     await database.close();
@@ -232,17 +232,17 @@ t.test(
       await database.batch(puts(Object.fromEntries(chosen.map((name) => [name, version]))), {
         sync: version % 5 === 0,
       });
-      most = Math.max(most, valueFileBytesOf(directory));
+      most = Math.max(most, sumValueFileBytes(directory));
     }
     t.ok(most < 2 * live + 4 * fileBytes, `${most} bytes for ${live}`);
     const expected = Object.fromEntries([...versions].map(([name, version]) => [name, `${name}@${version}`]));
-    t.strictSame(await contentOf(database), expected);
+    t.strictSame(await readDatabaseContent(database), expected);
     await database.compact();
-    t.ok(valueFileBytesOf(directory) < (live * 8) / 7 + fileBytes, `${valueFileBytesOf(directory)} bytes after`);
-    t.strictSame(await contentOf(database), expected);
+    t.ok(sumValueFileBytes(directory) < (live * 8) / 7 + fileBytes, `${sumValueFileBytes(directory)} bytes after`);
+    t.strictSame(await readDatabaseContent(database), expected);
     await database.close();
     const again = await openOn(directory);
-    t.strictSame(await contentOf(again), expected);
+    t.strictSame(await readDatabaseContent(again), expected);
     await again.close();
   },
 );
@@ -258,9 +258,9 @@ t.test('starts with little written in between leave no crowd of small files', as
     expected[`b${start}`] = `b${start}@1`;
     await database.close();
   }
-  t.ok(valueFilesOf(directory).length < 25, `${valueFilesOf(directory).length} files`);
+  t.ok(listValueFiles(directory).length < 25, `${listValueFiles(directory).length} files`);
   const database = await openOn(directory);
-  t.strictSame(await contentOf(database), expected);
+  t.strictSame(await readDatabaseContent(database), expected);
   await database.close();
 });
 
@@ -272,13 +272,13 @@ t.test('files that no row leads to stay until the opener has written, and are go
   const stray = join(directory, 'values', '000007.values');
   writeFileSync(stray, 'left by a crash');
   const looked = await openOn(directory);
-  t.strictSame(await contentOf(looked), { a: 'a@1', b: 'b@1' });
+  t.strictSame(await readDatabaseContent(looked), { a: 'a@1', b: 'b@1' });
   await looked.close();
   t.equal(readFileSync(stray, 'utf8'), 'left by a crash', 'who only looks removes nothing');
   const writes = await openOn(directory);
   await writes.batch(puts({ c: 2, d: 2 }), { sync: true });
-  t.notOk(valueFilesOf(directory).includes(stray));
-  t.ok(valueFilesOf(directory).at(-1)?.endsWith('000008.values'), 'its number is not given again');
+  t.notOk(listValueFiles(directory).includes(stray));
+  t.ok(listValueFiles(directory).at(-1)?.endsWith('000008.values'), 'its number is not given again');
   await writes.close();
 });
 
@@ -302,14 +302,14 @@ t.test('a full disk under a value file changes nothing, and what is written late
   isFull = true;
   const rejected = database.batch([...puts({ a: 2, c: 2 }), deletion('b'), small('s', '2')], { sync: true });
   await t.rejects(rejected, { code: 'ENOSPC' });
-  t.strictSame(await contentOf(database), { a: 'a@1', b: 'b@1', s: '1' });
+  t.strictSame(await readDatabaseContent(database), { a: 'a@1', b: 'b@1', s: '1' });
   isFull = false;
   await database.batch(puts({ a: 3, c: 3 }), { sync: true });
-  t.strictSame(await contentOf(database), { a: 'a@3', b: 'b@1', c: 'c@3', s: '1' });
-  t.equal(valueFilesOf(directory).length, 2);
+  t.strictSame(await readDatabaseContent(database), { a: 'a@3', b: 'b@1', c: 'c@3', s: '1' });
+  t.equal(listValueFiles(directory).length, 2);
   await database.close();
   const again = await openOn(directory);
-  t.strictSame(await contentOf(again), { a: 'a@3', b: 'b@1', c: 'c@3', s: '1' });
+  t.strictSame(await readDatabaseContent(again), { a: 'a@3', b: 'b@1', c: 'c@3', s: '1' });
   await again.close();
 });
 
@@ -318,19 +318,19 @@ t.test('a value file that is gone or cut is refused with its name and the place'
   const directory = join(root, 'database');
   const database = await openOn(directory);
   await database.batch(puts({ a: 1, b: 1, c: 1 }), { sync: true });
-  const [path = ''] = valueFilesOf(directory);
-  const image = imageOf(directory, join(root, 'image'));
+  const [path = ''] = listValueFiles(directory);
+  const image = copyCrashImage(directory, join(root, 'image'));
   truncateSync(path, 2 * valueBytes + 5);
   const cut = { code: 'STATE_DAMAGED', message: /000001\.values ends before the \d+ bytes at offset \d+.*replace/i };
   t.equal(describe(database.get(bytes('a'))), 'a@1');
   t.throws(() => database.get(bytes('c')), cut);
-  await t.rejects(contentOf(database), cut);
+  await t.rejects(readDatabaseContent(database), cut);
   await database.close();
   await t.rejects(openOn(directory), cut);
   rmSync(path);
   await t.rejects(openOn(directory), { code: 'STATE_DAMAGED', message: /000001\.values is missing.*replace/i });
   const whole = await openOn(image);
-  t.strictSame(await contentOf(whole), { a: 'a@1', b: 'b@1', c: 'c@1' }, 'a refusal leaves no lock behind');
+  t.strictSame(await readDatabaseContent(whole), { a: 'a@1', b: 'b@1', c: 'c@1' }, 'a refusal leaves no lock behind');
   await whole.close();
 });
 
@@ -349,6 +349,6 @@ t.test('more files than may be open are read', async (t) => {
     }
   }
   if (process.platform === 'linux') t.ok(openFiles() - before <= 16);
-  t.equal(Object.keys(await contentOf(database)).length, 120);
+  t.equal(Object.keys(await readDatabaseContent(database)).length, 120);
   await database.close();
 });

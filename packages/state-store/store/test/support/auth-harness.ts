@@ -22,7 +22,7 @@ export interface AuthStore {
 export function authStore(store: Store = createStore()): AuthStore {
   const as = (name: string): Caller => ({ name, authRevision: store.auth.revision });
   const apply: AuthStore['apply'] = (type, request, caller) =>
-    codeOf(applyData(store, entryData(type, request, caller)));
+    outcomeCode(applyData(store, entryData(type, request, caller)));
   const asRoot = (type: RequestType, request: object): StoreErrorCode | 'ok' =>
     apply(type, request, store.auth.enabled ? as('root') : undefined);
   return {
@@ -55,7 +55,7 @@ export function addUsers({ apply, as, store }: AuthStore, ...names: readonly str
   }
 }
 
-export function codeOf(outcome: Outcome<unknown>): StoreErrorCode | 'ok' {
+export function outcomeCode(outcome: Outcome<unknown>): StoreErrorCode | 'ok' {
   return outcome.ok ? 'ok' : outcome.error.code;
 }
 
@@ -64,5 +64,5 @@ export function read(
   request: etcdserverpb.RangeRequest.$Properties,
   caller?: Caller,
 ): StoreErrorCode | 'ok' {
-  return codeOf(store.range(request, caller));
+  return outcomeCode(store.range(request, caller));
 }

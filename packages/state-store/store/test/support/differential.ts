@@ -28,7 +28,7 @@ function call(clients: Clients, { type, request }: Operation): Promise<object> {
 }
 
 /** Returns an endpoint's answer as plain data, or the code and text of its error. */
-export async function answerOf(clients: Clients, asked: Operation): Promise<unknown> {
+export async function askEndpoint(clients: Clients, asked: Operation): Promise<unknown> {
   try {
     return plain(await call(clients, asked));
   } catch (error) {
@@ -48,7 +48,7 @@ export function ourAnswer(asked: Operation, outcome: AnyOutcome): unknown {
  * Computes what an etcd of that release must answer, given all requests in turn and what we do. Of a txn with two faults those before
  * 3.7 tell another one: the one that the model finds which checks in their order.
  */
-export function expectedOf(level: string): (asked: Operation, ours: unknown) => unknown {
+export function expectedAnswers(level: string): (asked: Operation, ours: unknown) => unknown {
   if (level >= '3.7') return (_, ours) => ours;
   const model = new Model('puts first');
   return (asked, ours) => {

@@ -30,7 +30,7 @@ export function deletion(name: string): RowChange {
 }
 
 /** Name → what its value says it is, or its text as it is; a value that is not the same throughout is `broken`. */
-export async function contentOf(database: StateDatabase): Promise<Record<string, string>> {
+export async function readDatabaseContent(database: StateDatabase): Promise<Record<string, string>> {
   const snapshot = database.snapshot();
   const content: Record<string, string> = {};
   for await (const { key, value } of snapshot.rows()) content[Buffer.from(key).toString()] = describe(value);
@@ -46,7 +46,7 @@ export function describe(value: Uint8Array | undefined): string {
 }
 
 /** Paths of the value files of a database, in the order of their numbers. */
-export function valueFilesOf(directory: string): string[] {
+export function listValueFiles(directory: string): string[] {
   const folder = join(directory, 'values');
   return filesIn(folder).map((name) => join(folder, name));
 }
@@ -60,12 +60,12 @@ function filesIn(folder: string): string[] {
   }
 }
 
-export function valueFileBytesOf(directory: string): number {
-  return valueFilesOf(directory).reduce((sum, path) => sum + statSync(path).size, 0);
+export function sumValueFileBytes(directory: string): number {
+  return listValueFiles(directory).reduce((sum, path) => sum + statSync(path).size, 0);
 }
 
 /** The files as they are now: what a process leaves that is killed at this moment. */
-export function imageOf(directory: string, target: string): string {
+export function copyCrashImage(directory: string, target: string): string {
   cpSync(directory, target, { recursive: true });
   return target;
 }

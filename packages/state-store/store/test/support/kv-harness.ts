@@ -31,7 +31,7 @@ export function storeWith(...ops: RequestOp[]): Store {
   return store;
 }
 
-export function rangeOf(
+export function runRange(
   store: Store,
   request: RangeRequest,
 ): string | { keys: string; count: etcdserverpb.RangeResponse['count']; more: boolean } {
@@ -41,7 +41,7 @@ export function rangeOf(
   return { keys: (kvs ?? []).map(({ key }) => text(key)).join(' '), count, more };
 }
 
-export function txnOf(store: Store, request: etcdserverpb.TxnRequest.$Properties) {
+export function runTxn(store: Store, request: etcdserverpb.TxnRequest.$Properties) {
   const outcome = execute(store, { type: 'txn', request });
   return outcome.ok
     ? { revision: outcome.revision, response: outcome.response as etcdserverpb.TxnResponse.$Properties }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { Level } from 'level';
-import { codeOf, messageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { type Row, openDiskDatabase } from '@flotilla/store';
 
 const encoding = { keyEncoding: 'utf8', valueEncoding: 'utf8' } as const;
@@ -35,7 +35,7 @@ export function compactAll(level: TestLevel): Promise<void> {
 /** The rows of a directory as text, or with which code and words it is refused. */
 type Opening = readonly string[] | { readonly code: string | undefined; readonly message: string };
 
-export async function openingOf(directory: string): Promise<Opening> {
+export async function tryOpening(directory: string): Promise<Opening> {
   try {
     const database = await openDiskDatabase({ directory, createIfMissing: false, syncs: false });
     const snapshot = database.snapshot();
@@ -48,7 +48,7 @@ export async function openingOf(directory: string): Promise<Opening> {
     }
     return rows;
   } catch (error) {
-    return { code: codeOf(error), message: messageOf(error) };
+    return { code: errorCodeOf(error), message: errorMessageOf(error) };
   }
 }
 
@@ -73,12 +73,12 @@ export function manifestIn(directory: string): string {
 }
 
 /** Opens a copy of `from` at `to` in which a file has other bytes, one after the other; a copy that was refused is used again. */
-export function trialsOf(from: string, to: string) {
+export function createDamageTrials(from: string, to: string) {
   let isAsItWas = false;
   return async ({ name, bytes }: FileChange): Promise<Opening> => {
     if (isAsItWas) writeFileSync(join(to, name), bytes);
     else copyWith(from, to, { name, bytes });
-    const found = await openingOf(to);
+    const found = await tryOpening(to);
     // Refused before LevelDB could change a file.
     isAsItWas = 'code' in found && found.message.includes('offset');
     if (isAsItWas) cpSync(join(from, name), join(to, name));

@@ -13,7 +13,7 @@ import {
   openState,
 } from '@flotilla/store';
 import { operation, write } from './operations.ts';
-import { applyData, checkOperation, entryData, entryOf } from './server.ts';
+import { applyData, checkOperation, entryData, encodeOperation } from './server.ts';
 import { createTestClock } from './test-clock.ts';
 
 export const identity = { clusterId: 77n, memberId: 5n };
@@ -53,7 +53,7 @@ export function sampleEntries(count: number, seed: number): Uint8Array[] {
   const entries: Uint8Array[] = [];
   for (const operationAt of fc.sample(fc.oneof(operation, write), { seed, numRuns: count })) {
     const asked = operationAt(reference.revision);
-    const data = checkOperation(asked) ? undefined : entryOf(asked);
+    const data = checkOperation(asked) ? undefined : encodeOperation(asked);
     if (!data) continue;
     applyData(reference, data);
     entries.push(data);

@@ -17,7 +17,7 @@ import {
   checkTxn,
   encodeEntry,
   isReadOnlyTxn,
-  sourceOf,
+  buildEntrySource,
 } from '@flotilla/store';
 import type { Operation } from './operations.ts';
 
@@ -62,7 +62,7 @@ const responseTypes = {
 
 export type AnyOutcome = Outcome<EntryResponse | RangeResponse>;
 
-const source = sourceOf({ memberId: 2n, run: 1 });
+const source = buildEntrySource({ memberId: 2n, run: 1 });
 
 /** The data of an entry. */
 export function entryData(type: RequestType, request: object, caller?: Caller): Uint8Array {
@@ -98,7 +98,7 @@ export function checkOperation({ type, request }: Operation): StoreError | undef
 }
 
 /** The data of the entry that an operation becomes; undefined for one that needs none. */
-export function entryOf(operation: Operation): Uint8Array | undefined {
+export function encodeOperation(operation: Operation): Uint8Array | undefined {
   const { type, request } = operation;
   if (type === 'range' || (type === 'txn' && isReadOnlyTxn(request))) return undefined;
   return entryData(type, request);
@@ -110,7 +110,7 @@ export function execute(store: Store, operation: Operation): AnyOutcome {
   if (rejected) return { ok: false, error: rejected };
   const { type, request } = operation;
   if (type === 'range') return store.range(request);
-  const data = entryOf(operation);
+  const data = encodeOperation(operation);
   if (!data) return store.readOnlyTxn(request as etcdserverpb.TxnRequest.$Properties);
   return applyData(store, data);
 }

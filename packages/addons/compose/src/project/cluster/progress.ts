@@ -21,7 +21,7 @@ const hopelessReasons = /^(ErrImage|ImagePullBackOff|InvalidImageName|CreateCont
 /** Many programs exit a few times until their database is up. */
 const toleratedRestarts = 3;
 
-export function progressOf(state: ProjectState, name: string, { written, until }: Goal): Progress {
+export function assessServiceProgress(state: ProjectState, name: string, { written, until }: Goal): Progress {
   const service = state.get(name);
   if (!isCurrent(service, written)) return { outcome: 'pending', text: '' };
   const { phase = 'Starting', message, update } = service.object.status ?? {};
@@ -84,7 +84,10 @@ function startingProgress(service: ServiceState, until: Goal['until']): Progress
 }
 
 /** Returns the exit code of a service that has ended for good, and otherwise undefined. One that could never start has 1. */
-export function exitCodeOf(service: ServiceState | undefined, { written }: Pick<Goal, 'written'>): number | undefined {
+export function findFinalExitCode(
+  service: ServiceState | undefined,
+  { written }: Pick<Goal, 'written'>,
+): number | undefined {
   if (!isCurrent(service, written) || !service.pods.every(isFinished)) return undefined;
   const phase = service.object.status?.phase;
   if (phase !== 'Failed') return phase === 'Completed' ? 0 : undefined;

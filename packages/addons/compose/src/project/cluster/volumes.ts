@@ -5,7 +5,7 @@ import { anonymousVolumeLabel, serviceLabel, targetAnnotation } from '../../stac
 import type { StackService } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import { projectLabel } from '../translation/context.ts';
-import { claimNameOf } from '../translation/storage.ts';
+import { volumeClaimName } from '../translation/storage.ts';
 import { type Site, readState } from './project-state.ts';
 
 export interface ProjectVolume {
@@ -44,7 +44,9 @@ export async function listVolumes(site: Site): Promise<readonly ProjectVolume[]>
 
 /** Returns the claims of the project's named volumes that are not external. */
 export function namedClaims(project: Project): readonly string[] {
-  return Object.entries(project.volumes).flatMap(([key, { external }]) => (external ? [] : claimNameOf(project, key)));
+  return Object.entries(project.volumes).flatMap(([key, { external }]) =>
+    external ? [] : volumeClaimName(project, key),
+  );
 }
 
 /** Returns the claims of the anonymous volumes that the service's replicas have now. */

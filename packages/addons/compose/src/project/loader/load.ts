@@ -11,7 +11,7 @@ import { type Environment, type Loading, documentCache, loadModel, withEnvFiles 
 import { normalized, withFilesRead } from './normalize.ts';
 import type { Project } from './project.ts';
 import type { Service } from './schema.ts';
-import { type Dictionary, dictionaryOf, entriesOf, mapValues } from './shapes.ts';
+import { type Dictionary, buildDictionary, readMappingEntries, mapValues } from './shapes.ts';
 
 export interface LoadOptions {
   readonly cwd: string;
@@ -75,7 +75,7 @@ export function loadProject(options: LoadOptions): Project {
   const all = mapValues(model.services, (service, key) => normalized(service, contextOf(key)));
   const isEnabled = profileFilter(all, options, environment);
   const servicesThat = (enabled: boolean) =>
-    dictionaryOf(Object.entries(all).filter(([, service]) => isEnabled(service) === enabled));
+    buildDictionary(Object.entries(all).filter(([, service]) => isEnabled(service) === enabled));
   const usesDefault = Object.values(all).some(({ networks }) => networks && 'default' in networks);
   const project: Project = {
     name,
@@ -140,7 +140,7 @@ function projectName(flag: string | undefined, files: readonly string[], loading
       .replace(/[^a-z0-9_-]/g, '')
       .replace(/^[_-]+/, '');
   const node = files
-    .flatMap((file) => loading.documentsOf(file).map(({ root }) => entriesOf(root).get('name')))
+    .flatMap((file) => loading.documentsOf(file).map(({ root }) => readMappingEntries(root).get('name')))
     .findLast((one) => one?.type === 'string' && one.text !== '');
   const written = (): string =>
     node?.type === 'string' ? interpolate(node.text, node, { lookup: (name) => environment.get(name), warn }) : '';
@@ -165,8 +165,8 @@ function profileFilter(services: Dictionary<Service>, options: LoadOptions, envi
 }
 
 function extensionsOf(roots: readonly Node[]): Dictionary<unknown> {
-  const entries = roots.flatMap((root) => [...entriesOf(root)]).filter(([key]) => key.startsWith('x-'));
-  return dictionaryOf(entries.map(([key, node]) => [key, plainValue(node)]));
+  const entries = roots.flatMap((root) => [...readMappingEntries(root)]).filter(([key]) => key.startsWith('x-'));
+  return buildDictionary(entries.map(([key, node]) => [key, plainValue(node)]));
 }
 
 function plainValue(node: Node): unknown {

@@ -4,7 +4,7 @@
  */
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { OperatingError, codeOf, isRecord, messageOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, isRecord, errorMessageOf } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
 import {
   type Document,
@@ -20,7 +20,7 @@ import { readDotenv } from './dotenv.ts';
 import { interpolateNode } from './interpolation.ts';
 import { absolutePath } from './scalars.ts';
 import { type Model, type Service, composeFile, service as serviceShape } from './schema.ts';
-import { type Reading, dictionaryOf, mapValues, merged } from './shapes.ts';
+import { type Reading, buildDictionary, mapValues, merged } from './shapes.ts';
 
 export type Environment = ReadonlyMap<string, string>;
 
@@ -59,7 +59,8 @@ export function readText(file: string, from?: Position): string {
   try {
     return readLimited(file);
   } catch (error) {
-    const message = codeOf(error) === 'ENOENT' ? `${file} does not exist` : `can't read ${file}: ${messageOf(error)}`;
+    const message =
+      errorCodeOf(error) === 'ENOENT' ? `${file} does not exist` : `can't read ${file}: ${errorMessageOf(error)}`;
     throw from ? invalid(from, message) : new OperatingError('COMPOSE_INVALID', message, { cause: error });
   }
 }
@@ -181,7 +182,7 @@ function without<T>(value: T, paths: readonly Path[]): T {
     const below = byKey.get(key) ?? [];
     return below.some((path) => path.length === 0) ? [] : [[key, without(child, below)] as const];
   });
-  return dictionaryOf(entries) as T;
+  return buildDictionary(entries) as T;
 }
 
 /** Applies the defaults that depend on the project's directory, which an included project has of its own. */

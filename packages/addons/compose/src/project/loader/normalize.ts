@@ -5,7 +5,7 @@ import { readDotenv, readRawEnv } from './dotenv.ts';
 import type { Warn } from './interpolation.ts';
 import { type Environment, readText } from './model.ts';
 import type { Service } from './schema.ts';
-import { type Dictionary, dictionaryOf, isZero, mapValues } from './shapes.ts';
+import { type Dictionary, buildDictionary, isZero, mapValues } from './shapes.ts';
 
 export interface ServiceContext {
   readonly environment: Environment;
@@ -28,8 +28,8 @@ export function normalized(service: Service, { environment, at }: ServiceContext
   return {
     ...service,
     environment: resolved(service.environment, environment),
-    depends_on: dictionaryOf([...impliedDependencies(service), ...Object.entries(declared)]),
-    ...(joinsDefault && { networks: dictionaryOf([['default', null]]) }),
+    depends_on: buildDictionary([...impliedDependencies(service), ...Object.entries(declared)]),
+    ...(joinsDefault && { networks: buildDictionary([['default', null]]) }),
     ...(service.pull_policy === 'if_not_present' && { pull_policy: 'missing' }),
     ...(deploy && scale !== undefined && { deploy: { replicas: scale, ...deploy } }),
     ...(secrets && { secrets: secrets.map((secret) => ({ target: `/run/secrets/${secret.source}`, ...secret })) }),
@@ -37,7 +37,7 @@ export function normalized(service: Service, { environment, at }: ServiceContext
       build: {
         ...(!build.dockerfile_inline && { dockerfile: 'Dockerfile' }),
         ...build,
-        args: dictionaryOf(Object.entries(resolved(build.args, environment)).filter(([, value]) => value !== null)),
+        args: buildDictionary(Object.entries(resolved(build.args, environment)).filter(([, value]) => value !== null)),
       },
     }),
   };
@@ -69,7 +69,7 @@ export function withFilesRead({ env_file: envFiles = [], ...service }: Service, 
     readDotenv({ file, text: readText(file, at('label_file')), spend }, labels, { lookup: () => undefined, warn });
   return {
     ...service,
-    environment: dictionaryOf([...environment, ...Object.entries(service.environment ?? {})]),
-    labels: dictionaryOf([...labels, ...Object.entries(service.labels ?? {})]),
+    environment: buildDictionary([...environment, ...Object.entries(service.environment ?? {})]),
+    labels: buildDictionary([...labels, ...Object.entries(service.labels ?? {})]),
   };
 }

@@ -4,7 +4,7 @@ import { OperatingError } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
 import { type Position, invalid } from './document.ts';
 import { type Model, type Service, composeFile } from './schema.ts';
-import { type Dictionary, dictionaryOf, mapValues, printed } from './shapes.ts';
+import { type Dictionary, buildDictionary, mapValues, printed } from './shapes.ts';
 
 export const resourceKinds = ['networks', 'volumes', 'secrets', 'configs', 'models'] as const;
 export type ResourceKind = (typeof resourceKinds)[number];
@@ -22,11 +22,11 @@ export interface Project extends Required<Pick<Model, 'name' | 'services' | Reso
 }
 
 /** Returns the image that a service runs. One that is only built is named as Compose names it. */
-export const imageOf = (project: Project, name: string): string =>
+export const resolveServiceImage = (project: Project, name: string): string =>
   project.services[name]?.image || `${project.name}-${name}`.toLowerCase();
 
 /** @throws OperatingError `COMPOSE_NO_SERVICE` */
-export function serviceOf(project: Project, name: string): Service {
+export function requireService(project: Project, name: string): Service {
   const service = project.services[name];
   if (service) return service;
   const known = Object.keys({ ...project.services, ...project.disabledServices }).join(', ');
@@ -42,16 +42,16 @@ export function selectServices(
   if (names.length === 0) return project;
   const selected = new Set(names);
   for (const name of selected) {
-    const dependencies = Object.keys(serviceOf(project, name).depends_on ?? {});
+    const dependencies = Object.keys(requireService(project, name).depends_on ?? {});
     if (options.dependencies) for (const other of dependencies) if (other in project.services) selected.add(other);
   }
   const all = Object.entries({ ...project.services, ...project.disabledServices });
   const only = <T>(values: Dictionary<T> = {}) =>
-    dictionaryOf(Object.entries(values).filter(([name]) => selected.has(name)));
+    buildDictionary(Object.entries(values).filter(([name]) => selected.has(name)));
   return {
     ...project,
     services: mapValues(only(project.services), (service) => ({ ...service, depends_on: only(service.depends_on) })),
-    disabledServices: dictionaryOf(all.filter(([name]) => !selected.has(name))),
+    disabledServices: buildDictionary(all.filter(([name]) => !selected.has(name))),
   };
 }
 
@@ -70,7 +70,7 @@ export function withoutUnusedResources(project: Project): Project {
   const used = Object.values(project.services).map(resourcesUsedBy);
   const kept = resourceKinds.map((kind) => {
     const names = new Set(used.flatMap((one) => one[kind]));
-    return [kind, dictionaryOf(Object.entries<unknown>(project[kind]).filter(([name]) => names.has(name)))] as const;
+    return [kind, buildDictionary(Object.entries<unknown>(project[kind]).filter(([name]) => names.has(name)))] as const;
   });
   return { ...project, ...Object.fromEntries(kept) };
 }
@@ -95,7 +95,7 @@ export function inDependencyOrder(project: Project): readonly (readonly [name: s
 }
 
 /** Reads a secret or a config. @throws OperatingError `COMPOSE_INVALID` */
-export function contentOf(project: Project, section: 'secrets' | 'configs', name: string): Buffer {
+export function readSecretOrConfig(project: Project, section: 'secrets' | 'configs', name: string): Buffer {
   const { file, environment, content }: Project['configs'][string] = project[section][name] ?? {};
   const fail = (message: string) => invalid(project.positionOf([section, name]), message);
   if (file !== undefined) {

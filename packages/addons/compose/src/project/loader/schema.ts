@@ -26,8 +26,8 @@ import {
   type ValueOf,
   always,
   dictionary,
-  entriesOf,
-  itemsOf,
+  readMappingEntries,
+  readSequenceItems,
   list,
   merged,
   nullable,
@@ -57,7 +57,7 @@ const hosts = unique<string>({
   read: (node, reading) =>
     node.type === 'list'
       ? node.items.flatMap((item) => parseHosts(string.read(item, reading), item))
-      : [...entriesOf(node)].flatMap(([host, addresses]) =>
+      : [...readMappingEntries(node)].flatMap(([host, addresses]) =>
           orOne(strings)
             .read(addresses, reading)
             .flatMap((address) => parseHosts(`${host}=${address}`, addresses)),
@@ -245,7 +245,7 @@ const readPorts = (item: Node, reading: Reading): Port[] =>
     ? [{ mode: 'ingress', protocol: 'tcp', ...port.read(item, reading) }]
     : parsePorts(text.read(item, reading), item, reading);
 const ports = unique<Port>(
-  { ...list(port), read: (node, reading) => itemsOf(node).flatMap((item) => readPorts(item, reading)) },
+  { ...list(port), read: (node, reading) => readSequenceItems(node).flatMap((item) => readPorts(item, reading)) },
   (one) => [one.host_ip ?? '0.0.0.0', one.published, one.target, one.protocol].join(' '),
 );
 
@@ -396,7 +396,7 @@ export type Service = ValueOf<typeof service>;
 /** A top-level network, volume, secret or config. It may be empty, and may use the old spelling `external: {name: …}`. */
 function resource<T extends object>(shape: Shape<T>): Shape<T> {
   function read(node: Node, reading: Reading): T {
-    const entries = new Map(node.type === 'null' ? [] : entriesOf(node));
+    const entries = new Map(node.type === 'null' ? [] : readMappingEntries(node));
     const external = entries.get('external');
     if (external?.type === 'mapping') {
       reading.warn(external, 'external.name is deprecated; set name and external: true');
@@ -412,7 +412,7 @@ function resource<T extends object>(shape: Shape<T>): Shape<T> {
 function named<T>(item: Shape<T>) {
   const shape = dictionary(item);
   function read(node: Node, reading: Reading) {
-    for (const [name, value] of entriesOf(node))
+    for (const [name, value] of readMappingEntries(node))
       if (!/^[\w.-]+$/.test(name)) throw invalid(value, 'a name may contain only letters, digits, _, . and -');
     return shape.read(node, reading);
   }

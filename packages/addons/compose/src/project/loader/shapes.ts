@@ -33,12 +33,12 @@ export type ValueOf<S> = S extends Shape<infer T> ? T : never;
 export type Dictionary<T> = Readonly<Record<string, T>>;
 
 /** Builds a dictionary without a prototype, so that a service may be called `constructor`. */
-export function dictionaryOf<T>(entries: Iterable<readonly [string, T]>): Dictionary<T> {
+export function buildDictionary<T>(entries: Iterable<readonly [string, T]>): Dictionary<T> {
   return Object.assign(Object.create(null) as Dictionary<T>, Object.fromEntries(entries));
 }
 
 export function mapValues<T, U>(values: Dictionary<T> | undefined, map: (value: T, key: string) => U): Dictionary<U> {
-  return dictionaryOf(Object.entries(values ?? {}).map(([key, value]) => [key, map(value, key)]));
+  return buildDictionary(Object.entries(values ?? {}).map(([key, value]) => [key, map(value, key)]));
 }
 
 export const merged = <T>(shape: Shape<T>, base: T | undefined, override: T): T =>
@@ -71,12 +71,12 @@ export function nullable<T>(shape: Shape<T>): Shape<T | null> {
   };
 }
 
-export function itemsOf(node: Node): readonly Node[] {
+export function readSequenceItems(node: Node): readonly Node[] {
   if (node.type !== 'list') throw invalid(node, 'must be a list');
   return node.items;
 }
 
-export function entriesOf(node: Node): ReadonlyMap<string, Node> {
+export function readMappingEntries(node: Node): ReadonlyMap<string, Node> {
   if (node.type !== 'mapping') throw invalid(node, 'must be a mapping');
   return node.entries;
 }
@@ -84,7 +84,7 @@ export function entriesOf(node: Node): ReadonlyMap<string, Node> {
 /** An override appends the items that the base lacks. */
 export function list<T>(item: Shape<T>): Shape<readonly T[]> {
   return {
-    read: (node, reading) => itemsOf(node).map((one) => item.read(one, reading)),
+    read: (node, reading) => readSequenceItems(node).map((one) => item.read(one, reading)),
     merge(base, override) {
       const present = new Set(base.map(stableJson));
       return [...base, ...override.filter((one) => !present.has(stableJson(one)))];
@@ -117,8 +117,8 @@ export function dictionary<T>(
   return {
     read(node, reading) {
       if (!parseItem || node.type !== 'list')
-        return dictionaryOf([...entriesOf(node)].map(([key, one]) => [key, value.read(one, reading)]));
-      return dictionaryOf(
+        return buildDictionary([...readMappingEntries(node)].map(([key, one]) => [key, value.read(one, reading)]));
+      return buildDictionary(
         node.items.map((item) => {
           if (item.type !== 'string') throw invalid(item, 'must be a string');
           return parseItem(item.text, item, reading);
@@ -126,7 +126,7 @@ export function dictionary<T>(
       );
     },
     merge: (base, override) =>
-      dictionaryOf(Object.entries({ ...base, ...mapValues(override, (one, key) => merged(value, base[key], one)) })),
+      buildDictionary(Object.entries({ ...base, ...mapValues(override, (one, key) => merged(value, base[key], one)) })),
     print: (values) =>
       Object.fromEntries(
         Object.entries(values)
@@ -151,7 +151,7 @@ export function struct<F extends Fields, R extends keyof F & string = never>(
     printsZero: true,
     read(node, reading) {
       const result: Record<string, unknown> = {};
-      for (const [key, value] of entriesOf(node)) {
+      for (const [key, value] of readMappingEntries(node)) {
         const shape = shapes.get(key);
         if (!shape && !key.startsWith('x-')) throw invalid(value, unknownKey(key, [...shapes.keys()]));
         if (shape && (value.type !== 'null' || shape.takesNull)) result[key] = shape.read(value, reading);

@@ -1,12 +1,12 @@
 /** The context that the parts of the translation share, and the metadata of their objects. */
 import { type KubeObject, type StringMap, labelProblems } from '@flotilla/api';
-import { objectNameOf } from '../../stack-service/names.ts';
+import { toObjectName } from '../../stack-service/names.ts';
 import type { Project } from '../loader/project.ts';
 
 /** On all objects that `flotilla compose up` writes: the project's namespace. */
 export const projectLabel = 'compose.flotilla.dev/project';
 
-export const namespaceOf = (project: Project): string => objectNameOf(project.name);
+export const projectNamespace = (project: Project): string => toObjectName(project.name);
 
 /** An `external` volume, secret or config, which must exist. */
 export interface External {
@@ -28,14 +28,22 @@ export interface Context {
   readonly addDirectory: (path: string) => void;
 }
 
-export function metadataOf(project: Project, name: string, annotations: StringMap = {}): KubeObject['metadata'] {
-  const namespace = namespaceOf(project);
+export function projectObjectMetadata(
+  project: Project,
+  name: string,
+  annotations: StringMap = {},
+): KubeObject['metadata'] {
+  const namespace = projectNamespace(project);
   const labels = { [projectLabel]: namespace };
   return { name, namespace, labels, ...(Object.keys(annotations).length > 0 && { annotations }) };
 }
 
 /** Docker's labels become annotations, whose keys have stricter rules. */
-export function annotationsOf(labels: StringMap | undefined, path: readonly string[], { warn }: Context): StringMap {
+export function labelsToAnnotations(
+  labels: StringMap | undefined,
+  path: readonly string[],
+  { warn }: Context,
+): StringMap {
   return Object.fromEntries(
     Object.entries(labels ?? {}).filter(([key]) => {
       const isValid = labelProblems('annotations', { [key]: '' }) === undefined;

@@ -1,7 +1,7 @@
 /** One service of a project as a StackService. */
 import { isIP } from 'node:net';
 import { isLoopbackAddress } from '@flotilla/base';
-import { objectNameOf } from '../../stack-service/names.ts';
+import { toObjectName } from '../../stack-service/names.ts';
 import {
   type NetworkAttachment,
   type PublishedPort,
@@ -12,12 +12,12 @@ import {
   stackServices,
 } from '../../stack-service/stack-service.ts';
 import { invalid } from '../loader/document.ts';
-import { imageOf } from '../loader/project.ts';
+import { resolveServiceImage } from '../loader/project.ts';
 import type { Port, Service } from '../loader/schema.ts';
 import { isZero } from '../loader/shapes.ts';
-import { type Context, annotationsOf, metadataOf } from './context.ts';
+import { type Context, labelsToAnnotations, projectObjectMetadata } from './context.ts';
 import { isEveryAddress } from './pinning.ts';
-import { storageOf } from './storage.ts';
+import { translateStorage } from './storage.ts';
 
 /** On a StackService: its name in the compose file. */
 export const nameAnnotation = 'compose.flotilla.dev/name';
@@ -46,7 +46,7 @@ const unlessEmpty = <T>(value: T): T | undefined => (isZero(value) ? undefined :
 const compact = <T extends object>(value: T): T | undefined =>
   Object.values(value).some((one) => one !== undefined) ? value : undefined;
 
-export function stackServiceOf(name: string, service: Service, context: Context): StackService {
+export function translateService(name: string, service: Service, context: Context): StackService {
   const { project } = context;
   const pathOf = (key: string): string[] => ['services', name, ...key.split('.')];
   const subject: Subject = {
@@ -69,15 +69,18 @@ export function stackServiceOf(name: string, service: Service, context: Context)
   const dependsOn = Object.entries(service.depends_on ?? {})
     .filter(([other]) => other in project.services)
     .map(([other, { condition = 'service_started', required }]) => ({
-      service: objectNameOf(other),
+      service: toObjectName(other),
       condition: conditions[condition],
       optional: !required || undefined,
     }));
-  const annotations = { ...annotationsOf(deploy.labels, pathOf('deploy.labels'), context), [nameAnnotation]: name };
+  const annotations = {
+    ...labelsToAnnotations(deploy.labels, pathOf('deploy.labels'), context),
+    [nameAnnotation]: name,
+  };
   return {
     apiVersion: stackServices.apiVersion,
     kind: stackServices.kind,
-    metadata: metadataOf(project, objectNameOf(name), annotations),
+    metadata: projectObjectMetadata(project, toObjectName(name), annotations),
     spec: {
       task,
       mode: subject.choose('deploy.mode', deploy.mode, ['replicated', 'global', 'replicated-job', 'global-job']),
@@ -95,13 +98,13 @@ export function stackServiceOf(name: string, service: Service, context: Context)
 function taskOf(subject: Subject): Task {
   const { name, service, context, warn } = subject;
   const { limits, reservations } = service.deploy?.resources ?? {};
-  const { mounts, files } = storageOf(name, service, context);
+  const { mounts, files } = translateStorage(name, service, context);
   const environment = Object.entries(service.environment ?? {}).filter(
     (one): one is [string, string] => one[1] !== null,
   );
   const isLabel = /^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?$/.test(service.hostname ?? '');
   return {
-    image: imageOf(context.project, name),
+    image: resolveServiceImage(context.project, name),
     pullPolicy: pullPolicyOf(subject),
     entrypoint: service.entrypoint ?? undefined,
     command: service.command ?? undefined,
@@ -111,8 +114,8 @@ function taskOf(subject: Subject): Task {
       ? service.hostname || undefined
       : warn('hostname', "not a DNS label, so it is only the service's alias"),
     labels: unlessEmpty({
-      ...annotationsOf(service.annotations, ['services', name, 'annotations'], context),
-      ...annotationsOf(service.labels, ['services', name, 'labels'], context),
+      ...labelsToAnnotations(service.annotations, ['services', name, 'annotations'], context),
+      ...labelsToAnnotations(service.labels, ['services', name, 'labels'], context),
     }),
     tty: service.tty,
     stdin: service.stdin_open,
@@ -205,8 +208,8 @@ function attachmentOf(key: string, own: readonly string[], { name, service, cont
     .flatMap(({ links = [] }) => links.map((link) => link.split(':')))
     .flatMap(([target, alias]) => (target === name ? [alias] : []));
   const names = [name, service.container_name, service.hostname, ...own, ...linkAliases].flatMap((one) => one || []);
-  const aliases = [...new Set(names)].filter((alias) => alias !== objectNameOf(name));
-  return { name: objectNameOf(key), aliases: unlessEmpty(aliases), internal: internal || undefined };
+  const aliases = [...new Set(names)].filter((alias) => alias !== toObjectName(name));
+  return { name: toObjectName(key), aliases: unlessEmpty(aliases), internal: internal || undefined };
 }
 
 function portsOf(subject: Subject): readonly PublishedPort[] | undefined {

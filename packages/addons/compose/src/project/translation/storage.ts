@@ -9,20 +9,24 @@ import {
   type StringMap,
   volumePerNodeAnnotation,
 } from '@flotilla/api';
-import { objectNameOf, shortHash } from '../../stack-service/names.ts';
+import { toObjectName, shortHash } from '../../stack-service/names.ts';
 import type { FileMount, Mount } from '../../stack-service/stack-service.ts';
 import { invalid } from '../loader/document.ts';
-import { type Project, contentOf } from '../loader/project.ts';
+import { type Project, readSecretOrConfig } from '../loader/project.ts';
 import { parseBytes } from '../loader/scalars.ts';
 import type { Service, Mount as ServiceMount } from '../loader/schema.ts';
-import { type Context, annotationsOf, metadataOf } from './context.ts';
+import { type Context, labelsToAnnotations, projectObjectMetadata } from './context.ts';
 import { isGlobalService, namedVolumesOf } from './pinning.ts';
 
 /** The only key of each Secret and ConfigMap, also of an external one. */
 export const contentKey = 'content';
 const contentMaxBytes = 1024 * 1024;
 
-export function storageOf(name: string, service: Service, context: Context): { mounts: Mount[]; files: FileMount[] } {
+export function translateStorage(
+  name: string,
+  service: Service,
+  context: Context,
+): { mounts: Mount[]; files: FileMount[] } {
   const path = ['services', name, 'volumes'];
   const all = [
     ...(service.volumes ?? []).flatMap((mount) => mountOf(mount, path, context) ?? []),
@@ -35,9 +39,9 @@ export function storageOf(name: string, service: Service, context: Context): { m
 }
 
 /** The namespace already says which project a claim belongs to, so a default name loses its prefix. */
-export function claimNameOf(project: Project, key: string): string {
+export function volumeClaimName(project: Project, key: string): string {
   const name = project.volumes[key]?.name ?? key;
-  return objectNameOf(name === `${project.name}_${key}` ? key : name);
+  return toObjectName(name === `${project.name}_${key}` ? key : name);
 }
 
 function mountOf(mount: ServiceMount, path: readonly string[], context: Context): Mount | FileMount | undefined {
@@ -58,15 +62,15 @@ function mountOf(mount: ServiceMount, path: readonly string[], context: Context)
     const key = driver === 'local' ? 'driver_opts' : 'driver';
     context.warn(['volumes', source, key], 'ignored: the volume comes from the default StorageClass');
   }
-  const name = claimNameOf(project, source);
+  const name = volumeClaimName(project, source);
   const isPerNode = Object.values({ ...project.services, ...project.disabledServices }).some(
     (service) => isGlobalService(service) && namedVolumesOf(service).includes(source),
   );
   const claim: PersistentVolumeClaim = {
     apiVersion: 'v1',
     kind: 'PersistentVolumeClaim',
-    metadata: metadataOf(project, name, {
-      ...annotationsOf(labels, ['volumes', source, 'labels'], context),
+    metadata: projectObjectMetadata(project, name, {
+      ...labelsToAnnotations(labels, ['volumes', source, 'labels'], context),
       ...(isPerNode && { [volumePerNodeAnnotation]: 'true' }),
     }),
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
@@ -133,14 +137,14 @@ function fileOf(
   const mount = { kind, key: contentKey, target: posix.resolve(directory, target), mode } as const;
   const { external, name = source, labels, file } = project[section][source] ?? {};
   if (external) {
-    context.addExternal({ kind, name: objectNameOf(name) });
-    return { ...mount, name: objectNameOf(name) };
+    context.addExternal({ kind, name: toObjectName(name) });
+    return { ...mount, name: toObjectName(name) };
   }
-  const content = contentOf(project, section, source);
+  const content = readSecretOrConfig(project, section, source);
   if (content.length > contentMaxBytes)
     throw invalid(project.positionOf([section, source]), 'is larger than 1 MiB: use a volume');
   if (file !== undefined && !context.sharesFiles) warnIfOutsideProject(file, [section, source], context);
-  const annotations = annotationsOf(labels, [section, source, 'labels'], context);
+  const annotations = labelsToAnnotations(labels, [section, source, 'labels'], context);
   return { ...mount, name: addContent({ kind, stem: source, content, annotations }, context) };
 }
 
@@ -151,8 +155,12 @@ function addContent(
 ): string {
   const { kind, stem, content, annotations } = file;
   const base64 = { [contentKey]: content.toString('base64') };
-  const name = `${objectNameOf(stem)}-${shortHash(content.toString('base64'), 10)}`;
-  const common = { apiVersion: 'v1', metadata: metadataOf(project, name, annotations), immutable: true } as const;
+  const name = `${toObjectName(stem)}-${shortHash(content.toString('base64'), 10)}`;
+  const common = {
+    apiVersion: 'v1',
+    metadata: projectObjectMetadata(project, name, annotations),
+    immutable: true,
+  } as const;
   const object: Secret | ConfigMap =
     kind === 'Secret'
       ? { ...common, kind, data: base64 }

@@ -1,6 +1,6 @@
 /** Turns a project into the objects that describe it. It reads the files that the project names, and changes nothing. */
 import type { KubeObject } from '@flotilla/api';
-import { problemsOf } from '../../plan/problems.ts';
+import { findSpecProblems } from '../../plan/problems.ts';
 import type { StackService } from '../../stack-service/stack-service.ts';
 import { invalid, located } from '../loader/document.ts';
 import { type Project, inDependencyOrder, withoutUnusedResources } from '../loader/project.ts';
@@ -8,7 +8,7 @@ import { mapValues } from '../loader/shapes.ts';
 import type { Context, External } from './context.ts';
 import { ignoredKeys } from './honored.ts';
 import { pinnedServices } from './pinning.ts';
-import { stackServiceOf } from './service.ts';
+import { translateService } from './service.ts';
 
 export interface Translation {
   /** Keyed by their names in the file, each after those that it depends on. */
@@ -54,8 +54,8 @@ export function translate(project: Project, { sharesFiles, node }: Pick<Context,
       throw invalid(position, 'needs an image or a build: providers are not supported');
     const own = pinned?.has(name) ? { ...context, sharesFiles: true, node } : context;
     // JSON has no `undefined`, and the spec is compared with the stored one.
-    const object = JSON.parse(JSON.stringify(stackServiceOf(name, service, own))) as StackService;
-    const problems = problemsOf(object.spec);
+    const object = JSON.parse(JSON.stringify(translateService(name, service, own))) as StackService;
+    const problems = findSpecProblems(object.spec);
     if (problems.length > 0) throw invalid(position, problems.join('; '));
     return [name, object] as const;
   });

@@ -2,7 +2,7 @@
 import t from 'tap';
 import type { PodStatus } from '@flotilla/api';
 import type { StackServiceStatus, UpdateStatus } from '@flotilla/compose';
-import { type ServiceState, exitCodeOf, hasExited, progressOf } from '@flotilla/compose/project';
+import { type ServiceState, findFinalExitCode, hasExited, assessServiceProgress } from '@flotilla/compose/project';
 import { isStuck } from '../../../dist/project/cluster/progress.js';
 import { container, pod, podStatus, spec, stackService } from '../../support/objects.ts';
 
@@ -18,7 +18,10 @@ function serviceState(status: StackServiceStatus, ...statuses: readonly (PodStat
 /** Returns what `up -d` and `up --wait` make of the state. */
 function progress(state: ServiceState | undefined, before = written): readonly string[] {
   return (['started', 'healthy'] as const).map((until) => {
-    const { outcome, text } = progressOf(new Map(state && [['web', state]]), 'web', { written: before, until });
+    const { outcome, text } = assessServiceProgress(new Map(state && [['web', state]]), 'web', {
+      written: before,
+      until,
+    });
     return `${outcome} ${text}`;
   });
 }
@@ -114,7 +117,7 @@ await t.test('a service has an exit code once all its pods have ended for good',
       1,
     ],
   ];
-  for (const [title, state, code] of cases) t.equal(exitCodeOf(state, { written }), code, title);
+  for (const [title, state, code] of cases) t.equal(findFinalExitCode(state, { written }), code, title);
 });
 
 await t.test('a service has exited if it has pods, all have ended, and none will follow', async (t) => {

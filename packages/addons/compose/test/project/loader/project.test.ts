@@ -1,11 +1,11 @@
 /** The rules that span several keys of a project, and the questions that commands ask of a loaded one. */
 import t from 'tap';
 import {
-  contentOf,
-  imageOf,
+  readSecretOrConfig,
+  resolveServiceImage,
   inDependencyOrder,
   selectServices,
-  serviceOf,
+  requireService,
   withServices,
   withoutUnusedResources,
 } from '@flotilla/compose/project';
@@ -164,7 +164,7 @@ await t.test('an unknown service is refused with the names of the known ones', a
     'COMPOSE_NO_SERVICE no such service: shop (the project has web, Api, db, mail, debug)',
   );
   t.equal(
-    describeRefusal(() => serviceOf(load('name: a').project, 'web')),
+    describeRefusal(() => requireService(load('name: a').project, 'web')),
     'COMPOSE_NO_SERVICE no such service: web (the project has none)',
   );
 });
@@ -178,7 +178,7 @@ await t.test('services are ordered after those that they depend on', async (t) =
 
 await t.test('an image that is only built is named after the project and the service', async (t) => {
   t.strictSame(
-    ['db', 'Api', 'debug'].map((name) => imageOf(project, name)),
+    ['db', 'Api', 'debug'].map((name) => resolveServiceImage(project, name)),
     ['db:1', 'shop-api', 'shop-debug'],
   );
 });
@@ -210,7 +210,7 @@ await t.test('the content of a config comes from its file, its variable or the c
   ] as const;
   const read = (keys: string): string => {
     const setup = { tree: { a: 'from the file', 'directory/a': '' }, env: { SET: 'value', EMPTY: '' } };
-    return contentOf(load(`configs: {site: {${keys}}}`, setup).project, 'configs', 'site').toString();
+    return readSecretOrConfig(load(`configs: {site: {${keys}}}`, setup).project, 'configs', 'site').toString();
   };
   for (const [keys, content] of cases) t.equal(read(keys), content, keys);
   const failures = [

@@ -8,7 +8,7 @@ import {
   podResources,
   quantityMillis,
   requiredNodeMatcher,
-  requirementsOf,
+  compileLabelSelector,
   tolerates,
 } from '@flotilla/api';
 import type { Workload } from '../kinds/objects.ts';
@@ -22,7 +22,7 @@ export function capacityFor(
 ): number {
   const pod = spec?.template?.spec;
   if (!pod) return 0;
-  const selector = requirementsOf(spec.selector);
+  const selector = compileLabelSelector(spec.selector);
   const isOwn = (other: Pod): boolean =>
     other.metadata.namespace === metadata.namespace && matchesLabels(selector, other.metadata.labels);
   // In a pod, but not in a template, a limit is the default of its request.

@@ -7,11 +7,11 @@ import {
   builtinKinds,
   horizontalPodAutoscalers,
   parseApiVersion,
-  readinessOf,
+  assessReadiness,
 } from '@flotilla/api';
 import { type ApiClient, type ResourceClient, type ResourceType, discoverResources } from '@flotilla/api-client';
 import { type Clock, createTtlCache } from '@flotilla/base';
-import { type Feed, digestOf, groupKindOf } from '../kinds/feed.ts';
+import { type Feed, shortDigest, formatGroupKind } from '../kinds/feed.ts';
 import type { Workload } from '../kinds/objects.ts';
 import { portable } from '../templates/manifest.ts';
 
@@ -31,14 +31,14 @@ export function typeFinder(child: ApiClient, clock: Clock): TypeFinder {
 }
 
 /** Changes when anything but the status does. */
-export const fingerprintOf = (live: KubeObject | undefined): string =>
-  live ? digestOf([live.metadata.uid, portable(live)]) : '';
+export const fingerprintWithoutStatus = (live: KubeObject | undefined): string =>
+  live ? shortDigest([live.metadata.uid, portable(live)]) : '';
 
 /** Such an object is not created again when it is deleted, as it may be by its own TTL. */
-export const runsOnce = (object: Pick<Feed, 'apiVersion' | 'kind'>): boolean => groupKindOf(object) === 'batch/Job';
+export const runsOnce = (object: Pick<Feed, 'apiVersion' | 'kind'>): boolean => formatGroupKind(object) === 'batch/Job';
 
 /** The HorizontalPodAutoscaler of an object, once it has been scaled. Without one, scaling is drift. */
-export async function autoscalerOf(
+export async function findActiveAutoscaler(
   child: ApiClient,
   live: KubeObject | undefined,
   signal: AbortSignal,
@@ -80,14 +80,14 @@ function applicable(object: KubeObject): object {
   // A controller owns the rules of an aggregated role.
   if (object.kind === 'ClusterRole' && 'aggregationRule' in object) return { ...object, rules: undefined };
   const { stringData, ...secret } = object as Secret;
-  if (groupKindOf(object) !== '/Secret' || !stringData) return object;
+  if (formatGroupKind(object) !== '/Secret' || !stringData) return object;
   // Nobody would own these keys in `data`, so they could never be removed.
   const encoded = Object.entries(stringData).map(([key, text]) => [key, Buffer.from(text).toString('base64')] as const);
   return { ...secret, data: { ...secret.data, ...Object.fromEntries(encoded) } };
 }
 
-export function healthOf(live: KubeObject): Readiness {
+export function assessObjectHealth(live: KubeObject): Readiness {
   if (live.metadata.deletionTimestamp) return { state: 'waiting', why: 'it is being deleted' };
   // A claim may wait for a consumer that this cluster has no share of. If one needs it, that one is not ready.
-  return live.kind === 'PersistentVolumeClaim' ? { state: 'ready' } : readinessOf({ ...live });
+  return live.kind === 'PersistentVolumeClaim' ? { state: 'ready' } : assessReadiness({ ...live });
 }

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { apiVersionOf, secrets } from '@flotilla/api';
 import { type ApiClient, discoverResources, nameKey, nameOfKey, unlessNotFound } from '@flotilla/api-client';
 import { createTaskGroup } from '@flotilla/base';
-import { feedOf, feedText } from '../kinds/feed.ts';
+import { toFeed, feedText } from '../kinds/feed.ts';
 import { descriptionDriver, isRemovable, managedLabel } from './descriptions.ts';
 import { digestLabel, helmDriver } from './helm-releases.ts';
 import { type HelmAccess, withHelm } from './helm.ts';
@@ -41,7 +41,7 @@ export async function removeDeployedWork(
       await unlessNotFound(
         child.resource(type).delete(object.metadata, { propagationPolicy: 'Background' }, { signal }),
       );
-      removed.push(feedText(feedOf(object)));
+      removed.push(feedText(toFeed(object)));
     }
   }
   const records = await child.resource(secrets).list({ labelSelector: `owner=helm,name,${digestLabel}`, signal });

@@ -8,7 +8,7 @@ import {
   withoutManagedFields,
 } from '@flotilla/api-client';
 import { isRecord } from '@flotilla/base';
-import { type Feed, digestOf, feedId, feedOf, feedText, groupKindOf } from '../kinds/feed.ts';
+import { type Feed, shortDigest, feedId, toFeed, feedText, formatGroupKind } from '../kinds/feed.ts';
 import {
   type Description,
   type ReleaseStatus,
@@ -17,7 +17,14 @@ import {
   replicaCounters,
 } from '../kinds/objects.ts';
 import { capacityFor } from './capacity.ts';
-import { applyOver, autoscalerOf, fingerprintOf, healthOf, runsOnce, typeFinder } from './child-objects.ts';
+import {
+  applyOver,
+  findActiveAutoscaler,
+  fingerprintWithoutStatus,
+  assessObjectHealth,
+  runsOnce,
+  typeFinder,
+} from './child-objects.ts';
 import type { DeployerContext, Driver } from './releases.ts';
 
 /** `created`, or `adopted` for an object that was there before. */
@@ -41,7 +48,7 @@ const keptKinds = [
 
 /** The label alone does not show that the agent has created an object: controllers copy labels to their dependents. */
 export function isRemovable(live: KubeObject): boolean {
-  const isKept = keptKinds.includes(groupKindOf(live));
+  const isKept = keptKinds.includes(formatGroupKind(live));
   return !isKept && live.metadata.labels?.[managedLabel] === 'created' && isApplied(live);
 }
 
@@ -58,7 +65,7 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
   >();
   const watched = new Set<string>();
   let predict: ReturnType<typeof startPredictor> | undefined;
-  const contentOf = ({ spec }: Description): string => digestOf([spec.raw, spec.replicas]);
+  const contentOf = ({ spec }: Description): string => shortDigest([spec.raw, spec.replicas]);
 
   const watch = (type: ResourceType): void => {
     const names = { apiVersion: apiVersionOf(type), kind: type.kind };
@@ -69,7 +76,7 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
       metadata: { namespace, name, uid, resourceVersion },
     });
     const informer = createInformer(child, type, { labelSelector: managedLabel, transform, clock, logger });
-    const changed = (object: KubeObject): void => queue.addAfter(feedId(feedOf(object)), driftDelayMs);
+    const changed = (object: KubeObject): void => queue.addAfter(feedId(toFeed(object)), driftDelayMs);
     informer.onChange({ added: changed, updated: changed, deleted: changed });
     informer.start(group);
     watched.add(key);
@@ -107,12 +114,12 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
         const hasFailed = last.phase === 'Success' && last.state === 'failed';
         return { status: hasFailed ? last : { ...last, phase: 'Success', state: 'ready', reason: 'it was deleted' } };
       }
-      const autoscaler = await autoscalerOf(child, live, signal);
+      const autoscaler = await findActiveAutoscaler(child, live, signal);
       const [content, before] = [`${contentOf(description)}/${autoscaler}`, applied.get(feedId(feed))];
-      if (!live || before?.content !== content || before.fingerprint !== fingerprintOf(live)) {
+      if (!live || before?.content !== content || before.fingerprint !== fingerprintWithoutStatus(live)) {
         const origin = live ? (live.metadata.labels?.[managedLabel] ?? before?.origin ?? 'adopted') : 'created';
         live = await applyOver(resource, objectIn(description, origin), live, { fieldManager, signal, autoscaler });
-        applied.set(feedId(feed), { content, origin, fingerprint: fingerprintOf(live) });
+        applied.set(feedId(feed), { content, origin, fingerprint: fingerprintWithoutStatus(live) });
         // The watch misses an object that is deleted before its first list.
         queue.addAfter(feedId(feed), driftDelayMs);
       }
@@ -138,13 +145,13 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
 
 function objectIn({ spec: { feed, raw, replicas } }: Description, origin: string): Workload {
   const object = JSON.parse(Buffer.from(raw[0], 'base64').toString()) as Workload;
-  if (feedId(feedOf(object)) !== feedId(feed)) throw new Error(`spec.raw is not ${feedText(feed)}`);
+  if (feedId(toFeed(object)) !== feedId(feed)) throw new Error(`spec.raw is not ${feedText(feed)}`);
   const metadata = { ...object.metadata, labels: { ...object.metadata.labels, [managedLabel]: origin } };
   return { ...object, metadata, ...(replicas !== undefined && { spec: { ...object.spec, replicas } }) };
 }
 
 function statusOf(live: KubeObject, autoscaler: string | undefined): ReleaseStatus {
-  const health = healthOf(live);
+  const health = assessObjectHealth(live);
   const status = 'status' in live && isRecord(live.status) ? live.status : {};
   const counts = replicaCounters.flatMap((name) =>
     Number.isInteger(status[name]) ? [[name, Number(status[name])] as const] : [],
@@ -154,7 +161,7 @@ function statusOf(live: KubeObject, autoscaler: string | undefined): ReleaseStat
     state: health.state,
     reason:
       'why' in health ? health.why : autoscaler && `replicas are left to the HorizontalPodAutoscaler ${autoscaler}`,
-    manifestStatuses: [{ ...feedOf(live), observedStatus: Object.fromEntries(counts) }],
+    manifestStatuses: [{ ...toFeed(live), observedStatus: Object.fromEntries(counts) }],
   };
 }
 

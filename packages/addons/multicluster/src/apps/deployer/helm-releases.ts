@@ -5,10 +5,17 @@
 import { type KubeObject, type Readiness, applyMergePatch, customResourceDefinitions, secrets } from '@flotilla/api';
 import { type ApiClient, createWorkQueue, unlessNotFound } from '@flotilla/api-client';
 import { isRecord, timeoutSignal } from '@flotilla/base';
-import { digestOf, feedOf, feedText } from '../kinds/feed.ts';
+import { shortDigest, toFeed, feedText } from '../kinds/feed.ts';
 import { type HelmRelease, type HelmReleaseStatus, helmReleases, textMaxLength } from '../kinds/objects.ts';
 import { parseYaml } from '../kinds/yaml.ts';
-import { applyOver, autoscalerOf, fingerprintOf, healthOf, runsOnce, typeFinder } from './child-objects.ts';
+import {
+  applyOver,
+  findActiveAutoscaler,
+  fingerprintWithoutStatus,
+  assessObjectHealth,
+  runsOnce,
+  typeFinder,
+} from './child-objects.ts';
 import { type Credentials, type Helm, type HelmAccess, commonFlags, deployFlags, withHelm } from './helm.ts';
 import type { DeployerContext, Driver } from './releases.ts';
 
@@ -35,7 +42,7 @@ interface Installed {
 
 const nameOf = ({ spec, metadata }: HelmRelease): string => spec.releaseName ?? metadata.name;
 const targetOf = (release: HelmRelease): string => `${release.spec.targetNamespace}/${nameOf(release)}`;
-const contentOf = ({ spec }: HelmRelease): string => digestOf({ ...spec, chartPullSecret: undefined });
+const contentOf = ({ spec }: HelmRelease): string => shortDigest({ ...spec, chartPullSecret: undefined });
 /** An upgrade by hand inherits the label, but has another revision. */
 const labelOf = (release: HelmRelease, revision: number): string => `${contentOf(release)}-${revision}`;
 
@@ -94,15 +101,15 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
     };
     const wanted = applyMergePatch(object, { metadata }) as KubeObject;
     const live = await unlessNotFound(child.resource(type).get(wanted.metadata, { signal }));
-    if (runsOnce(object)) return live ? healthOf(live) : { state: 'ready' };
-    if (live && fingerprints.get(object) === fingerprintOf(live)) return healthOf(live);
+    if (runsOnce(object)) return live ? assessObjectHealth(live) : { state: 'ready' };
+    if (live && fingerprints.get(object) === fingerprintWithoutStatus(live)) return assessObjectHealth(live);
     const applied = await applyOver(child.resource(type), withoutPlaceholders(wanted, live) as KubeObject, live, {
-      autoscaler: await autoscalerOf(child, live, signal),
+      autoscaler: await findActiveAutoscaler(child, live, signal),
       fieldManager,
       signal,
     });
-    fingerprints.set(object, fingerprintOf(applied));
-    return healthOf(applied);
+    fingerprints.set(object, fingerprintWithoutStatus(applied));
+    return assessObjectHealth(applied);
   };
 
   return {
@@ -120,7 +127,7 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
       for (const object of installed.objects) {
         const health = await maintain(release, object, installed, signal);
         if (health.state !== 'ready')
-          problems.push({ state: health.state, reason: `${feedText(feedOf(object))}: ${health.why}` });
+          problems.push({ state: health.state, reason: `${feedText(toFeed(object))}: ${health.why}` });
       }
       const health = problems.find(({ state }) => state === 'failed') ?? problems[0] ?? ({ state: 'ready' } as const);
       return { status: { ...installed.status, ...health }, requeueAfterMs: pollMs[health.state] };

@@ -2,7 +2,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { OperatingError, messageOf, redact } from '@flotilla/base';
+import { OperatingError, errorMessageOf, redact } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { ChartSpec } from '../kinds/objects.ts';
 
@@ -47,7 +47,7 @@ export async function withHelm<T>(
   const run: Helm['run'] = async (args, input = '') => {
     const { code, stdout, stderr } = await runProgram([helm, ...args], { cwd, env, input, signal }).catch(
       (error: unknown) => {
-        throw new OperatingError('HELM_FAILED', `charts need helm on the agent's PATH: ${messageOf(error)}`, {
+        throw new OperatingError('HELM_FAILED', `charts need helm on the agent's PATH: ${errorMessageOf(error)}`, {
           cause: error,
         });
       },

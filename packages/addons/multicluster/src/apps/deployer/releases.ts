@@ -16,7 +16,7 @@ import {
   unlessNotFound,
   withoutManagedFields,
 } from '@flotilla/api-client';
-import { type Clock, type Logger, type TaskGroup, messageOf } from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, errorMessageOf } from '@flotilla/base';
 import { type Release, type ReleaseStatus, byAge, textMaxLength } from '../kinds/objects.ts';
 
 export interface DeployerContext {
@@ -116,7 +116,7 @@ export function followReleases<T extends Release>(
       return requeueAfterMs === undefined ? undefined : { requeueAfterMs };
     } catch (error) {
       if (!isConflict(error))
-        for (const release of all) report(release, statusOf(release, { ...last, ...failure(messageOf(error)) }));
+        for (const release of all) report(release, statusOf(release, { ...last, ...failure(errorMessageOf(error)) }));
       throw error;
     }
   };

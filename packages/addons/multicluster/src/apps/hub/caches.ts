@@ -3,7 +3,7 @@ import type { KubeObject } from '@flotilla/api';
 import { type Informer, nameKey, nameOfKey, withoutManagedFields } from '@flotilla/api-client';
 import type { ControllerTerm } from '@flotilla/api-client/controller';
 import { type ManagedCluster, isLost } from '../../clusters/kinds.ts';
-import { type Feed, derivedName, digestOf, feedId, feedOf, isChart } from '../kinds/feed.ts';
+import { type Feed, derivedName, shortDigest, feedId, toFeed, isChart } from '../kinds/feed.ts';
 import {
   type OverrideSet,
   type Release,
@@ -33,7 +33,7 @@ export const bytesAnnotation = 'multicluster.flotilla.dev/bytes';
 export const releaseBytes = (release: Release | undefined): number =>
   Number(release?.metadata.annotations?.[bytesAnnotation]) || 0;
 
-export function ownersOf({ metadata }: KubeObject): readonly string[] {
+export function ownerKeysOf({ metadata }: KubeObject): readonly string[] {
   const key = metadata.annotations?.[subscriptionAnnotation];
   return key ? [key] : [];
 }
@@ -43,8 +43,8 @@ export const baseName = (key: string): string => derivedName(key.slice(key.index
 export type Caches = ReturnType<typeof createCaches>;
 
 export function createCaches(term: ControllerTerm) {
-  const tenant = (object: KubeObject) => ownersOf(object).map((key) => nameOfKey(key).namespace ?? '');
-  const owned = { indexers: { owner: ownersOf, tenant } };
+  const tenant = (object: KubeObject) => ownerKeysOf(object).map((key) => nameOfKey(key).namespace ?? '');
+  const owned = { indexers: { owner: ownerKeysOf, tenant } };
   const overriding = {
     indexers: { feed: ({ metadata, spec }: OverrideSet) => [`${metadata.namespace ?? ''}/${feedId(spec.feed)}`] },
   };
@@ -57,7 +57,7 @@ export function createCaches(term: ControllerTerm) {
     subscriptions: term.informer(subscriptions, { indexers: { feed: ({ spec }) => spec.feeds.map(feedId) } }),
     manifests: term.informer(manifests, {
       namespace: reservedNamespace,
-      indexers: { feed: ({ template }) => [feedId(feedOf(template))] },
+      indexers: { feed: ({ template }) => [feedId(toFeed(template))] },
       transform: (manifest) => ({ ...withoutManagedFields(manifest), template: portable(manifest.template) }),
     }),
     charts: term.informer(helmCharts),
@@ -70,7 +70,7 @@ export function createCaches(term: ControllerTerm) {
 }
 
 /** A cluster that is being removed is left out, so nothing is withdrawn from it. */
-export function sitesOf(caches: Caches, clusters: Informer<ManagedCluster>, key: string): readonly Site[] {
+export function listSites(caches: Caches, clusters: Informer<ManagedCluster>, key: string): readonly Site[] {
   const base = baseName(key);
   const sites = new Map<string | undefined, Site & { readonly releases: Map<string, Release> }>();
   for (const cluster of clusters.list()) {
@@ -95,7 +95,7 @@ export function sitesOf(caches: Caches, clusters: Informer<ManagedCluster>, key:
   return [...sites.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-export function templateOf(caches: Caches, feed: Feed): KubeObject | undefined {
+export function findFeedTemplate(caches: Caches, feed: Feed): KubeObject | undefined {
   if (isChart(feed)) return caches.charts.get(nameKey(feed));
   return caches.manifests.byIndex('feed', feedId(feed)).toSorted(byAge).at(-1)?.template;
 }
@@ -103,7 +103,7 @@ export function templateOf(caches: Caches, feed: Feed): KubeObject | undefined {
 const digests = new WeakMap<KubeObject, string>();
 
 function contentDigest(object: KubeObject): string {
-  const digest = digests.get(object) ?? digestOf(portable(object));
+  const digest = digests.get(object) ?? shortDigest(portable(object));
   digests.set(object, digest);
   return digest;
 }
@@ -111,7 +111,7 @@ function contentDigest(object: KubeObject): string {
 export type Source = Pick<Content, 'template' | 'pullSecret'>;
 
 export function contentFor(caches: Caches, source: Source, site: Site): Content {
-  const id = feedId(feedOf(source.template));
+  const id = feedId(toFeed(source.template));
   const overrides = inOverrideOrder(
     [
       ...caches.globalizations.byIndex('feed', `/${id}`),
@@ -123,7 +123,7 @@ export function contentFor(caches: Caches, source: Source, site: Site): Content 
   const plain = contentDigest(source.template);
   const revision =
     urgent.length > 0 || source.pullSecret
-      ? digestOf([plain, urgent, source.pullSecret?.metadata.resourceVersion])
+      ? shortDigest([plain, urgent, source.pullSecret?.metadata.resourceVersion])
       : plain;
   return { ...source, overrides, revision };
 }

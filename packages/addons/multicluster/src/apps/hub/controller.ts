@@ -7,8 +7,8 @@ import { type Informer, type Reconcile, keyOf, nameOfKey } from '@flotilla/api-c
 import type { ControllerTerm } from '@flotilla/api-client/controller';
 import { type Clock, sleep } from '@flotilla/base';
 import type { ManagedCluster } from '../../clusters/kinds.ts';
-import { type Feed, feedId, feedOf } from '../kinds/feed.ts';
-import { createCaches, ownersOf } from './caches.ts';
+import { type Feed, feedId, toFeed } from '../kinds/feed.ts';
+import { createCaches, ownerKeysOf } from './caches.ts';
 import { subscriptionReconciler } from './reconcile.ts';
 
 /** Lets the other caches catch up, so that an override that was written before a template is seen with it. */
@@ -27,14 +27,14 @@ export function setUpAppsHub(term: ControllerTerm, clusters: Informer<ManagedClu
   const enqueue = (subscription: KubeObject): void => queue.addAfter(keyOf(subscription), changeDelayMs);
   const enqueueFeed = (feed: Feed): void => caches.subscriptions.byIndex('feed', feedId(feed)).forEach(enqueue);
   const enqueueOwner = (object: KubeObject): void => {
-    for (const key of ownersOf(object)) {
+    for (const key of ownerKeysOf(object)) {
       const releases = clusters.size * (caches.subscriptions.get(key)?.spec.feeds.length ?? 0);
       queue.addAfter(key, reportDelayMs + releases * reportDelayPerReleaseMs);
     }
   };
   follow(caches.subscriptions, enqueue, ({ metadata }) => metadata.generation);
-  follow(caches.manifests, ({ template }) => enqueueFeed(feedOf(template)));
-  follow(caches.charts, (chart) => enqueueFeed(feedOf(chart)));
+  follow(caches.manifests, ({ template }) => enqueueFeed(toFeed(template)));
+  follow(caches.charts, (chart) => enqueueFeed(toFeed(chart)));
   follow(caches.globalizations, ({ spec }) => enqueueFeed(spec.feed));
   follow(caches.localizations, (localization) => {
     if (clusters.byIndex('namespace', localization.metadata.namespace ?? '').length > 0)

@@ -7,18 +7,18 @@ import {
   type Requeue,
   isLeaderFenced,
   nameKey,
-  revisionOf,
+  parseResourceVersion,
   unlessNotFound,
 } from '@flotilla/api-client';
-import { type Clock, messageOf } from '@flotilla/base';
+import { type Clock, errorMessageOf } from '@flotilla/base';
 import type { ManagedCluster } from '../../clusters/kinds.ts';
 import { type Feed, feedId, feedText, isChart } from '../kinds/feed.ts';
 import { type HelmChart, type Subscription, type Workload, subscriptions } from '../kinds/objects.ts';
-import { type SitePlan, heldBack, lastStepOf, planSite } from '../plan/rollout.ts';
+import { type SitePlan, heldBack, lastRolloutStep, planSite } from '../plan/rollout.ts';
 import { type Problem, type Site, predictionTimeoutMs, schedule } from '../plan/schedule.ts';
 import { subscriptionStatus } from '../plan/status.ts';
 import { overBudget } from './budget.ts';
-import { type Caches, type Source, contentFor, sitesOf, templateOf } from './caches.ts';
+import { type Caches, type Source, contentFor, listSites, findFeedTemplate } from './caches.ts';
 import { type Write, siteWriter } from './site-writer.ts';
 
 export interface HubDependencies {
@@ -51,14 +51,17 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
   const write = (key: string, work: Work, signal: AbortSignal): Promise<readonly Problem[]> => {
     const onWritten = ({ kind, metadata }: KubeObject): void => {
       const revisions = unseen.get(key) ?? new Map<string, number>();
-      unseen.set(key, revisions.set(kind, Math.max(revisions.get(kind) ?? 0, revisionOf(metadata.resourceVersion))));
+      unseen.set(
+        key,
+        revisions.set(kind, Math.max(revisions.get(kind) ?? 0, parseResourceVersion(metadata.resourceVersion))),
+      );
     };
     return writeToSites(work, { onWritten, signal });
   };
 
   const remove = async (key: string, signal: AbortSignal): Promise<undefined> => {
     const writer = siteWriter(dependencies, key);
-    const sites = sitesOf(caches, clusters, key).filter(({ base, releases }) => base || releases.size > 0);
+    const sites = listSites(caches, clusters, key).filter(({ base, releases }) => base || releases.size > 0);
     if (sites.length === 0) preserved.delete(key);
     const keepsWork = preserved.has(key) || sites.some(({ base }) => base?.preserveResourcesOnDeletion);
     const [failure] = await write(
@@ -72,7 +75,7 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
   const deploy = async (key: string, subscription: Subscription, signal: AbortSignal): Promise<Requeue | undefined> => {
     const { spec } = subscription;
     const { sources, missing } = await readSources(dependencies, spec.feeds);
-    const [sites, nowMs] = [sitesOf(caches, clusters, key), clock.wallMs()];
+    const [sites, nowMs] = [listSites(caches, clusters, key), clock.wallMs()];
     const replicasOf = (feed: Feed) => replicasIn(sources.get(feedId(feed))?.template);
     const { bindings, problems } = schedule({ spec, sites, replicasOf, nowMs });
     const contentOf = (feed: Feed, site: Site) => {
@@ -82,7 +85,7 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
     const plans = [...bindings].map(([site, base]) => planSite(spec, site, base, contentOf));
     const excess = overBudget(caches, subscription, plans);
     const held = heldBack(spec, plans);
-    const writer = siteWriter(dependencies, key, 1 + Math.max(0, ...sites.map(lastStepOf)));
+    const writer = siteWriter(dependencies, key, 1 + Math.max(0, ...sites.map(lastRolloutStep)));
     const updatesOf = (plan: SitePlan) =>
       excess || held.has(plan) ? [] : [...writer.update(plan), ...writer.prune(plan)];
     const work = [
@@ -145,7 +148,9 @@ async function writeToSites(
   signal.throwIfAborted();
   for (const error of failures.values()) if (isLeaderFenced(error)) throw error;
   return work.flatMap(([site]) =>
-    failures.has(site) ? [{ reason: 'Failed', message: `cluster ${site.name}: ${messageOf(failures.get(site))}` }] : [],
+    failures.has(site)
+      ? [{ reason: 'Failed', message: `cluster ${site.name}: ${errorMessageOf(failures.get(site))}` }]
+      : [],
   );
 }
 
@@ -159,7 +164,7 @@ async function readSources({ client, caches }: HubDependencies, feeds: readonly 
   const sources = new Map<string, Source>();
   const missing: Problem[] = [];
   for (const feed of feeds) {
-    const template = templateOf(caches, feed);
+    const template = findFeedTemplate(caches, feed);
     if (!template) {
       missing.push({
         reason: 'FeedNotFound',

@@ -4,7 +4,7 @@
  */
 import { type KubeObject, applyPatchType, deepEqual, secrets } from '@flotilla/api';
 import { type ApiClient, type EventRecorder, unlessNotFound } from '@flotilla/api-client';
-import { type Feed, derivedName, feedId, feedOf, isChart } from '../kinds/feed.ts';
+import { type Feed, derivedName, feedId, toFeed, isChart } from '../kinds/feed.ts';
 import {
   type BaseSpec,
   type HelmChart,
@@ -144,7 +144,7 @@ function renderRelease(
   if (!isChart(feed)) {
     const spec = {
       deployer: 'Generic',
-      feed: feedOf(object),
+      feed: toFeed(object),
       raw: [checkedJson(portable(object)).toString('base64')],
     };
     return { apiVersion, kind: descriptions.kind, metadata: { namespace, name, annotations }, spec };

@@ -3,7 +3,16 @@
  * that a child may write has a maximum size.
  */
 import type { ResourceType } from '@flotilla/api-client';
-import { column, count, definitionOf, flag, listOf, objectOf, oneOf, text as longText } from '../../clusters/schema.ts';
+import {
+  column,
+  count,
+  buildResourceDefinition,
+  flag,
+  arraySchema,
+  objectSchema,
+  enumSchema,
+  text as longText,
+} from '../../clusters/schema.ts';
 import {
   bases,
   descriptions,
@@ -24,7 +33,7 @@ const maxFeeds = 500;
 const text = { ...longText, maxLength: textMaxLength };
 const base64 = { ...longText, format: 'byte' };
 const matching = (pattern: string, maxLength: number) => ({ ...longText, pattern, maxLength });
-const firstOf = (...values: readonly string[]) => ({ ...oneOf(...values), default: values[0] });
+const firstOf = (...values: readonly string[]) => ({ ...enumSchema(...values), default: values[0] });
 const each = (names: readonly string[], schema: object) => Object.fromEntries(names.map((name) => [name, schema]));
 /** Atomic, so that `managedFields` does not grow with the content. */
 const opaque = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true, 'x-kubernetes-map-type': 'atomic' };
@@ -42,48 +51,48 @@ const feedFields = {
   namespace: matching('^[-a-z0-9]*$', 63),
   name: objectName,
 };
-const feed = objectOf(feedFields, 'apiVersion', 'kind', 'name');
+const feed = objectSchema(feedFields, 'apiVersion', 'kind', 'name');
 
-const requirement = objectOf(
-  { key: text, operator: oneOf('In', 'NotIn', 'Exists', 'DoesNotExist'), values: listOf(text, 1000) },
+const requirement = objectSchema(
+  { key: text, operator: enumSchema('In', 'NotIn', 'Exists', 'DoesNotExist'), values: arraySchema(text, 1000) },
   'key',
   'operator',
 );
-const selector = objectOf({
+const selector = objectSchema({
   matchLabels: { type: 'object', additionalProperties: text, maxProperties: 20 },
-  matchExpressions: listOf(requirement, 20),
+  matchExpressions: arraySchema(requirement, 20),
 });
 
-const subscriber = objectOf(
+const subscriber = objectSchema(
   {
     clusterAffinity: selector,
     weight: { ...count, maximum: 1_000_000 },
-    subGroupStrategy: objectOf({ minClusters: { ...count, minimum: 1 } }, 'minClusters'),
+    subGroupStrategy: objectSchema({ minClusters: { ...count, minimum: 1 } }, 'minClusters'),
   },
   'clusterAffinity',
 );
-const toleration = objectOf({
+const toleration = objectSchema({
   key: text,
-  operator: oneOf('Equal', 'Exists'),
+  operator: enumSchema('Equal', 'Exists'),
   value: text,
-  effect: oneOf('', 'NoSchedule', 'PreferNoSchedule', 'NoExecute'),
+  effect: enumSchema('', 'NoSchedule', 'PreferNoSchedule', 'NoExecute'),
 });
 
 const subscription = {
   spec: ruled(
-    objectOf(
+    objectSchema(
       {
-        feeds: listOf(feed, maxFeeds),
-        subscribers: listOf(subscriber, 200),
+        feeds: arraySchema(feed, maxFeeds),
+        subscribers: arraySchema(subscriber, 200),
         schedulerName: firstOf('default'),
         schedulingStrategy: firstOf('Replication', 'Dividing'),
-        dividingScheduling: objectOf({
+        dividingScheduling: objectSchema({
           type: firstOf('Static', 'Dynamic'),
-          dynamicDividing: objectOf({ strategy: firstOf('Spread') }),
+          dynamicDividing: objectSchema({ strategy: firstOf('Spread') }),
         }),
         schedulingBySubGroup: flag,
-        clusterTolerations: listOf(toleration, 50),
-        rollout: objectOf({ maxConcurrentClusters: { ...count, minimum: 1, default: 1 } }),
+        clusterTolerations: arraySchema(toleration, 50),
+        rollout: objectSchema({ maxConcurrentClusters: { ...count, minimum: 1, default: 1 } }),
         preserveResourcesOnDeletion: flag,
       },
       'feeds',
@@ -98,13 +107,13 @@ const subscription = {
 };
 
 const base = {
-  spec: objectOf(
+  spec: objectSchema(
     {
-      feeds: listOf(feed, maxFeeds),
+      feeds: arraySchema(feed, maxFeeds),
       shares: opaque,
       dividedFor: text,
-      subgroups: listOf(text, 200),
-      role: oneOf('Member', 'Away', 'StandIn'),
+      subgroups: arraySchema(text, 200),
+      role: enumSchema('Member', 'Away', 'StandIn'),
       preserveResourcesOnDeletion: flag,
     },
     'feeds',
@@ -113,17 +122,17 @@ const base = {
 
 const releaseStatus = {
   observedGeneration: count,
-  state: oneOf('ready', 'waiting', 'failed'),
+  state: enumSchema('ready', 'waiting', 'failed'),
   phase: text,
   reason: text,
 };
 
 const description = {
-  spec: objectOf(
+  spec: objectSchema(
     {
-      deployer: oneOf('Generic'),
+      deployer: enumSchema('Generic'),
       feed,
-      raw: { ...listOf(base64, 1), minItems: 1 },
+      raw: { ...arraySchema(base64, 1), minItems: 1 },
       replicas: count,
       ...each(['predict', 'recheck', 'withdrawn'], flag),
     },
@@ -131,25 +140,25 @@ const description = {
     'feed',
     'raw',
   ),
-  status: objectOf({
+  status: objectSchema({
     ...releaseStatus,
     capacity: count,
-    manifestStatuses: listOf(
-      objectOf({ ...feedFields, observedStatus: objectOf(each(replicaCounters, count)) }, 'observedStatus'),
+    manifestStatuses: arraySchema(
+      objectSchema({ ...feedFields, observedStatus: objectSchema(each(replicaCounters, count)) }, 'observedStatus'),
       1,
     ),
   }),
 };
 
 const chartSpec = (more: object) =>
-  objectOf(
+  objectSchema(
     {
       repo: matching(String.raw`^(https?|oci)://\S+$`, textMaxLength),
       // Neither a flag nor a path outside helm's working directory.
       chart: matching(String.raw`^\w[-\w.]*(/\w[-\w.]*)*$`, 253),
       version: text,
       targetNamespace: namespaceName,
-      chartPullSecret: objectOf({ name: objectName, namespace: namespaceName }),
+      chartPullSecret: objectSchema({ name: objectName, namespace: namespaceName }),
       ...each(helmSwitches, flag),
       createNamespace: { ...flag, default: true },
       timeoutSeconds: { ...count, minimum: 1, maximum: 86_400, default: 300 },
@@ -165,7 +174,7 @@ const helmRelease = {
     'a release cannot be moved or renamed: remove it, and add it again':
       'self.targetNamespace == oldSelf.targetNamespace && has(self.releaseName) == has(oldSelf.releaseName) && (!has(self.releaseName) || self.releaseName == oldSelf.releaseName)',
   }),
-  status: objectOf({
+  status: objectSchema({
     ...releaseStatus,
     version: count,
     ...each(['firstDeployed', 'lastDeployed', 'description', 'notes'], text),
@@ -173,14 +182,14 @@ const helmRelease = {
 };
 
 const override = ruled(
-  objectOf(
+  objectSchema(
     {
       name: text,
-      type: oneOf(...overrideTypes),
+      type: enumSchema(...overrideTypes),
       value: { ...longText, maxLength: 262_144 },
       overrideChart: flag,
       fieldPath: matching('^/', textMaxLength),
-      fieldFormat: oneOf('JSON', 'YAML'),
+      fieldFormat: enumSchema('JSON', 'YAML'),
     },
     'type',
     'value',
@@ -194,12 +203,12 @@ const override = ruled(
 
 const overrideSet = (more: object) => ({
   spec: ruled(
-    objectOf(
+    objectSchema(
       {
         feed,
         priority: { ...count, maximum: 1000, default: 500 },
         overridePolicy: firstOf('ApplyLater', 'ApplyNow'),
-        overrides: listOf(override, 100),
+        overrides: arraySchema(override, 100),
         ...more,
       },
       'feed',
@@ -214,11 +223,11 @@ const overrideSet = (more: object) => ({
 const manifest = {
   template: {
     ...opaque,
-    ...objectOf(
+    ...objectSchema(
       {
         apiVersion: feedFields.apiVersion,
         kind: feedFields.kind,
-        metadata: { ...opaque, ...objectOf({ name: objectName, namespace: namespaceName }, 'name') },
+        metadata: { ...opaque, ...objectSchema({ name: objectName, namespace: namespaceName }, 'name') },
       },
       'apiVersion',
       'kind',
@@ -234,8 +243,8 @@ function define(
   shortNames: readonly string[],
   columns: Readonly<Record<string, string>> = {},
 ) {
-  return definitionOf(type, {
-    schema: objectOf(properties, 'spec' in properties ? 'spec' : 'template'),
+  return buildResourceDefinition(type, {
+    schema: objectSchema(properties, 'spec' in properties ? 'spec' : 'template'),
     ...(shortNames.length > 0 && { shortNames }),
     columns: Object.entries(columns).map(([name, jsonPath]) => column(name, jsonPath)),
   });

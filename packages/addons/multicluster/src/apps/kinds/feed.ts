@@ -12,30 +12,31 @@ export interface Feed {
   readonly name: string;
 }
 
-export function feedOf({ apiVersion, kind, metadata: { namespace, name } }: KubeObject): Feed {
+export function toFeed({ apiVersion, kind, metadata: { namespace, name } }: KubeObject): Feed {
   return { apiVersion, kind, name, ...(namespace && { namespace }) };
 }
 
 /** Such as `apps/Deployment`, or `/Service` in the core group. */
-export function groupKindOf({ apiVersion, kind }: Pick<Feed, 'apiVersion' | 'kind'>): string {
+export function formatGroupKind({ apiVersion, kind }: Pick<Feed, 'apiVersion' | 'kind'>): string {
   return `${parseApiVersion(apiVersion).group}/${kind}`;
 }
 
 /** The identity of an object, which is the same in all versions of its kind. */
-export const feedId = (feed: Feed): string => `${groupKindOf(feed)}/${feed.namespace ?? ''}/${feed.name}`;
+export const feedId = (feed: Feed): string => `${formatGroupKind(feed)}/${feed.namespace ?? ''}/${feed.name}`;
 
 /** For messages. */
 export const feedText = (feed: Feed): string => `${feed.kind} ${nameKey(feed)}`;
 
-export const isChart = (feed: Feed): boolean => groupKindOf(feed) === `${appsGroup}/HelmChart`;
+export const isChart = (feed: Feed): boolean => formatGroupKind(feed) === `${appsGroup}/HelmChart`;
 
 /** Whether replicas are interchangeable, so that running some of them twice does no harm. */
-export const isStateless = (feed: Feed): boolean => ['apps/Deployment', 'apps/ReplicaSet'].includes(groupKindOf(feed));
+export const isStateless = (feed: Feed): boolean =>
+  ['apps/Deployment', 'apps/ReplicaSet'].includes(formatGroupKind(feed));
 
-export const isDivisible = (feed: Feed): boolean => isStateless(feed) || groupKindOf(feed) === 'apps/StatefulSet';
+export const isDivisible = (feed: Feed): boolean => isStateless(feed) || formatGroupKind(feed) === 'apps/StatefulSet';
 
 /** 64 bits, in hexadecimal. */
-export function digestOf(value: unknown): string {
+export function shortDigest(value: unknown): string {
   return createHash('sha256').update(stableJson(value)).digest('hex').slice(0, 16);
 }
 
@@ -46,5 +47,5 @@ export function derivedName(hint: string, identity: string): string {
       .toLowerCase()
       .slice(0, 60)
       .match(/[a-z0-9]+/g) ?? [];
-  return [...words, digestOf(identity)].join('-');
+  return [...words, shortDigest(identity)].join('-');
 }

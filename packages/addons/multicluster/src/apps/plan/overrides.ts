@@ -7,11 +7,11 @@ import {
   deepEqual,
   matchesLabels,
   parseJson,
-  requirementsOf,
+  compileLabelSelector,
 } from '@flotilla/api';
-import { type JsonObject, isRecord, messageOf } from '@flotilla/base';
+import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
 import { stringify } from 'yaml';
-import { feedOf, isChart } from '../kinds/feed.ts';
+import { toFeed, isChart } from '../kinds/feed.ts';
 import { type HelmChart, type Override, type OverrideSet, byAge } from '../kinds/objects.ts';
 import { parseYaml } from '../kinds/yaml.ts';
 import type { Site } from './schedule.ts';
@@ -20,7 +20,7 @@ import type { Site } from './schedule.ts';
 export function inOverrideOrder(sets: readonly OverrideSet[], { labels }: Site): readonly OverrideSet[] {
   const level = ({ metadata }: OverrideSet): number => (metadata.namespace ? 1 : 0);
   return sets
-    .filter(({ spec }) => matchesLabels(requirementsOf(spec.clusterAffinity ?? {}), labels))
+    .filter(({ spec }) => matchesLabels(compileLabelSelector(spec.clusterAffinity ?? {}), labels))
     .sort((a, b) => level(a) - level(b) || a.spec.priority - b.spec.priority || byAge(a, b));
 }
 
@@ -48,7 +48,8 @@ export function applyOverrides(
       try {
         result = applyOverride(result, override);
       } catch (error) {
-        const reason = (error instanceof ApiError && error.status.details?.causes?.[0]?.message) || messageOf(error);
+        const reason =
+          (error instanceof ApiError && error.status.details?.causes?.[0]?.message) || errorMessageOf(error);
         const message = `${set.kind} ${set.metadata.name}, override ${override.name ?? i}: ${reason}`;
         failures.push({ set, message, isSkipped: message.endsWith(': missing path') });
       }
@@ -65,9 +66,9 @@ function applyOverride({ object, values }: Overridden, override: Override): Over
   if (override.type === 'Helm' && !override.overrideChart) return { object, values: mergeValues(values, patch) };
   const change = (target: unknown): unknown => (isJsonPatch ? applyJsonPatch : applyMergePatch)(target, patch);
   const next = (override.fieldPath ? changeField(object, override, change) : change(object)) as KubeObject;
-  if (!isRecord(next) || !isRecord(next.metadata) || !deepEqual(feedOf(next), feedOf(object)))
+  if (!isRecord(next) || !isRecord(next.metadata) || !deepEqual(toFeed(next), toFeed(object)))
     throw new Error('apiVersion, kind, namespace and name cannot be overridden');
-  if (isChart(feedOf(object)) && !deepEqual(credentialUse(next), credentialUse(object)))
+  if (isChart(toFeed(object)) && !deepEqual(credentialUse(next), credentialUse(object)))
     throw new Error('neither a chartPullSecret nor the repo that it is sent to can be overridden');
   return { object: next, values };
 }

@@ -21,7 +21,7 @@ export const revisionAnnotation = 'multicluster.flotilla.dev/revision';
 /** Orders the updates of a Subscription's releases. */
 export const stepAnnotation = 'multicluster.flotilla.dev/step';
 
-export const lastStepOf = ({ releases }: Site): number =>
+export const lastRolloutStep = ({ releases }: Site): number =>
   Math.max(0, ...[...releases.values()].map(({ metadata }) => Number(metadata.annotations?.[stepAnnotation]) || 0));
 
 /** The inputs of a release. */
@@ -95,13 +95,13 @@ function isOutdated({ deliveries, surplus }: SitePlan): boolean {
 export function heldBack({ rollout }: SubscriptionSpec, plans: readonly SitePlan[]): ReadonlySet<SitePlan> {
   if (!rollout) return new Set();
   const busy = plans.filter((plan) => !isOutdated(plan) && !isHealthy(plan));
-  const obstacles = busy.map((plan) => ({ step: lastStepOf(plan.site), slots: hasFailed(plan) ? Infinity : 1 }));
+  const obstacles = busy.map((plan) => ({ step: lastRolloutStep(plan.site), slots: hasFailed(plan) ? Infinity : 1 }));
   const held = new Set(plans.filter((plan) => plan.site.releases.size > 0 && isOutdated(plan)));
   const reachable = [...held].filter(({ site }) => !site.isLost);
   const next = new Set([...reachable.filter(isBroken), ...reachable]);
   let slots = rollout.maxConcurrentClusters ?? 1;
   for (const plan of next) {
-    const own = lastStepOf(plan.site);
+    const own = lastRolloutStep(plan.site);
     if (sum(obstacles.map((one) => (one.step >= own ? one.slots : 0))) >= slots) continue;
     held.delete(plan);
     slots--;

@@ -7,8 +7,8 @@
  *     all well   2    2    2
  *     c is away  2+1  2+1  2
  */
-import { type Taint, matchesLabels, requirementsOf, tolerates } from '@flotilla/api';
-import { type Feed, digestOf, feedId, feedText, groupKindOf, isDivisible, isStateless } from '../kinds/feed.ts';
+import { type Taint, matchesLabels, compileLabelSelector, tolerates } from '@flotilla/api';
+import { type Feed, shortDigest, feedId, feedText, formatGroupKind, isDivisible, isStateless } from '../kinds/feed.ts';
 import { type BaseSpec, type Release, type Share, type SubscriptionSpec, isReady } from '../kinds/objects.ts';
 import { byCapacity, byWeight, sum, towards } from './divide.ts';
 
@@ -72,7 +72,7 @@ export function schedule(input: ScheduleInput): Schedule {
     (replicasOf(feed) !== undefined && !mustWait(feed)) || sites.some(({ base }) => base?.shares?.[feedId(feed)]);
   const divided = isDividing ? spec.feeds.filter(isDivisible).filter(hasCount) : [];
   const members = chooseMembers(spec, sites, divided.filter(isStateless));
-  const dividedFor = digestOf(spec.subscribers);
+  const dividedFor = shortDigest(spec.subscribers);
   const problems: Problem[] = [];
   if (members.length === 0)
     problems.push({ reason: 'NoClusters', message: 'no schedulable cluster matches the subscribers' });
@@ -98,7 +98,7 @@ export function schedule(input: ScheduleInput): Schedule {
     {
       feeds:
         role === 'StandIn'
-          ? spec.feeds.filter((feed) => isStateless(feed) || passiveKinds.test(groupKindOf(feed)))
+          ? spec.feeds.filter((feed) => isStateless(feed) || passiveKinds.test(formatGroupKind(feed)))
           : spec.feeds,
       role,
       ...(spec.schedulingBySubGroup && subgroups && { subgroups }),
@@ -130,9 +130,9 @@ function chooseMembers(spec: SubscriptionSpec, sites: readonly Site[], movable: 
   const chosen = new Map<Site, { readonly weight: number; readonly subgroups: readonly string[] }>();
   const spares = new Set<Site>();
   for (const { clusterAffinity, weight = 0, subGroupStrategy } of spec.subscribers) {
-    const selector = requirementsOf(clusterAffinity);
+    const selector = compileLabelSelector(clusterAffinity);
     const limit = (spec.schedulingBySubGroup && subGroupStrategy?.minClusters) || Infinity;
-    const subgroup = digestOf(clusterAffinity);
+    const subgroup = shortDigest(clusterAffinity);
     const matches = eligible.filter(({ labels }) => matchesLabels(selector, labels));
     const incumbents = matches.filter(({ base }) => base?.subgroups?.includes(subgroup));
     for (const [i, site] of [...new Set([...incumbents, ...matches])].entries()) {

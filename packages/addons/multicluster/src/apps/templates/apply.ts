@@ -2,9 +2,9 @@
 import { type KubeObject, applyPatchType, parseApiVersion } from '@flotilla/api';
 import { type ApiClient, type ResourceType, discoverResources, unlessNotFound } from '@flotilla/api-client';
 import { type JsonObject, OperatingError } from '@flotilla/base';
-import { appsGroup, derivedName, feedOf, feedText } from '../kinds/feed.ts';
+import { appsGroup, derivedName, toFeed, feedText } from '../kinds/feed.ts';
 import { manifests } from '../kinds/objects.ts';
-import { manifestOf, skipsValidation } from './manifest.ts';
+import { buildManifest, skipsValidation } from './manifest.ts';
 import { isClusternetGroup, shadowVersion } from './shadow-kinds.ts';
 
 export interface ApplyOptions {
@@ -70,7 +70,7 @@ async function destinationsOf(
       if (!served) return uncheckedDestination(object);
       const namespace = served.namespaced ? (object.metadata.namespace ?? options.namespace) : undefined;
       const body = { ...object, metadata: { ...object.metadata, namespace } };
-      const title = feedText(feedOf(body));
+      const title = feedText(toFeed(body));
       return isClusternetGroup(group)
         ? { type: { ...served, version }, body, title }
         : { type: { ...served, ...shadowVersion }, body, title: `template of ${title}` };
@@ -90,7 +90,7 @@ function uncheckedDestination(object: KubeObject): Destination {
   }
   return {
     type: manifests,
-    body: manifestOf(derivedName(object.kind, group), object),
-    title: `template of ${feedText(feedOf(object))}`,
+    body: buildManifest(derivedName(object.kind, group), object),
+    title: `template of ${feedText(toFeed(object))}`,
   };
 }

@@ -42,7 +42,7 @@ export function storedBytes(template: KubeObject): number {
   return bytes;
 }
 
-export function manifestOf(plural: string, object: KubeObject): Manifest {
+export function buildManifest(plural: string, object: KubeObject): Manifest {
   const template = portable(object);
   checkedJson(template);
   const { name, namespace = '', managedFields } = object.metadata;

@@ -19,13 +19,13 @@ import {
   parseJson,
   queryFlag,
   requestEntityTooLarge,
-  resourceOf,
+  groupResourceOf,
   servedPart,
   subjectAccessReviews,
   unknownResource,
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { type Clock, type JsonObject, createTtlCache, isRecord, messageOf } from '@flotilla/base';
+import { type Clock, type JsonObject, createTtlCache, isRecord, errorMessageOf } from '@flotilla/base';
 import { sendJson } from '../../clusters/json-http.ts';
 import { templateMaxBytes } from '../kinds/objects.ts';
 import { fleetRight, onlyAdministrators, privilegedKinds } from '../kinds/rights.ts';
@@ -114,7 +114,7 @@ async function requireFleetAdministrator(client: ApiClient, { request, target }:
     spec: { user, groups, resourceAttributes: fleetRight },
   });
   if (status?.allowed !== true)
-    throw forbidden(resourceOf(target), target.name, `${onlyAdministrators} write a template of this kind`);
+    throw forbidden(groupResourceOf(target), target.name, `${onlyAdministrators} write a template of this kind`);
 }
 
 async function readBody(request: IncomingMessage): Promise<Body> {
@@ -129,7 +129,7 @@ async function readBody(request: IncomingMessage): Promise<Body> {
     const value = json && parseJson(json);
     return { json, fields: isRecord(value) ? value : {} };
   } catch (error) {
-    throw badRequest(`the body must be JSON or protobuf: ${messageOf(error)}`, error);
+    throw badRequest(`the body must be JSON or protobuf: ${errorMessageOf(error)}`, error);
   }
 }
 
@@ -140,14 +140,15 @@ async function answer(
   const { method = '', headers } = request;
   const part = servedPart(target.kind, subresource);
   if (!part) throw unknownResource();
-  if ((method === 'POST') !== (target.name === '')) throw methodNotAllowed(resourceOf(target), method);
+  if ((method === 'POST') !== (target.name === '')) throw methodNotAllowed(groupResourceOf(target), method);
   if (method === 'GET')
     return subresource ? part.view(target.kind.resource.defaults(await store.get(target))) : store.get(target);
   if (method === 'DELETE' && !subresource) {
     const options = body.fields as DeleteOptions;
     return store.delete(target, options, { dryRun: query.has('dryRun') || Boolean(options.dryRun?.length) });
   }
-  if (method !== 'POST' && method !== 'PUT' && method !== 'PATCH') throw methodNotAllowed(resourceOf(target), method);
+  if (method !== 'POST' && method !== 'PUT' && method !== 'PATCH')
+    throw methodNotAllowed(groupResourceOf(target), method);
   const warnings = new Set<string>();
   const validation = query.get('fieldValidation');
   const written = await store.write(

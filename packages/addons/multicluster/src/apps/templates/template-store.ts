@@ -15,7 +15,7 @@ import {
   parseFieldSelector,
   parseLabelSelector,
   requestEntityTooLarge,
-  resourceOf,
+  groupResourceOf,
   storedIfUnchanged,
 } from '@flotilla/api';
 import {
@@ -28,9 +28,9 @@ import {
   unlessNotFound,
 } from '@flotilla/api-client';
 import { type Clock, createTtlCache, systemRandomness } from '@flotilla/base';
-import { groupKindOf } from '../kinds/feed.ts';
+import { formatGroupKind } from '../kinds/feed.ts';
 import { type Manifest, manifests, reservedNamespace } from '../kinds/objects.ts';
-import { configLabel, manifestName, manifestOf, storedBytes, templateIn } from './manifest.ts';
+import { configLabel, manifestName, buildManifest, storedBytes, templateIn } from './manifest.ts';
 import { asTemplate } from './shadow-kinds.ts';
 
 const maxAttempts = 5;
@@ -44,12 +44,12 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
   const find = async (target: Target): Promise<Manifest | undefined> => {
     const manifest = await unlessNotFound(stored.get(manifestName(target.kind.plural, target)));
     if (manifest && !belongsTo(target, manifest))
-      throw conflict(resourceOf(target), target.name, 'its Manifest holds another template');
+      throw conflict(groupResourceOf(target), target.name, 'its Manifest holds another template');
     return manifest;
   };
   const get = async (target: Target): Promise<KubeObject> => {
     const manifest = await find(target);
-    if (!manifest) throw notFound(resourceOf(target), target.name);
+    if (!manifest) throw notFound(groupResourceOf(target), target.name);
     return templateIn(manifest);
   };
 
@@ -87,7 +87,7 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
     const old = manifest && (builtinKinds.byType(manifest.template) ?? kind).toStored(templateIn(manifest));
     const { object } = change.settle(old, change.propose(old));
     if (old && storedIfUnchanged(object, old) === old) return change.view(old);
-    const next = manifestOf(kind.plural, kind.fromStored(object));
+    const next = buildManifest(kind.plural, kind.fromStored(object));
     await charge(target, storedBytes(next.template) - (manifest ? storedBytes(manifest.template) : 0));
     try {
       const written = await (manifest
@@ -111,7 +111,7 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
         { preconditions: { uid, ...preconditions } },
         options,
       );
-      return deleted(resourceOf(target), target.name, uid);
+      return deleted(groupResourceOf(target), target.name, uid);
     },
     async list(target: Target, options: ListOptions) {
       const { isNamed, isLabeled } = filtersOf(target, options);
@@ -141,7 +141,10 @@ function versionOf({ template }: Manifest, { resource }: Kind): Kind | undefined
 }
 
 function belongsTo({ kind, namespace }: Target, { template }: Manifest): boolean {
-  return groupKindOf(template) === groupKindOf(kind) && (namespace === '' || template.metadata.namespace === namespace);
+  return (
+    formatGroupKind(template) === formatGroupKind(kind) &&
+    (namespace === '' || template.metadata.namespace === namespace)
+  );
 }
 
 function scopeOf({ kind, namespace }: Target) {

@@ -16,7 +16,7 @@ import {
   secrets,
   serviceUnavailable,
 } from '@flotilla/api';
-import { descriptions, feedOf, removeDeployedWork } from '@flotilla/multicluster/apps';
+import { descriptions, toFeed, removeDeployedWork } from '@flotilla/multicluster/apps';
 import t, { type Test } from 'tap';
 import { capacityFor } from '../../../dist/apps/deployer/capacity.js';
 import { childNamespace, startDeployer, widgetDefinition } from '../../support/deployer.ts';
@@ -39,7 +39,7 @@ function start(t: Test) {
     settle,
     async deploy(object: KubeObject, directives: object = {}, name = 'web') {
       await deployer.write(
-        { deployer: 'Generic', feed: feedOf(object), raw: [btoa(JSON.stringify(object))], ...directives },
+        { deployer: 'Generic', feed: toFeed(object), raw: [btoa(JSON.stringify(object))], ...directives },
         name,
       );
       await settle();
@@ -56,7 +56,7 @@ function start(t: Test) {
 t.test('an object is applied with its divided count, and its health and counters are reported', async (t) => {
   const { deploy, get, child, summary, status } = start(t);
   const labeled = { ...workload(), metadata: { ...web, labels: { team: 'shop' } } };
-  const manifestStatuses = (observedStatus: object) => [{ ...feedOf(workload()), observedStatus }];
+  const manifestStatuses = (observedStatus: object) => [{ ...toFeed(workload()), observedStatus }];
   t.strictSame(await deploy(labeled, { replicas: 2 }), {
     phase: 'Success',
     state: 'waiting',
@@ -92,7 +92,7 @@ t.test('a Description that cannot be deployed says why, and is tried again', asy
       'the cluster serves no namespaced kind Gadget in example.com/v1',
     ],
     [{ ...configMap({}), metadata: { name: 'web' } }, {}, 'the cluster serves no cluster-scoped kind ConfigMap in v1'],
-    [configMap({}, 'other'), { feed: feedOf(configMap({})) }, 'spec.raw is not ConfigMap shop/web'],
+    [configMap({}, 'other'), { feed: toFeed(configMap({})) }, 'spec.raw is not ConfigMap shop/web'],
   ];
   for (const [object, more, reason] of cases)
     t.equal(await deploy(object, more).then(() => summary()), `Failure failed ${reason}`);

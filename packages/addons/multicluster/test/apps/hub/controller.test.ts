@@ -69,7 +69,7 @@ async function startHub(t: Test, ...clusters: readonly string[]) {
     addCluster,
     list,
     store(template: KubeObject, plural = 'things'): Promise<void> {
-      const manifest = apps.manifestOf(plural, template);
+      const manifest = apps.buildManifest(plural, template);
       return apply(apps.manifests, manifest.metadata, manifest);
     },
     subscribe: (feeds: readonly object[], spec = {}) =>
@@ -95,7 +95,7 @@ async function startHub(t: Test, ...clusters: readonly string[]) {
 
 t.test('a Subscription gives each cluster a Base and a Description, which go once the work is removed', async (t) => {
   const { subscribe, store, list, condition, reportReady, unsubscribe } = await startHub(t, 'a');
-  const feed = apps.feedOf(workload());
+  const feed = apps.toFeed(workload());
   await subscribe([feed], evenly);
   t.equal(
     await condition(),
@@ -198,7 +198,7 @@ t.test('a HelmRelease has the chart, its values and a copy of its pull secret', 
 
 t.test('a change of a cluster or of an ApplyNow override reaches the releases', async (t) => {
   const { subscribe, store, list, addCluster, apply, parent, settle } = await startHub(t);
-  const feed = apps.feedOf(configMap({}));
+  const feed = apps.toFeed(configMap({}));
   const contents = async () =>
     (await list(apps.descriptions)).map(({ spec }) => (decode(spec.raw[0]) as { data: object }).data);
   await store(configMap({ v: '1' }));
@@ -247,7 +247,7 @@ t.test('a template without replicas has one, and one with an invalid count is no
       ...workload(),
       ...(replicas === undefined ? { spec: undefined } : { spec: { replicas } }),
     } as KubeObject);
-    await subscribe([apps.feedOf(workload())], evenly);
+    await subscribe([apps.toFeed(workload())], evenly);
     const inOrder = (await list(apps.descriptions)).toSorted((a, b) =>
       `${a.metadata.namespace}`.localeCompare(`${b.metadata.namespace}`),
     );
@@ -267,7 +267,7 @@ t.test('a cluster whose writes fail is named in the status, and is tried again',
   };
   await store(workload());
   failFor('clusternet-b');
-  await subscribe([apps.feedOf(workload())], { preserveResourcesOnDeletion: true });
+  await subscribe([apps.toFeed(workload())], { preserveResourcesOnDeletion: true });
   t.strictSame(
     [await condition(), (await list(apps.descriptions)).length],
     ['Failed: cluster b: the store is down', 1],
@@ -286,7 +286,7 @@ t.test(
   'preserveResourcesOnDeletion holds for a deletion that the controller did not see, and not for the next Subscription',
   async (t) => {
     const { subscribe, store, list, unsubscribe, parent, settle } = await startHub(t, 'a');
-    const feeds = [apps.feedOf(workload())];
+    const feeds = [apps.toFeed(workload())];
     await store(workload());
     await subscribe(feeds, { preserveResourcesOnDeletion: true });
     const [{ metadata, spec } = { metadata: web, spec: {} }] = await list(apps.bases);
@@ -353,7 +353,7 @@ t.test('a namespace that is over its budget may still change or drop the feeds o
 
 t.test("a namespace's stored releases count towards its budget, until they are gone", async (t) => {
   const { subscribe, store, apply, condition, list, parent, clock, caches } = await startHub(t, 'a');
-  const feed = apps.feedOf(workload());
+  const feed = apps.toFeed(workload());
   const annotations = { [`${prefix}/subscription`]: 'shop/other', [`${prefix}/bytes`]: `${256 * 2 ** 20}` };
   const filler = { namespace: 'clusternet-elsewhere', name: 'filler', annotations };
   await apply(apps.descriptions, filler, { spec: { deployer: 'Generic', feed, raw: ['e30='] } });
@@ -397,7 +397,7 @@ t.test('the Subscriptions of one namespace take turns, and hold up no other name
 
 t.test("a report reaches the Subscription's status after a quarter of a second", async (t) => {
   const { subscribe, store, list, parent, clock, condition } = await startHub(t, 'a');
-  await store(workload()).then(() => subscribe([apps.feedOf(workload())]));
+  await store(workload()).then(() => subscribe([apps.toFeed(workload())]));
   for (const { metadata } of await list(apps.descriptions))
     await merge(
       parent,
@@ -435,7 +435,7 @@ t.test('a pass waits until its caches show its last writes', async (t) => {
     metadata: { namespace: 'clusternet-a', name: 'a' },
     spec: { clusterId: '0a1b2c3d-0000-4000-8000-123456789abc' },
   });
-  await client.resource(apps.manifests).create(apps.manifestOf('deployments', workload()));
+  await client.resource(apps.manifests).create(apps.buildManifest('deployments', workload()));
   const subscriptions = client.resource(apps.subscriptions);
   await subscriptions.create({
     apiVersion: chartFeed.apiVersion,
@@ -457,7 +457,7 @@ t.test("after a cluster's first failed write, its later feeds wait", async (t) =
   const { subscribe, store, apply, list, condition } = await startHub(t, 'a');
   const templates = ['first', 'second', 'third'].map((name) => configMap({}, name));
   for (const template of templates) await store(template);
-  const feeds = templates.map(apps.feedOf);
+  const feeds = templates.map(apps.toFeed);
   await apply(
     apps.localizations,
     { namespace: 'clusternet-a', name: 'bad' },

@@ -1,7 +1,7 @@
 /** What each cluster is sent, which clusters wait for their turn, and the status that sums it up. */
 import t from 'tap';
 import type { BaseSpec, Subscription, SubscriptionSpec } from '../../../dist/apps/kinds/objects.js';
-import { type SitePlan, heldBack, lastStepOf, planSite } from '../../../dist/apps/plan/rollout.js';
+import { type SitePlan, heldBack, lastRolloutStep, planSite } from '../../../dist/apps/plan/rollout.js';
 import type { Problem, Site } from '../../../dist/apps/plan/schedule.js';
 import { subscriptionStatus } from '../../../dist/apps/plan/status.js';
 import { asJson } from '../../support/observe.ts';
@@ -65,8 +65,11 @@ t.test('the directives carry the share, and ask for a prediction or a fresh repo
 
 t.test("a cluster's step is the latest one of its releases", async (t) => {
   const unmarked = { ...release(), metadata: { name: 'web' } };
-  t.equal(lastStepOf(site('a', { releases: { a: release({ step: 3 }), b: release({ step: 12 }), unmarked } })), 12);
-  t.equal(lastStepOf(site('a')), 0);
+  t.equal(
+    lastRolloutStep(site('a', { releases: { a: release({ step: 3 }), b: release({ step: 12 }), unmarked } })),
+    12,
+  );
+  t.equal(lastRolloutStep(site('a')), 0);
 });
 
 t.test('a rollout updates a few clusters at a time, and stops at an unhealthy one', async (t) => {

@@ -19,11 +19,11 @@ import {
   applyToClusters,
   createShadowApi,
   deleteFromClusters,
-  manifestOf,
+  buildManifest,
   manifests,
 } from '@flotilla/multicluster/apps';
 import t, { type Test } from 'tap';
-import { answerOf } from '../../../dist/tunnel/http.js';
+import { awaitAnswer } from '../../../dist/tunnel/http.js';
 import { configMap, merge, web, workload } from '../../support/fleet.ts';
 import { asJson } from '../../support/observe.ts';
 import { parentKinds } from '../../support/parent-kinds.ts';
@@ -85,7 +85,7 @@ async function startShadowApi(t: Test) {
     outcome: async (...request: Parameters<typeof call>) => (await call(...request)).outcome,
     stored: async () => (await client.resource(manifests).list()).items,
     async watch(path: string) {
-      const { response } = await answerOf(send({ path: root + path, headers: {} }).end());
+      const { response } = await awaitAnswer(send({ path: root + path, headers: {} }).end());
       t.teardown(() => void response.destroy());
       const lines = createInterface({ input: response })[Symbol.asyncIterator]();
       return async (): Promise<string> => {
@@ -307,7 +307,7 @@ t.test('a list or a watch shows the selected templates of one kind and namespace
   for (const object of [labeled('a'), labeled('b'), labeled('c', 'depot')])
     await call('POST', `/namespaces/${object.metadata.namespace}/configmaps`, object);
   await call('POST', deployments, workload());
-  const forged = manifestOf('configmaps', labeled('forged'));
+  const forged = buildManifest('configmaps', labeled('forged'));
   await client.resource(manifests).create({ ...forged, template: labeled('forged', 'depot') });
   const names = async (path: string) =>
     (await call('GET', path)).json.items
@@ -436,7 +436,7 @@ t.test('a request, a template and the templates of a namespace have a maximum si
     await outcome('POST', configMaps, sized('huge', 1_100_000)),
     /^413 .*a template may have 1100000 bytes, and this one has 1100\d{3}$/,
   );
-  const filler = manifestOf('configmaps', configMap({}, 'filler'));
+  const filler = buildManifest('configmaps', configMap({}, 'filler'));
   await client.resource(manifests).create({ ...filler, template: sized('filler', 32 * 2 ** 20 - 20_000) });
   const full = /^413 .*the templates of a namespace may have 32 MiB$/;
   t.equal(await outcome('POST', configMaps, sized('a', 10_000)), '201');
@@ -453,8 +453,11 @@ t.test('a request, a template and the templates of a namespace have a maximum si
 
 t.test("a Manifest has Clusternet's name and labels, where the template's name allows it", async (t) => {
   const metadataFor = (name: string) =>
-    manifestOf('clusterroles', { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'ClusterRole', metadata: { name } })
-      .metadata;
+    buildManifest('clusterroles', {
+      apiVersion: 'rbac.authorization.k8s.io/v1',
+      kind: 'ClusterRole',
+      metadata: { name },
+    }).metadata;
   const config = 'apps.clusternet.io/config';
   const labels = {
     [`${config}.group`]: 'rbac.authorization.k8s.io',

@@ -7,7 +7,7 @@ import {
   validatingAdmissionPolicyBindings,
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import * as addon from '@flotilla/capacity';
 import { type Component, adminApi } from '../../manager/component.ts';
 import { addonRights } from '../../objects/addon-rights.ts';
@@ -43,7 +43,7 @@ export const capacity: Component<CapacityOptions> = {
       async close() {
         await running.close();
         await withdrawIfDisabled(admin).catch((error: unknown) => {
-          logger.warn('failed to check whether batch resources must be withdrawn', { reason: messageOf(error) });
+          logger.warn('failed to check whether batch resources must be withdrawn', { reason: errorMessageOf(error) });
         });
       },
     };

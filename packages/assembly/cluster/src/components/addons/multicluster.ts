@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { type AddressInfo, type Server, createServer } from 'node:net';
 import { apiServiceName, apiServices } from '@flotilla/api';
 import { type ApiClient, loadKubeconfig, unlessNotFound } from '@flotilla/api-client';
-import { type Running, endAfter, endAll, messageOf } from '@flotilla/base';
+import { type Running, endAfter, endAll, errorMessageOf } from '@flotilla/base';
 import * as addon from '@flotilla/multicluster';
 import type { CertificateFiles } from '../../pki/cluster-certificates.ts';
 import { loopback } from '../../spec.ts';
@@ -67,7 +67,9 @@ export const multicluster: Component<MulticlusterOptions> = {
       async close() {
         await close();
         await unregisterIfDisabled(admin).catch((error: unknown) => {
-          logger.warn("failed to check whether the hub's APIServices must be deleted", { reason: messageOf(error) });
+          logger.warn("failed to check whether the hub's APIServices must be deleted", {
+            reason: errorMessageOf(error),
+          });
         });
       },
     };

@@ -1,7 +1,7 @@
 import { apiServerOptionTable, apiServerOptions, startApiServer } from '@flotilla/apiserver';
 import type { OptionTable } from '@flotilla/base';
 import { packageFiles } from '../../package-files.ts';
-import { type Daemon, logLevelOf, logLevelOption } from '../../manager/component.ts';
+import { type Daemon, parseLogLevel, logLevelOption } from '../../manager/component.ts';
 import { tuneForServer } from '../v8-flags.ts';
 
 const table = { ...apiServerOptionTable, 'log-level': logLevelOption } as const satisfies OptionTable;
@@ -12,7 +12,7 @@ export const apiServer: Daemon<typeof table> = {
     const server = await startApiServer({
       ...(await apiServerOptions(flags)),
       dashboardDirectory: packageFiles.dashboard,
-      logger: logger(logLevelOf(flags['log-level'])),
+      logger: logger(parseLogLevel(flags['log-level'])),
     });
     const { stopped, accept, address } = server;
     return { stopped, accept, close: () => server.close(), outputs: { apiServerAddress: address } };

@@ -3,7 +3,7 @@
  * those about TLS are in sections. As in etcd, the file replaces all other flags and the environment.
  */
 import { readFileSync } from 'node:fs';
-import { OperatingError, type OptionTable, isRecord, messageOf } from '@flotilla/base';
+import { OperatingError, type OptionTable, isRecord, errorMessageOf } from '@flotilla/base';
 import { parseDocument } from 'yaml';
 
 type Section = Readonly<Record<string, string>>;
@@ -88,7 +88,7 @@ function contentOf(file: string): string {
   try {
     return readFileSync(file, 'utf8');
   } catch (error) {
-    const text = `can't read the configuration ${file}: ${messageOf(error)}`;
+    const text = `can't read the configuration ${file}: ${errorMessageOf(error)}`;
     throw new OperatingError('CONFIG_UNREADABLE', text, { cause: error });
   }
 }

@@ -1,6 +1,6 @@
 import { type LogLevel, type OptionTable, parseOptions } from '@flotilla/base';
 import { type BrainOptionValues, brainOptionTable, brainSettings, startBrain } from '@flotilla/brain';
-import { type Daemon, logLevelOf } from '../../manager/component.ts';
+import { type Daemon, parseLogLevel } from '../../manager/component.ts';
 import { tuneForStore } from '../v8-flags.ts';
 
 const table = {
@@ -29,5 +29,5 @@ async function readConfigFile(file: string): Promise<BrainOptionValues> {
 
 /** At the levels `panic` and `fatal`, etcd logs only why it exits. A member prints that anyway. */
 function levelOf(name: string): LogLevel {
-  return name === 'panic' || name === 'fatal' ? 'silent' : logLevelOf(name);
+  return name === 'panic' || name === 'fatal' ? 'silent' : parseLogLevel(name);
 }

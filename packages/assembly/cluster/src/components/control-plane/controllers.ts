@@ -4,7 +4,7 @@ import { OperatingError, type OptionValues, durationMs } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 import {
   type ControllersOptions,
-  clusterCidrsOf,
+  parseClusterCidrs,
   controllersOptions,
   localCloud,
   nodePortsCloud,
@@ -16,11 +16,11 @@ import {
   defaultIdentity,
   grpcEngineFlag,
   leaseDurationFlag,
-  leaseSecondsOf,
+  parseLeaseSeconds,
   startWithClient,
 } from '../api-client.ts';
-import { type Daemon, logLevelOf } from '../../manager/component.ts';
-import { monitoringFlags, monitoringOf, readFlag } from '../monitoring.ts';
+import { type Daemon, parseLogLevel } from '../../manager/component.ts';
+import { monitoringFlags, parseMonitoringFlags, readFlag } from '../monitoring.ts';
 import { createReplication, replicaFlags } from '../replication.ts';
 import { tuneForServer } from '../v8-flags.ts';
 
@@ -36,7 +36,7 @@ const table = {
 export const controllers: Daemon<typeof table> = {
   flags: table,
   async start(flags, { logger }) {
-    const { metrics, serve } = monitoringOf(flags, metricsPorts.controllers);
+    const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.controllers);
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
       transport: flags['api-transport'],
@@ -50,7 +50,7 @@ export const controllers: Daemon<typeof table> = {
     const certificateAuthority = await readAuthority(flags, 'cluster-signing');
     const kubeletServingAuthority = await readAuthority(flags, 'cluster-signing-kubelet-serving');
     const certificateLifeMs = durationMs(flags['cluster-signing-duration']);
-    const log = logger(logLevelOf(flags['log-level']));
+    const log = logger(parseLogLevel(flags['log-level']));
     return startWithClient(clientOptions, async (client, connection) => {
       const manager = await startControllers({
         client,
@@ -61,14 +61,14 @@ export const controllers: Daemon<typeof table> = {
         controllers: flags.controllers,
         leaderElection: {
           isEnabled: flags['leader-elect'],
-          ttlSeconds: leaseSecondsOf(flags),
+          ttlSeconds: parseLeaseSeconds(flags),
           replication: createReplication(flags),
         },
         nodeMonitorGraceSeconds: flags['node-monitor-grace-seconds'],
         podEvictionSeconds: flags['pod-eviction-seconds'],
         terminatedPodThreshold: flags['terminated-pod-gc-threshold'],
         cloud: cloudOf(flags),
-        clusterCidrs: clusterCidrsOf(
+        clusterCidrs: parseClusterCidrs(
           flags['allocate-node-cidrs'] ? flags['cluster-cidr'] : [],
           {
             ipv4: flags['node-cidr-mask-size-ipv4'],

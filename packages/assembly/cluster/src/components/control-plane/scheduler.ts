@@ -7,11 +7,11 @@ import {
   defaultIdentity,
   grpcEngineFlag,
   leaseDurationFlag,
-  leaseSecondsOf,
+  parseLeaseSeconds,
   startWithClient,
 } from '../api-client.ts';
-import { type Daemon, logLevelOf } from '../../manager/component.ts';
-import { monitoringFlags, monitoringOf } from '../monitoring.ts';
+import { type Daemon, parseLogLevel } from '../../manager/component.ts';
+import { monitoringFlags, parseMonitoringFlags } from '../monitoring.ts';
 import { createReplication, replicaFlags } from '../replication.ts';
 import { tuneForScheduler } from '../v8-flags.ts';
 
@@ -28,7 +28,7 @@ export const scheduler: Daemon<typeof table> = {
   flags: table,
   async start(flags, { logger }) {
     const configuration = flags.config === undefined ? undefined : await readConfiguration(flags.config);
-    const { metrics, serve } = monitoringOf(flags, metricsPorts.scheduler);
+    const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.scheduler);
     const clientOptions = {
       kubeconfig: flags.kubeconfig ?? configuration?.kubeconfig,
       transport: flags['api-transport'],
@@ -37,7 +37,7 @@ export const scheduler: Daemon<typeof table> = {
       campaigns: true,
       metrics,
     } as const;
-    const log = logger(logLevelOf(flags['log-level']));
+    const log = logger(parseLogLevel(flags['log-level']));
     return startWithClient(clientOptions, async (client) => {
       const running = await startScheduler({
         client,
@@ -46,7 +46,7 @@ export const scheduler: Daemon<typeof table> = {
         configuration: flags['leader-elect']
           ? configuration
           : { ...(configuration ?? defaultConfiguration), election: undefined },
-        leaseTtlSeconds: leaseSecondsOf(flags),
+        leaseTtlSeconds: parseLeaseSeconds(flags),
         replication: createReplication(flags),
         logger: log,
       });

@@ -2,16 +2,16 @@ import type { OptionTable } from '@flotilla/base';
 import { dnsOptions, hostResolver, startDns } from '@flotilla/dns';
 import { metricsPorts } from '../../spec.ts';
 import { clientFlags, startWithClient } from '../api-client.ts';
-import { type Daemon, logLevelOf } from '../../manager/component.ts';
-import { monitoringFlags, monitoringOf, syncedCheck } from '../monitoring.ts';
+import { type Daemon, parseLogLevel } from '../../manager/component.ts';
+import { monitoringFlags, parseMonitoringFlags, syncedCheck } from '../monitoring.ts';
 
 const table = { ...dnsOptions, ...clientFlags, ...monitoringFlags } as const satisfies OptionTable;
 
 export const dns: Daemon<typeof table> = {
   flags: table,
   start(flags, { logger }) {
-    const { metrics, serve } = monitoringOf(flags, metricsPorts.dns);
-    const log = logger(logLevelOf(flags['log-level']));
+    const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.dns);
+    const log = logger(parseLogLevel(flags['log-level']));
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
       transport: flags['api-transport'],

@@ -1,7 +1,7 @@
 import type { OptionTable } from '@flotilla/base';
 import { ingressOptions, startIngress } from '@flotilla/ingress';
 import { clientFlags, startWithClient } from '../api-client.ts';
-import { type Daemon, logLevelOf } from '../../manager/component.ts';
+import { type Daemon, parseLogLevel } from '../../manager/component.ts';
 import { withSuspects } from './suspects.ts';
 
 const table = { ...ingressOptions, ...clientFlags } as const satisfies OptionTable;
@@ -9,7 +9,7 @@ const table = { ...ingressOptions, ...clientFlags } as const satisfies OptionTab
 export const ingress: Daemon<typeof table> = {
   flags: table,
   start(flags, { logger, clock, shared }) {
-    const log = logger(logLevelOf(flags['log-level']));
+    const log = logger(parseLogLevel(flags['log-level']));
     const { kubeconfig, address } = flags;
     const clientOptions = { kubeconfig, transport: flags['api-transport'], fieldManager: 'ingress-controller' };
     return startWithClient(clientOptions, (client) =>

@@ -2,7 +2,7 @@
 import { createSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { OperatingError, isRecord, messageOf } from '@flotilla/base';
+import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import type { kubeletOptions } from '@flotilla/kubelet';
 import { parse } from 'yaml';
 
@@ -107,7 +107,7 @@ function fieldsIn(file: string): Readonly<Record<string, unknown>> {
   try {
     config = parse(readFileSync(file, 'utf8'));
   } catch (error) {
-    throw new OperatingError('CONFIG_UNREADABLE', `--config ${file}: ${messageOf(error)}`, { cause: error });
+    throw new OperatingError('CONFIG_UNREADABLE', `--config ${file}: ${errorMessageOf(error)}`, { cause: error });
   }
   const { apiVersion, kind, ...fields } = isRecord(config) ? config : {};
   if (apiVersion === 'kubelet.config.k8s.io/v1beta1' && kind === 'KubeletConfiguration') return fields;

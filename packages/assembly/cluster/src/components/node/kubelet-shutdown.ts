@@ -1,7 +1,7 @@
 /** The server of a kubelet's shutdown socket. `node-lifecycle/pod-shutdown.ts` has the protocol and the client. */
 import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
-import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import type { PodStopper } from '@flotilla/kubelet';
 import { listenPrivately } from '@flotilla/linux';
 import { type ShutdownRequest, type ShutdownStatus, shutdownSocketIn } from '../../node-lifecycle/pod-shutdown.ts';
@@ -43,7 +43,7 @@ export async function serveShutdown(options: ShutdownServerOptions): Promise<Shu
         const pods = (await stopper.runningPods()).map(({ name, graceSeconds }) => ({ name, graceSeconds }));
         if (!signal.aborted) publish({ type: 'waiting', pods });
       } catch (error) {
-        logger.warn('failed to list the running pods', { reason: messageOf(error) });
+        logger.warn('failed to list the running pods', { reason: errorMessageOf(error) });
       }
     }
   }
@@ -57,8 +57,8 @@ export async function serveShutdown(options: ShutdownServerOptions): Promise<Shu
       logger.info('all pods have stopped', { killed: killed.join() });
       publish({ type: 'done', killed });
     } catch (error) {
-      logger.warn('failed to stop the pods', { reason: messageOf(error) });
-      publish({ type: 'failed', message: messageOf(error) });
+      logger.warn('failed to stop the pods', { reason: errorMessageOf(error) });
+      publish({ type: 'failed', message: errorMessageOf(error) });
     }
     done.abort();
   }

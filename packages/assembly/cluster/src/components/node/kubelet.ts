@@ -13,7 +13,7 @@ import {
   endAfter,
   endAll,
   followFile,
-  messageOf,
+  errorMessageOf,
   parseIpRange,
   parseResolverFile,
 } from '@flotilla/base';
@@ -31,7 +31,7 @@ import {
 } from '@flotilla/kubelet';
 import { type NetworkChoice, chooseNetwork, writeCniConfig } from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
-import { type Daemon, type StartedDaemon, logLevelOf } from '../../manager/component.ts';
+import { type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/component.ts';
 import { selfSignedCertificate } from '../../pki/self-signed.ts';
 import { stateDirectoryAt } from '../../state/state-directory.ts';
 import { projectsDirectory } from '../../state/state-home.ts';
@@ -60,7 +60,7 @@ export const kubelet: Daemon<typeof table> = {
     const givenNetwork = flags['pod-cidr'] === 'auto' ? undefined : chooseNetwork(flags);
     const tls = await readTls(flags);
     const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
-    const own = { nodeName, metrics: new Metrics(), logger: logger(logLevelOf(flags['log-level'])) };
+    const own = { nodeName, metrics: new Metrics(), logger: logger(parseLogLevel(flags['log-level'])) };
     const node = await openNodeClient(flags, { ...own, authorities: tls.clientCa });
     return startOwning(node.client, async (client) => {
       const allocated = givenNetwork ? undefined : await awaitPodCidr({ client, nodeName, clock, logger: own.logger });
@@ -260,7 +260,7 @@ async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly cli
       if (file !== undefined) return await readFile(file, 'utf8');
       problems.push(`--${flag} is required: the kubelet serves HTTPS, to known clients only`);
     } catch (error) {
-      problems.push(`--${flag}: ${messageOf(error)}`);
+      problems.push(`--${flag}: ${errorMessageOf(error)}`);
     }
     return '';
   };
@@ -282,7 +282,7 @@ async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly cli
 async function followResolver(file: string): Promise<() => ResolverSettings> {
   if (file !== '' && file !== kubeletOptions['resolv-conf'].default) {
     await readFile(file).catch((error: unknown) => {
-      throw new OperatingError('INVALID_OPTIONS', `--resolv-conf: ${messageOf(error)}`);
+      throw new OperatingError('INVALID_OPTIONS', `--resolv-conf: ${errorMessageOf(error)}`);
     });
   }
   const settings = followFile(file, parseResolverFile);

@@ -1,7 +1,7 @@
 /** Notes on the Node why the kubelet or the proxy can't repair its part of the network, so that `flotilla status` shows it. */
 import { nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, type Logger, createTaskGroup, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 
 /** Present while the kubelet or the proxy can't write or repair its part of the network. Their values say why. */
 export const networkReport = {
@@ -44,7 +44,7 @@ export function startNetworkReport(options: NetworkReportOptions): NetworkReport
     let hasWarned = false;
     while (!signal.aborted) {
       const problem = wanted;
-      const reason = await write(problem, signal).then(() => undefined, messageOf);
+      const reason = await write(problem, signal).then(() => undefined, errorMessageOf);
       if (reason === undefined && problem === wanted) break;
       if (reason !== undefined && problem !== undefined && !hasWarned) {
         logger.warn('failed to note a problem of the network on the Node', { problem, reason });

@@ -1,7 +1,7 @@
 import { OperatingError, type OptionTable } from '@flotilla/base';
 import { simulatedNodesOptions, startSimulatedNodes } from '@flotilla/simulated-nodes';
 import { clientFlags, startWithClient } from '../api-client.ts';
-import { type Daemon, logLevelOf } from '../../manager/component.ts';
+import { type Daemon, parseLogLevel } from '../../manager/component.ts';
 
 const table = { ...simulatedNodesOptions, ...clientFlags } as const satisfies OptionTable;
 
@@ -26,7 +26,7 @@ export const simulatedNodes: Daemon<typeof table> = {
           cpu: flags.cpu,
           memory: flags.memory,
           maxPods: flags['max-pods'],
-          logger: logger(logLevelOf(flags['log-level'])),
+          logger: logger(parseLogLevel(flags['log-level'])),
         }),
       ),
     );

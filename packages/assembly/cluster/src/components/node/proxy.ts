@@ -2,11 +2,11 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { type OptionTable, endAfter, endAll } from '@flotilla/base';
-import { proxyModeOf, proxyOptions, startProxy } from '@flotilla/proxy';
-import { type Daemon, logLevelOf } from '../../manager/component.ts';
+import { parseProxyMode, proxyOptions, startProxy } from '@flotilla/proxy';
+import { type Daemon, parseLogLevel } from '../../manager/component.ts';
 import { metricsPorts } from '../../spec.ts';
 import { clientFlags, startWithClient } from '../api-client.ts';
-import { monitoringFlags, monitoringOf, syncedCheck } from '../monitoring.ts';
+import { monitoringFlags, parseMonitoringFlags, syncedCheck } from '../monitoring.ts';
 import { networkReport, startNetworkReport } from './network-report.ts';
 import { withSuspects } from './suspects.ts';
 
@@ -15,8 +15,8 @@ const table = { ...proxyOptions, ...clientFlags, ...monitoringFlags } as const s
 export const proxy: Daemon<typeof table> = {
   flags: table,
   start(flags, { logger, clock, shared }) {
-    const log = logger(logLevelOf(flags['log-level']));
-    const { metrics, serve } = monitoringOf(flags, metricsPorts.proxy);
+    const log = logger(parseLogLevel(flags['log-level']));
+    const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.proxy);
     const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
     const probing = { isEnabled: flags['probe-nodes'], nodeName, shared, clock, logger: log };
     const clientOptions = {
@@ -35,7 +35,7 @@ export const proxy: Daemon<typeof table> = {
         const running = await startProxy({
           nodeName,
           client,
-          mode: proxyModeOf(flags['proxy-mode']) ?? 'auto',
+          mode: parseProxyMode(flags['proxy-mode']) ?? 'auto',
           nodePortAddresses: flags['nodeport-addresses'],
           clusterRanges: flags['cluster-cidr'],
           nodeLoadBalancers: flags['node-load-balancers'],

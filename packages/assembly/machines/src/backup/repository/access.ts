@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { parseEnv } from 'node:util';
-import { OperatingError, messageOf, redact } from '@flotilla/base';
+import { OperatingError, errorMessageOf, redact } from '@flotilla/base';
 
 export interface RepositoryAccess {
   /** An absolute path, or a location in restic's syntax, such as `sftp:user@host:/path` or `s3:host/bucket`. */
@@ -47,7 +47,7 @@ function readFlagFile(flag: string, file: string | undefined): string | undefine
   try {
     return file === undefined ? undefined : readFileSync(file, 'utf8');
   } catch (error) {
-    throw invalid(`${flag} can't be read: ${messageOf(error)}`);
+    throw invalid(`${flag} can't be read: ${errorMessageOf(error)}`);
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { OperatingError, codeOf, messageOf, sleep } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import type { Restic } from './restic.ts';
 
 export interface ResticLock {
@@ -41,7 +41,7 @@ function programName(pid: number): string | undefined {
   try {
     return readFileSync(`/proc/${pid}/comm`, 'utf8').trim();
   } catch (error) {
-    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ESRCH') return undefined;
+    if (errorCodeOf(error) === 'ENOENT' || errorCodeOf(error) === 'ESRCH') return undefined;
     throw error;
   }
 }
@@ -79,10 +79,10 @@ export async function retryWhileLocked<T>(
     try {
       return await attempt();
     } catch (error) {
-      if (codeOf(error) !== 'REPOSITORY_LOCKED') throw error;
+      if (errorCodeOf(error) !== 'REPOSITORY_LOCKED') throw error;
       if ((await removeStaleLocks(restic)) && round === 0) continue;
       const advice = 'if that restic no longer runs, `restic unlock --remove-all` removes its lock';
-      const holder = /already locked.*? on \S+/.exec(messageOf(error))?.[0] ?? 'locked';
+      const holder = /already locked.*? on \S+/.exec(errorMessageOf(error))?.[0] ?? 'locked';
       const text = `the repository is ${holder}; ${advice}`;
       if (clock.monotonicMs() >= deadlineMs) throw new OperatingError('REPOSITORY_LOCKED', text, { cause: error });
       if (round % 30 === 0) report(`waiting, because ${text}`);

@@ -1,7 +1,7 @@
 /** The operations on a restic repository: open it, store and confirm a stream, read one, list and forget. */
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { OperatingError, codeOf, messageOf, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { isDirectory, redactUrls } from './access.ts';
 import {
   type Backup,
@@ -52,10 +52,10 @@ export async function openRepository(restic: Restic): Promise<string> {
 }
 
 function explainMissing({ location }: Restic, cause: unknown): unknown {
-  if (codeOf(cause) !== 'REPOSITORY_MISSING') return cause;
+  if (errorCodeOf(cause) !== 'REPOSITORY_MISSING') return cause;
   const text = isDirectory(location)
     ? `this machine has no repository in ${location}: check that its disk is mounted here`
-    : `no repository was found at ${redactUrls(location)} (${messageOf(cause)})`;
+    : `no repository was found at ${redactUrls(location)} (${errorMessageOf(cause)})`;
   return new OperatingError('REPOSITORY_MISSING', text, { cause });
 }
 

@@ -8,7 +8,7 @@ import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { type Clock, OperatingError, codeOf } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
 import { type RepositoryAccess, redactSecrets, sshDestination } from './access.ts';
@@ -101,7 +101,7 @@ async function* streamRestic(
   signal.throwIfAborted();
   const child = spawn('restic', args, { env: resticEnvironment(access, context.env), stdio: 'pipe' });
   await once(child, 'spawn').catch((cause: unknown) => {
-    if (codeOf(cause) !== 'ENOENT') throw cause;
+    if (errorCodeOf(cause) !== 'ENOENT') throw cause;
     const advice = 'install version 0.14 or later on every server, for example with `apt install restic`';
     throw new OperatingError('RESTIC_MISSING', `restic is not installed on this machine: ${advice}`, { cause });
   });

@@ -1,6 +1,6 @@
 /** Backs up the claims: runs their pods' hooks, stops the pods where a claim asks for that, and copies the files. */
 import { type Pod, persistentVolumeClaims } from '@flotilla/api';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import {
   type ClaimInfo,
   holdClaim,
@@ -37,7 +37,7 @@ export async function backUpClaims(context: RunContext, fail: Fail): Promise<voi
     else
       await planClaim(context, claim).then(
         (one) => planned.push(one),
-        (error: unknown) => fail(`${title} was not backed up: ${messageOf(error)}`),
+        (error: unknown) => fail(`${title} was not backed up: ${errorMessageOf(error)}`),
       );
   }
   for (const group of groupBySharedPods(planned)) await backUpGroup(context, group, fail);
@@ -65,7 +65,7 @@ async function listUsers(context: RunContext, subjects: readonly ClaimSubject[])
 /** Copies are confirmed last, so that no pod waits for that, and only if the hooks or the hold have covered all of the copying. */
 async function backUpGroup(context: RunContext, group: readonly PlannedClaim[], fail: Fail): Promise<void> {
   const failClaim = (subject: ClaimSubject, error: unknown): void =>
-    fail(`${describeSubject(subject)} was not backed up: ${messageOf(error)}`);
+    fail(`${describeSubject(subject)} was not backed up: ${errorMessageOf(error)}`);
   const takenMs = context.clock.wallMs();
   const outcomes = await copyGroup(context, group, fail).catch((error: unknown) =>
     group.map(({ subject }) => ({ subject, error })),
@@ -80,7 +80,7 @@ async function backUpGroup(context: RunContext, group: readonly PlannedClaim[], 
       continue;
     }
     await recordBackup(context, subject, takenMs).catch((error: unknown) =>
-      context.report(`\`flotilla volume list\` will not show this backup: ${messageOf(error)}`),
+      context.report(`\`flotilla volume list\` will not show this backup: ${errorMessageOf(error)}`),
     );
   }
 }

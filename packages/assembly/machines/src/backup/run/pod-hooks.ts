@@ -4,7 +4,7 @@
  */
 import { type Pod, isFinished, isReady, nodes, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, codeOf, messageOf, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { execInPod } from '@flotilla/cluster/pod-exec';
 import { type PodHook, parseHook } from '../schedule/hooks.ts';
 import type { BackupLock } from '../schedule/lock.ts';
@@ -40,7 +40,7 @@ export async function withHooks<T>(
     for (const hook of pre) {
       await runHook(context, hook).catch((error: unknown) => {
         if (hook.onError === 'Fail' || context.signal.aborted) throw error;
-        context.report(`${messageOf(error)}; going on, as its on-error annotation says`);
+        context.report(`${errorMessageOf(error)}; going on, as its on-error annotation says`);
       });
     }
     return await work();
@@ -70,11 +70,11 @@ export async function runOwedHooks(
       if (await isPodAlive(context, hook)) await runHook(context, hook);
     } catch (error) {
       context.signal.throwIfAborted();
-      const hasRun = codeOf(error) === 'HOOK_FAILED';
-      if (hasRun && hook.onError === 'Fail') failures.push(messageOf(error));
+      const hasRun = errorCodeOf(error) === 'HOOK_FAILED';
+      if (hasRun && hook.onError === 'Fail') failures.push(errorMessageOf(error));
       else
         context.report(
-          `${messageOf(error)}; ${hasRun ? 'going on, as its on-error annotation says' : 'it will be tried again'}`,
+          `${errorMessageOf(error)}; ${hasRun ? 'going on, as its on-error annotation says' : 'it will be tried again'}`,
         );
       if (!hasRun) continue;
     }
@@ -118,8 +118,8 @@ async function runHook({ apiAccess, signal, report }: HookContext, hook: PodHook
     if (timeout.aborted && seen.hasStarted)
       throw failed('HOOK_FAILED', `did not end within its timeout of ${timeoutMs / 1000} s`);
     throw failed(
-      codeOf(error) === 'EXEC_FAILED' ? 'HOOK_FAILED' : 'HOOK_NOT_STARTED',
-      `could not be run: ${messageOf(error)}`,
+      errorCodeOf(error) === 'EXEC_FAILED' ? 'HOOK_FAILED' : 'HOOK_NOT_STARTED',
+      `could not be run: ${errorMessageOf(error)}`,
     );
   });
   if (exitCode !== 0) throw failed('HOOK_FAILED', `exited with code ${exitCode}`);

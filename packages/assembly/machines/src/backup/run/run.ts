@@ -5,7 +5,7 @@
 import { X509Certificate, createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, codeOf, messageOf, sleep } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import type { StateDirectory } from '@flotilla/cluster';
 import { packMembers } from '../archive.ts';
 import { snapshotCluster, withScratch } from '../cluster-snapshot.ts';
@@ -89,7 +89,7 @@ async function whileLocked<T>(
     await publishReport(session);
     await lock
       .release()
-      .catch((error: unknown) => session.report(`the backup lock is left to expire: ${messageOf(error)}`));
+      .catch((error: unknown) => session.report(`the backup lock is left to expire: ${errorMessageOf(error)}`));
   }
 }
 
@@ -129,7 +129,7 @@ async function openOwnRepository(
     throw new OperatingError('REPOSITORY_REPLACED', `the repository is another one than was set up: ${advice}`);
   } catch (error) {
     session.signal.throwIfAborted();
-    const failure = { atMs: session.clock.wallMs(), reason: messageOf(error) };
+    const failure = { atMs: session.clock.wallMs(), reason: errorMessageOf(error) };
     await session.lock.write('history', {
       ...history,
       unableServers: { ...history.unableServers, [session.server]: failure },
@@ -152,7 +152,7 @@ async function storeEverything(context: RunContext, settings: BackupSettings): P
     [describeSubject({ kind: 'cluster' }), () => backUpStore(context, settings)],
     ['removing old backups', () => applyRetention(context, settings)],
   ] as const;
-  for (const [title, step] of steps) await step().catch((error: unknown) => fail(`${title}: ${messageOf(error)}`));
+  for (const [title, step] of steps) await step().catch((error: unknown) => fail(`${title}: ${errorMessageOf(error)}`));
   return failures;
 }
 
@@ -172,7 +172,7 @@ async function applyRetention({ restic, clusterId, run, report }: RunContext, { 
     );
   if (forget.length > 0) report('removing old backups');
   await forgetSnapshots(restic, forget).catch((error: unknown) => {
-    if (codeOf(error) !== 'REPOSITORY_LOCKED') throw error;
-    report(`old backups stay until the next run, because ${messageOf(error)}`);
+    if (errorCodeOf(error) !== 'REPOSITORY_LOCKED') throw error;
+    report(`old backups stay until the next run, because ${errorMessageOf(error)}`);
   });
 }

@@ -1,6 +1,6 @@
 /** The clients with which a server takes and restores backups, and the report that it publishes about them. */
 import { type ApiClient, type ApiClientOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
-import { OperatingError, messageOf, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import type { StateDirectory } from '@flotilla/cluster';
 import { publish } from '../../trust/objects.ts';
 import type { ServerStore } from '../cluster-snapshot.ts';
@@ -57,6 +57,6 @@ export async function publishReport({ api, etcd, state, report }: BackupSession)
     if (history.lastSuccessMs !== undefined && history.lastSuccessMs === history.lastRun?.startedMs)
       await publish(api, 'lastBackup', new Date(history.lastSuccessMs).toISOString(), signal);
   } catch (error) {
-    report(`\`flotilla status\` will not show the present state of backups: ${messageOf(error)}`);
+    report(`\`flotilla status\` will not show the present state of backups: ${errorMessageOf(error)}`);
   }
 }

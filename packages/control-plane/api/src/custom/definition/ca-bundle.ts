@@ -1,7 +1,7 @@
 /** The CA bundle of a conversion webhook. Charts install a placeholder, which an injector replaces later. */
 import { type FieldError, invalid } from '../../field-error.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
-import { conditionOf, isTrue } from './conditions.ts';
+import { findDefinitionCondition, isTrue } from './conditions.ts';
 
 const bundleOf = ({ spec }: CustomResourceDefinition): string => spec.conversion?.webhook?.clientConfig?.caBundle ?? '';
 
@@ -16,7 +16,8 @@ export function bundleErrors(
   definition: CustomResourceDefinition,
   old: CustomResourceDefinition,
 ): readonly FieldError[] {
-  if (!isTrue(conditionOf(old, 'Established')) || hasInvalidBundle(old) || !hasInvalidBundle(definition)) return [];
+  if (!isTrue(findDefinitionCondition(old, 'Established')) || hasInvalidBundle(old) || !hasInvalidBundle(definition))
+    return [];
   const detail = 'unable to load root certificates: unable to parse bytes as PEM block';
   return [invalid('spec.conversion.webhookClientConfig.caBundle', bundleOf(definition), detail)];
 }

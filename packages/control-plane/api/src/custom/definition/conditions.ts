@@ -3,7 +3,7 @@ import type { CustomResourceDefinition, CustomResourceDefinitionCondition } from
 
 type Status = NonNullable<CustomResourceDefinition['status']>;
 
-export function conditionOf(
+export function findDefinitionCondition(
   { status }: CustomResourceDefinition,
   type: string,
 ): CustomResourceDefinitionCondition | undefined {

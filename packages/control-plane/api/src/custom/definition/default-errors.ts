@@ -1,5 +1,5 @@
 /** Validates the defaults in a schema: they must have no unknown fields, and must be valid against that schema. */
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type FieldError, fieldErrorText, invalid } from '../../field-error.ts';
 import { deepEqual, inOrder } from '../../object-rules.ts';
 import type { DefaultCheck } from '../rules/check-rules.ts';
@@ -76,7 +76,7 @@ function errorsOf(
   try {
     withDecodedMetadata(value, schema, { path: at, report: ignore });
   } catch (error) {
-    return [...unknown, invalid(at, value, messageOf(error))];
+    return [...unknown, invalid(at, value, errorMessageOf(error))];
   }
   const embedded = embeddedErrors(value, schema, at);
   return [...unknown, ...(embedded.length > 0 ? embedded : ownErrors())];
@@ -86,7 +86,7 @@ function metaProblem(object: unknown, root: JsonSchema): string | undefined {
   try {
     withDecodedMetadata(object, root, { path: '', report: ignore });
   } catch (error) {
-    return messageOf(error);
+    return errorMessageOf(error);
   }
   const errors = embeddedErrors(object, root);
   return errors.length === 0 ? undefined : errors.map(fieldErrorText).join(', ');

@@ -8,7 +8,7 @@ import type {
   CustomResourceDefinitionNames,
   CustomResourceDefinitionSpec,
 } from '../../object.ts';
-import { each, oneOf, repeated } from '../../validation/checks.ts';
+import { each, requireOneOf, repeated } from '../../validation/checks.ts';
 import { fixedNameErrors, immutable } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultCheck } from '../rules/check-rules.ts';
@@ -16,7 +16,7 @@ import { schemaOfVersion } from '../schema/decode-schema.ts';
 import { type JsonSchema, everySchema } from '../schema/json-schema.ts';
 import { approvalErrors } from './approval.ts';
 import { bundleErrors } from './ca-bundle.ts';
-import { conditionOf, isTrue } from './conditions.ts';
+import { findDefinitionCondition, isTrue } from './conditions.ts';
 import { sharedParts, versionErrors } from './version-errors.ts';
 
 export function definitionErrors(definition: CustomResourceDefinition): readonly FieldError[] {
@@ -40,7 +40,7 @@ export function definitionUpdateErrors(
   return [
     ...specErrors(spec),
     // Stored objects depend on both: their keys on the scope, and their field `kind` on the kind.
-    ...(isTrue(conditionOf(old, 'Established'))
+    ...(isTrue(findDefinitionCondition(old, 'Established'))
       ? [...immutable('spec.scope', spec.scope, scope), ...immutable('spec.names.kind', spec.names.kind, names.kind)]
       : []),
     ...immutable('spec.group', spec.group, group),
@@ -114,7 +114,7 @@ function specErrors(spec: CustomResourceDefinitionSpec): readonly FieldError[] {
   const checkDefault = defaultCheck();
   return [
     ...groupErrors(group),
-    ...oneOf('spec.scope', scope, ['Cluster', 'Namespaced']),
+    ...requireOneOf('spec.scope', scope, ['Cluster', 'Namespaced']),
     ...each(versions, 'spec.versions', ({ schema }, path) =>
       schema?.openAPIV3Schema ? [] : [missing(`${path}.schema.openAPIV3Schema`)],
     ),

@@ -3,7 +3,7 @@
  * gone.
  */
 import type { CustomResourceDefinition } from '../../object.ts';
-import { conditionOf, withCondition } from './conditions.ts';
+import { findDefinitionCondition, withCondition } from './conditions.ts';
 
 /** The finalizer that keeps a CustomResourceDefinition until all its custom resources are deleted. */
 export const cleanupFinalizer = 'customresourcecleanup.apiextensions.k8s.io';
@@ -33,7 +33,7 @@ export function atDeletionStep(
 /** The definition after its first delete: with the finalizer, and the condition `Terminating`. */
 export function markedForDeletion(definition: CustomResourceDefinition, now: string): CustomResourceDefinition {
   const { finalizers = [] } = definition.metadata;
-  if (conditionOf(definition, 'Terminating') && finalizers.includes(cleanupFinalizer)) return definition;
+  if (findDefinitionCondition(definition, 'Terminating') && finalizers.includes(cleanupFinalizer)) return definition;
   const metadata = { ...definition.metadata, finalizers: [...new Set([...finalizers, cleanupFinalizer])] };
   return atDeletionStep({ ...definition, metadata }, 'InstanceDeletionPending', now);
 }

@@ -10,7 +10,7 @@ import type {
 import { deepEqual } from '../../object-rules.ts';
 import { approvalCondition } from './approval.ts';
 import { hasInvalidBundle } from './ca-bundle.ts';
-import { conditionOf, isTrue, withCondition } from './conditions.ts';
+import { findDefinitionCondition, isTrue, withCondition } from './conditions.ts';
 
 type Status = NonNullable<CustomResourceDefinition['status']>;
 
@@ -74,7 +74,7 @@ function judgedNames(
 }
 
 function establishedAfter(definition: CustomResourceDefinition, hasNames: boolean): CustomResourceDefinitionCondition {
-  const old = conditionOf(definition, 'Established');
+  const old = findDefinitionCondition(definition, 'Established');
   if (old && isTrue(old)) return old;
   const type = 'Established';
   if (!hasNames) return { type, status: 'False', reason: 'NotAccepted', message: 'not all names are accepted' };

@@ -2,7 +2,7 @@
 import type { CustomResourceDefinition } from '../../object.ts';
 import { schemaOfVersion } from '../schema/decode-schema.ts';
 import { type JsonSchema, everySchema } from '../schema/json-schema.ts';
-import { formatOf } from '../value/formats.ts';
+import { applicableFormat } from '../value/formats.ts';
 
 function schemasOf({ spec }: CustomResourceDefinition): readonly JsonSchema[] {
   return spec.versions.flatMap((version) => {
@@ -13,7 +13,7 @@ function schemasOf({ spec }: CustomResourceDefinition): readonly JsonSchema[] {
 
 function unknownFormats(schemas: readonly JsonSchema[]): readonly string[] {
   return schemas.flatMap((schema) =>
-    schema.format !== undefined && formatOf(schema) === undefined ? [schema.format] : [],
+    schema.format !== undefined && applicableFormat(schema) === undefined ? [schema.format] : [],
   );
 }
 

@@ -2,7 +2,7 @@
 import { type JsonObject, isRecord } from '@flotilla/base';
 import type { Codec } from '../../schema/codec.ts';
 import type { KubeObject, NamedMeta } from '../../object.ts';
-import { jsonTypeOf, undecodable } from '../../schema/scalar.ts';
+import { goJsonTypeName, undecodable } from '../../schema/scalar.ts';
 import { strictProblemsMax, shownPath } from '../../schema/duplicate-keys.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
 import { defaulted } from '../value/defaulted.ts';
@@ -63,7 +63,7 @@ export function customCodec(schema: JsonSchema = keepsAll): CustomCodec {
     complete: (object) => defaulted(object, schema) as KubeObject,
     decode(value) {
       if (!isRecord(value)) {
-        const given = jsonTypeOf(value, '');
+        const given = goJsonTypeName(value, '');
         throw undecodable(`json: cannot unmarshal ${given} into Go value of type map[string]interface {}`);
       }
       const rounded = findRounded(value);

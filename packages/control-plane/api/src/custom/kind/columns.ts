@@ -51,7 +51,9 @@ function columnOf(definition: CustomResourceColumnDefinition): Column | undefine
 }
 
 /** A path that can't be read ends the columns, as it does in Kubernetes. */
-export function columnsOf({ additionalPrinterColumns = [] }: CustomResourceDefinitionVersion): readonly Column[] {
+export function compilePrinterColumns({
+  additionalPrinterColumns = [],
+}: CustomResourceDefinitionVersion): readonly Column[] {
   const definitions = additionalPrinterColumns.length > 0 ? additionalPrinterColumns : [ageDefinition];
   const columns = definitions.map(columnOf);
   const unread = columns.indexOf(undefined);

@@ -8,12 +8,12 @@ import type { CustomResourceDefinition, CustomResourceDefinitionVersion, KubeObj
 import type { FieldLabels, Resource, Subresource, Verb } from '../../resource.ts';
 import { byVersion } from '../../served-version.ts';
 import { finalizerWarnings } from '../../validation/metadata.ts';
-import { conditionOf, isTrue } from '../definition/conditions.ts';
+import { findDefinitionCondition, isTrue } from '../definition/conditions.ts';
 import { scalarText } from '../json.ts';
 import { schemaOfVersion } from '../schema/decode-schema.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
 import { customCodec } from './codec.ts';
-import { columnsOf } from './columns.ts';
+import { compilePrinterColumns } from './columns.ts';
 import { plainConversion } from './conversion.ts';
 import { jsonPath } from './json-path.ts';
 import { customModel } from './model.ts';
@@ -52,7 +52,10 @@ const verbs: readonly Verb[] = ['delete', 'deletecollection', 'get', 'list', 'pa
 
 /** Whether the definition's custom resources are served. */
 export function isServed(definition: CustomResourceDefinition): boolean {
-  return isTrue(conditionOf(definition, 'Established')) || isTrue(conditionOf(definition, 'NamesAccepted'));
+  return (
+    isTrue(findDefinitionCondition(definition, 'Established')) ||
+    isTrue(findDefinitionCondition(definition, 'NamesAccepted'))
+  );
 }
 
 /** @param versions of the resource, the storage version first; they are complete when the conversion is first used. */
@@ -61,7 +64,7 @@ export type ConversionOf = (definition: CustomResourceDefinition, versions: read
 const plainly: ConversionOf = (_definition, versions) => plainConversion(versions);
 
 /** The kinds of all versions, served or not, with the storage version first. */
-export function versionsOf(source: DefinitionSource, conversionOf = plainly): readonly Kind[] {
+export function buildVersionKinds(source: DefinitionSource, conversionOf = plainly): readonly Kind[] {
   const { versions } = source.definition.spec;
   const inOrder = versions.toSorted((a, b) => Number(b.storage) - Number(a.storage) || byVersion(a.name, b.name));
   const kinds: Kind[] = [];
@@ -73,7 +76,7 @@ export function versionsOf(source: DefinitionSource, conversionOf = plainly): re
 /** The kinds of the served versions, by version priority. */
 export function customKinds(source: DefinitionSource, conversionOf = plainly): readonly Kind[] {
   const offered = new Set(source.definition.spec.versions.flatMap(({ name, served }) => (served ? [name] : [])));
-  return versionsOf(source, conversionOf)
+  return buildVersionKinds(source, conversionOf)
     .filter(({ version }) => offered.has(version))
     .toSorted((a, b) => byVersion(a.version, b.version));
 }
@@ -107,7 +110,7 @@ function kindOf(
   const schema = onDemand(() => schemaOf(version.name));
   const codec = onDemand(() => customCodec(schema()));
   const model = onDemand(() => customModel(publishedName, schema(), publishedSchema(schema())));
-  const columns = onDemand(() => columnsOf(version));
+  const columns = onDemand(() => compilePrinterColumns(version));
   const apiVersion = apiVersionOf({ group, version: version.name });
   const row: Kind = {
     group,

@@ -1,6 +1,6 @@
 /** The fields of a custom resource as a model: who owns which of them follows from it, as for built-in kinds. */
 import type { KubeObject } from '../../object.ts';
-import { type Content, lazyModel, modelOf } from '../../schema/model-of.ts';
+import { type Content, lazyModel, loadModel } from '../../schema/model-of.ts';
 import {
   type Field,
   type Merging,
@@ -18,7 +18,7 @@ const typeFields: Fields = {
   apiVersion: { schema: { type: 'string' }, ...plain },
   kind: { schema: { type: 'string' }, ...plain },
 };
-const objectFields = modelOf('apiextensions/v1', 'CustomResourceDefinition').fields;
+const objectFields = loadModel('apiextensions/v1', 'CustomResourceDefinition').fields;
 
 function mergingOf(schema: JsonSchema): Merging {
   const listType = schema['x-kubernetes-list-type'] as Merging['listType'];

@@ -1,11 +1,11 @@
 /** The OpenAPI schema of a custom resource: the schema of its definition, and the fields that every object has. */
 import type { PublishedSchema } from '../../schema/schema.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { type JsonSchema, isEmbedded, keepsUnknownFields } from '../schema/json-schema.ts';
 
 type Keywords = Readonly<Record<string, unknown>>;
 
-const metadataName = modelOf('meta/v1', 'ObjectMeta').name;
+const metadataName = loadModel('meta/v1', 'ObjectMeta').name;
 const texts = {
   apiVersion: 'The version of the schema that the object is written in.',
   kind: 'The type of the object.',

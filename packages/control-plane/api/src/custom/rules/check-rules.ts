@@ -11,8 +11,8 @@ import {
   isProgram,
   none,
   objectTouchesMax,
-  optionalOf,
-  readerOf,
+  createOptional,
+  schemaReader,
   withObjectFields,
 } from '@flotilla/cel';
 import { duplicate, type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
@@ -20,7 +20,7 @@ import type { KubeObject, apiextensionsV1 as v1 } from '../../object.ts';
 import { childPath, wholeValue } from '../json.ts';
 import { entrySchema, fieldSchema, isEmbedded, type JsonSchema } from '../schema/json-schema.ts';
 import { type EarlierValue, earlierField, earlierItem, isUnchanged } from '../value/earlier-value.ts';
-import { type CompiledRule, compiledRules, fieldOf } from './compiled-rules.ts';
+import { type CompiledRule, compiledRules, resolveRuleFieldPath } from './compiled-rules.ts';
 import { hasRules } from './rule-errors.ts';
 
 const objectBudget = 10_000_000;
@@ -42,7 +42,7 @@ function aboutSchema(schema: JsonSchema, isRoot: boolean): { readonly judges: bo
   const before = known.get(schema);
   if (before) return before;
   const isWhole = isRoot || isEmbedded(schema);
-  const about = { judges: hasRules(schema), read: readerOf(isWhole ? withObjectFields(schema) : schema) };
+  const about = { judges: hasRules(schema), read: schemaReader(isWhole ? withObjectFields(schema) : schema) };
   known.set(schema, about);
   return about;
 }
@@ -115,7 +115,7 @@ class Examination {
       if (this.#isOver) return;
       const isOptional = compiled.rule.optionalOldSelf === true;
       if (compiled.usesOldSelf && oldSelf === undefined && !isOptional) continue;
-      const old = isOptional ? (oldSelf === undefined ? none : optionalOf(oldSelf)) : oldSelf;
+      const old = isOptional ? (oldSelf === undefined ? none : createOptional(oldSelf)) : oldSelf;
       this.#apply(compiled, schema, { value, place, variables: (name) => (name === 'self' ? self : old) });
     }
   }
@@ -154,7 +154,7 @@ class Examination {
     }
     const { earlier = place.above } = place;
     if (this.#excusesUnchanged && !usesOldSelf && earlier && isUnchanged(earlier)) return;
-    const field = rule.fieldPath === undefined ? '' : (fieldOf(rule.fieldPath, schema) ?? '');
+    const field = rule.fieldPath === undefined ? '' : (resolveRuleFieldPath(rule.fieldPath, schema) ?? '');
     const at = field === '' ? path : (place.path + field).replace(/^\./u, '');
     this.errors.push(errorFor(rule, at, value, detail));
   }

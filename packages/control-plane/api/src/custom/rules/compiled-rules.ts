@@ -72,7 +72,7 @@ export function compiledRules(schema: JsonSchema, isRoot: boolean): CompiledRule
 const step = /\.([^.[\]]+)|\['((?:[^'\\]|\\.)*)'\]/gy;
 
 /** The field to which a rule's `fieldPath` leads, as errors name it; undefined if it leads nowhere. */
-export function fieldOf(fieldPath: string, schema: JsonSchema): string | undefined {
+export function resolveRuleFieldPath(fieldPath: string, schema: JsonSchema): string | undefined {
   const steps = [...fieldPath.matchAll(step)];
   if (steps.length === 0 || steps.map(([text]) => text).join('') !== fieldPath) return undefined;
   let path = '';

@@ -3,8 +3,8 @@ import { isProgram } from '@flotilla/cel';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { apiextensionsV1 as v1 } from '../../object.ts';
 import { each } from '../../validation/checks.ts';
-import { entrySchema, everySchema, type JsonSchema, structureOf } from '../schema/json-schema.ts';
-import { type CompiledRule, type CompiledRules, compiledRules, fieldOf } from './compiled-rules.ts';
+import { entrySchema, everySchema, type JsonSchema, structuralSubschemas } from '../schema/json-schema.ts';
+import { type CompiledRule, type CompiledRules, compiledRules, resolveRuleFieldPath } from './compiled-rules.ts';
 
 /** The highest cost of one expression, for all values of an object that it checks. */
 const expressionCostMax = 10_000_000;
@@ -33,7 +33,7 @@ function wordingErrors(rule: v1.ValidationRule, path: string, schema: JsonSchema
     ...(reason === undefined || reasons.includes(reason) ? [] : [notSupported(`${path}.reason`, reason, reasons)]),
     ...(fieldPath !== '' && fieldPath.trim() === '' ? [invalid(at, fieldPath, empty)] : []),
     ...(hasBreaks(fieldPath) ? [invalid(at, fieldPath, 'must not contain line breaks')] : []),
-    ...(fieldPath !== '' && fieldOf(fieldPath, schema) === undefined
+    ...(fieldPath !== '' && resolveRuleFieldPath(fieldPath, schema) === undefined
       ? [invalid(at, fieldPath, 'must be a valid path')]
       : []),
   ];
@@ -133,7 +133,7 @@ function expressionErrors(schema: JsonSchema, place: Place, costs: Costs): reado
     lostWithin: lostWithin ?? (isLost ? path : undefined),
   };
   return [
-    ...structureOf(schema).flatMap((inner) =>
+    ...structuralSubschemas(schema).flatMap((inner) =>
       expressionErrors(inner.schema, { ...within, path: path + inner.step }, costs),
     ),
     ...each(compiled?.rules, `${path}.x-kubernetes-validations`, (rule, at) =>
@@ -156,7 +156,7 @@ function totalErrors({ all }: Costs, path: string): readonly FieldError[] {
 
 function wordingErrorsWithin(schema: JsonSchema, path: string): readonly FieldError[] {
   return [
-    ...structureOf(schema).flatMap((inner) => wordingErrorsWithin(inner.schema, path + inner.step)),
+    ...structuralSubschemas(schema).flatMap((inner) => wordingErrorsWithin(inner.schema, path + inner.step)),
     ...each(schema['x-kubernetes-validations'], `${path}.x-kubernetes-validations`, (rule, at) =>
       wordingErrors(rule, at, schema),
     ),

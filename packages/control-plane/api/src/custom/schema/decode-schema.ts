@@ -6,12 +6,12 @@ import { isRecord } from '@flotilla/base';
 import { type Codec, compiledCodec } from '../../schema/codec.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { undecodable } from '../../schema/scalar.ts';
 import type { JsonSchema } from './json-schema.ts';
 
-const schemaModel = modelOf('apiextensions/v1', 'JSONSchemaProps');
-const plainCodec = compiledCodec(modelOf('apiextensions/v1', 'CustomResourceDefinition'));
+const schemaModel = loadModel('apiextensions/v1', 'JSONSchemaProps');
+const plainCodec = compiledCodec(loadModel('apiextensions/v1', 'CustomResourceDefinition'));
 
 function schemaFrom(value: unknown): JsonSchema {
   return complete(decode(schemaModel, value).object);

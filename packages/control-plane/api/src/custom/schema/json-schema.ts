@@ -63,7 +63,7 @@ function entriesOf(word: string, schemas: Readonly<Record<string, unknown>> | un
 }
 
 /** The inner schemas that describe the parts of a value. */
-export function structureOf({ items, properties, additionalProperties }: JsonSchema): readonly InnerSchema[] {
+export function structuralSubschemas({ items, properties, additionalProperties }: JsonSchema): readonly InnerSchema[] {
   return [
     ...schemasOf('additionalProperties', additionalProperties),
     ...entriesOf('properties', properties),
@@ -72,7 +72,7 @@ export function structureOf({ items, properties, additionalProperties }: JsonSch
 }
 
 /** The inner schemas that only check the value. */
-export function judgementsOf({ not, allOf, oneOf, anyOf }: JsonSchema): readonly InnerSchema[] {
+export function validationSubschemas({ not, allOf, oneOf, anyOf }: JsonSchema): readonly InnerSchema[] {
   return [
     ...schemasOf('not', not),
     ...schemasOf('allOf', allOf),
@@ -85,8 +85,8 @@ export function judgementsOf({ not, allOf, oneOf, anyOf }: JsonSchema): readonly
 function innerSchemasOf(schema: JsonSchema): readonly InnerSchema[] {
   const { additionalItems, patternProperties, definitions, dependencies } = schema;
   return [
-    ...structureOf(schema),
-    ...judgementsOf(schema),
+    ...structuralSubschemas(schema),
+    ...validationSubschemas(schema),
     ...schemasOf('additionalItems', additionalItems),
     ...entriesOf('patternProperties', patternProperties),
     ...entriesOf('definitions', definitions),
@@ -111,7 +111,7 @@ export function fieldSchema({ properties }: JsonSchema, name: string): JsonSchem
 }
 
 /** The types that a schema allows. An int-or-string value, such as a port, has two. */
-export function typesOf(schema: JsonSchema): readonly string[] {
+export function allowedTypes(schema: JsonSchema): readonly string[] {
   if (schema['x-kubernetes-int-or-string'] === true) return ['integer', 'string'];
   return schema.type === undefined ? [] : [schema.type];
 }

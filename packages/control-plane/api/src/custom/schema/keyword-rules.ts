@@ -1,7 +1,7 @@
 /** Validates which keywords a CRD's schema uses, and its list and map types. */
 import { type FieldError, collect, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import { repeated } from '../../validation/checks.ts';
-import { type JsonSchema, isEmbedded, judgementsOf, metaFields, structureOf } from './json-schema.ts';
+import { type JsonSchema, isEmbedded, validationSubschemas, metaFields, structuralSubschemas } from './json-schema.ts';
 
 /** The constraints that a schema inherits from its position. */
 interface SchemaContext {
@@ -23,7 +23,7 @@ function errorsOf(
   around: SchemaContext,
   { isRoot }: { readonly isRoot: boolean },
 ): readonly FieldError[] {
-  const inner = [...structureOf(schema), ...judgementsOf(schema)].flatMap(({ step, schema: one }) =>
+  const inner = [...structuralSubschemas(schema), ...validationSubschemas(schema)].flatMap(({ step, schema: one }) =>
     errorsOf(one, path + step, contextOf(schema, step, { around, isRoot }), { isRoot: false }),
   );
   return [...plainErrors(schema, path, around), ...inner, ...mapErrors(schema, path), ...listErrors(schema, path)];

@@ -9,9 +9,9 @@ import {
   type JsonSchema,
   everySchema,
   isEmbedded,
-  judgementsOf,
+  validationSubschemas,
   keepsUnknownFields,
-  structureOf,
+  structuralSubschemas,
 } from './json-schema.ts';
 
 const intOrString: readonly JsonSchema[] = [{ type: 'integer' }, { type: 'string' }];
@@ -46,7 +46,7 @@ function skeletonErrors(schema: JsonSchema, path: string, level: Level): readonl
   const { type, items, additionalProperties } = schema;
   return [
     ...(type === 'array' && !items ? [missing(`${path}.items`, 'must be specified')] : []),
-    ...structureOf(schema).flatMap(({ step, schema: inner }) =>
+    ...structuralSubschemas(schema).flatMap(({ step, schema: inner }) =>
       skeletonErrors(inner, path + step, step === '.items' ? 'item' : 'field'),
     ),
     ...(additionalProperties !== undefined && level === 'root'
@@ -136,7 +136,7 @@ function judgementErrors(schema: JsonSchema, path: string): readonly FieldError[
   };
   return [
     ...patternErrors(schema, path),
-    ...judgementsOf(schema).flatMap(({ step, schema: inner }) => {
+    ...validationSubschemas(schema).flatMap(({ step, schema: inner }) => {
       if (!mayHaveTypes(inner, step)) return judgingErrors(inner, path + step);
       const { anyOf: _, ...others } = inner;
       return step.startsWith('.anyOf') ? [] : judgingErrors(others, path + step);
@@ -171,7 +171,7 @@ function judgingErrors(schema: JsonSchema, path: string): readonly FieldError[] 
   const keywords = Object.entries(skeletonKeywords).filter(([keyword]) => Object.hasOwn(schema, keyword));
   return [
     ...patternErrors(schema, path),
-    ...judgementsOf(schema).flatMap(({ step, schema: inner }) => judgingErrors(inner, path + step)),
+    ...validationSubschemas(schema).flatMap(({ step, schema: inner }) => judgingErrors(inner, path + step)),
     ...(items ? judgingErrors(items, `${path}.items`) : []),
     ...Object.entries(properties).flatMap(([name, inner]) => judgingErrors(inner, `${path}.properties[${name}]`)),
     ...keywords.map(([keyword, detail]) => forbidden(`${path}.${keyword}`, detail)),
@@ -186,7 +186,7 @@ function judgingErrors(schema: JsonSchema, path: string): readonly FieldError[] 
 
 /** Every field that a checking schema names must also be in the skeleton. */
 function undescribedErrors(schema: JsonSchema, path: string): readonly FieldError[] {
-  return judgementsOf(schema).flatMap(({ step, schema: inner }) =>
+  return validationSubschemas(schema).flatMap(({ step, schema: inner }) =>
     undescribed({ judging: inner, judgedAt: path + step }, { skeleton: schema, path }),
   );
 }
@@ -198,7 +198,7 @@ function undescribed(
   if (!skeleton) return [missing(path, `because it is defined in ${judgedAt}`)];
   const { items, properties = {} } = judging;
   return [
-    ...judgementsOf(judging).flatMap(({ step, schema }) =>
+    ...validationSubschemas(judging).flatMap(({ step, schema }) =>
       undescribed({ judging: schema, judgedAt: judgedAt + step }, { skeleton, path }),
     ),
     ...(items

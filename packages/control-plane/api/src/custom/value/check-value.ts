@@ -7,9 +7,9 @@ import { matchSteps, matchesPattern } from '@flotilla/cel';
 import { type FieldError, invalid, missing, notSupported, tooLong, tooMany, wrongType } from '../../field-error.ts';
 import { inOrder } from '../../object-rules.ts';
 import { childPath, wholeValue } from '../json.ts';
-import { type JsonSchema, typesOf } from '../schema/json-schema.ts';
+import { type JsonSchema, allowedTypes } from '../schema/json-schema.ts';
 import { type EarlierValue, earlierField, earlierItem, isUnchanged } from './earlier-value.ts';
-import { formatOf, hasFormat } from './formats.ts';
+import { applicableFormat, hasFormat } from './formats.ts';
 import { numberErrors } from './number-rules.ts';
 
 /** Problems, and how many checks were done. Fields are paths from the whole value, which the empty path stands for. */
@@ -92,10 +92,12 @@ function check(schema: JsonSchema, value: unknown, place: Place): Outcome {
   if (value === null) return sumOf([checkType(schema, value, place), checkEnum(schema, value, place)]);
   const isText = typeof value === 'string';
   const outcomes: Outcome[] = [
-    ...(typesOf(schema).length > 0 || formatOf(schema) !== undefined ? [checkType(schema, value, place)] : []),
+    ...(allowedTypes(schema).length > 0 || applicableFormat(schema) !== undefined
+      ? [checkType(schema, value, place)]
+      : []),
     checkCombinations(schema, value, place),
     ...(isText ? [checkText(schema, value, place)] : []),
-    ...(isText && formatOf(schema) !== undefined ? [checkFormat(schema, value, place)] : []),
+    ...(isText && applicableFormat(schema) !== undefined ? [checkFormat(schema, value, place)] : []),
     ...(typeof value === 'number' ? [checkNumber(schema, value, place)] : []),
     ...(Array.isArray(value) ? [checkList(schema, value, place)] : []),
     checkEnum(schema, value, place),
@@ -138,12 +140,12 @@ function typeName(value: unknown): string {
 }
 
 function checkType(schema: JsonSchema, value: unknown, { path }: Place): Outcome {
-  const types = typesOf(schema);
+  const types = allowedTypes(schema);
   const actual = typeName(value);
   const refuse = (wanted: string, given: string): Outcome =>
     failed(wrongType(path, given, `${path} in body must be of type ${wanted}: ${JSON.stringify(given)}`));
   if (value === null) return types.length === 0 || schema.nullable === true ? checked : refuse(types.join(','), actual);
-  const format = formatOf(schema);
+  const format = applicableFormat(schema);
   const fits = types.includes(actual) || (actual === 'integer' && types.includes('number'));
   const isTextual = typeof value === 'string' || Array.isArray(value);
   if (format !== undefined && !isTextual && !fits) {
@@ -187,7 +189,7 @@ function checkText({ maxLength, minLength, pattern }: JsonSchema, text: string, 
 }
 
 function checkFormat(schema: JsonSchema, text: string, { path }: Place): Outcome {
-  const format = formatOf(schema) ?? '';
+  const format = applicableFormat(schema) ?? '';
   if (hasFormat(text, format)) return fine;
   return failed(wrongType(path, text, `${path} in body must be of type ${format}: ${JSON.stringify(text)}`));
 }

@@ -5,7 +5,7 @@
 import { isRecord } from '@flotilla/base';
 import { deepEqual, inOrder } from '../../object-rules.ts';
 import { type JsonSchema, entrySchema, fieldSchema } from '../schema/json-schema.ts';
-import { keysOf } from './list-rules.ts';
+import { listItemKeyFields } from './list-rules.ts';
 
 export interface EarlierValue {
   readonly before: unknown;
@@ -21,7 +21,7 @@ export function earlierField({ before, now, schema }: EarlierValue, key: string)
   return own && { before: before[key], now: now[key], schema: own };
 }
 
-const keyText = (item: unknown, schema: JsonSchema): string => JSON.stringify(inOrder(keysOf(item, schema)));
+const keyText = (item: unknown, schema: JsonSchema): string => JSON.stringify(inOrder(listItemKeyFields(item, schema)));
 
 /** Each item of a long list asks both questions about the list, so the answers are kept. */
 const itemsByKeys = new WeakMap<EarlierValue, ReadonlyMap<string, unknown>>();

@@ -2,11 +2,11 @@
  * Objects inside of objects (`x-kubernetes-embedded-resource`): their type and metadata are held to the same rules as those of any object, though no schema
  * names them.
  */
-import { type JsonObject, isRecord, messageOf } from '@flotilla/base';
+import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
 import { type FieldError, collect, invalid, missing } from '../../field-error.ts';
 import type { ObjectMeta } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { undecodable } from '../../schema/scalar.ts';
 import { validateMetadata } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, pathSegmentProblems } from '../../validation/names.ts';
@@ -57,7 +57,7 @@ function partsOf({
   });
 }
 
-const metadataModel = modelOf('meta/v1', 'ObjectMeta');
+const metadataModel = loadModel('meta/v1', 'ObjectMeta');
 
 /**
  * The metadata as a typed object, without fields that it does not know.
@@ -165,7 +165,7 @@ function metadataErrors(value: unknown, path: string): readonly FieldError[] {
   try {
     metadata = decode(metadataModel, value).object;
   } catch (error) {
-    return [invalid(path, value, messageOf(error))];
+    return [invalid(path, value, errorMessageOf(error))];
   }
   const { name = '', namespace = '' } = metadata;
   const rules = { namespaced: namespace !== '', nameRule: pathSegmentProblems, takesPlainFinalizers: true };

@@ -1,7 +1,7 @@
 /** The formats of texts that a schema may name. Other formats are ignored, with a warning for the writer of the definition. */
 import { isIPv4, isIPv6 } from 'node:net';
 import { matchesPattern } from '@flotilla/cel';
-import { type JsonSchema, typesOf } from '../schema/json-schema.ts';
+import { type JsonSchema, allowedTypes } from '../schema/json-schema.ts';
 
 type Check = (text: string) => boolean;
 
@@ -151,10 +151,10 @@ const numberFormats: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The format to check; undefined without a format, and for one that does not fit the schema's type. */
-export function formatOf(schema: JsonSchema): string | undefined {
+export function applicableFormat(schema: JsonSchema): string | undefined {
   const { format } = schema;
   if (format === undefined) return undefined;
-  const types = typesOf(schema);
+  const types = allowedTypes(schema);
   const type = types.length === 1 ? types[0] : 'string';
   const isKnown =
     type === 'string' ? Object.hasOwn(formats, plain(format)) : numberFormats[type ?? '']?.includes(format) === true;

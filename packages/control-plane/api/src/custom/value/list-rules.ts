@@ -41,7 +41,7 @@ function repeatedItems(items: readonly unknown[], schema: JsonSchema, path: stri
         return [invalid(`${path}[${wrong}]`, items[wrong], 'must be an object for an array of list-type map')];
       }
       return repetitions(
-        items.map((item) => keysOf(item, schema)),
+        items.map((item) => listItemKeyFields(item, schema)),
         path,
       );
     }
@@ -51,7 +51,7 @@ function repeatedItems(items: readonly unknown[], schema: JsonSchema, path: stri
 }
 
 /** The fields by which an item of a list is told apart, as far as it has them. */
-export function keysOf(item: unknown, schema: JsonSchema): Readonly<Record<string, unknown>> {
+export function listItemKeyFields(item: unknown, schema: JsonSchema): Readonly<Record<string, unknown>> {
   if (!isRecord(item)) return {};
   const keys = schema['x-kubernetes-list-map-keys'] ?? [];
   return Object.fromEntries(keys.flatMap((key) => (Object.hasOwn(item, key) ? [[key, item[key]]] : [])));

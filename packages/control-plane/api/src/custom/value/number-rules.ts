@@ -1,8 +1,8 @@
 /** Checks numbers against a schema. As in Go, a number without a fraction is an integer, and integers are compared with integers. */
 import { type FieldError, invalid } from '../../field-error.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
-import { typesOf } from '../schema/json-schema.ts';
-import { formatOf } from './formats.ts';
+import { allowedTypes } from '../schema/json-schema.ts';
+import { applicableFormat } from './formats.ts';
 
 /** A number as Go prints one of type float64: large and small ones with an exponent, which has two digits at least. */
 export function floatText(value: number): string {
@@ -69,9 +69,9 @@ function isMultiple(value: number, factor: number): boolean {
 
 /** The numbers that the type and the format can hold, and the name of both in messages. */
 function rangeOf(schema: JsonSchema): { fits(value: number): boolean; readonly text: string } {
-  const types = typesOf(schema);
+  const types = allowedTypes(schema);
   const type = types.length === 1 ? types[0] : undefined;
-  const format = formatOf(schema);
+  const format = applicableFormat(schema);
   const text = `${type ?? ''} ${format === undefined ? '(default format)' : `with format ${format}`}`;
   if (type === 'integer') {
     const limit = format === 'int32' ? 2 ** 31 : 2 ** 63;

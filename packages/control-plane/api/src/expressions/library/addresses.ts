@@ -20,7 +20,7 @@ import {
   plain,
   scaled,
   scan,
-  sizeOf,
+  costSizeOf,
   sum,
   types,
 } from '@flotilla/cel';
@@ -116,9 +116,9 @@ function covering(isText: boolean, isNetwork: boolean): CostModel {
       ),
     }),
     actual([network = null, other = null]) {
-      const size = sizeOf(network);
+      const size = costSizeOf(network);
       const again = isNetwork ? Math.ceil(size * perCharacter) + 1 : 0;
-      return Math.ceil(2 * size * perCharacter) + again + (isText ? Math.ceil(sizeOf(other) * perCharacter) : 0);
+      return Math.ceil(2 * size * perCharacter) + again + (isText ? Math.ceil(costSizeOf(other) * perCharacter) : 0);
     },
   };
 }

@@ -22,7 +22,7 @@ import {
   parameters,
   perCharacter,
   scaled,
-  sizeOf,
+  costSizeOf,
   sum,
   types,
 } from '@flotilla/cel';
@@ -132,7 +132,7 @@ function selectorCost(size: Range): Range {
 
 const selecting: CostModel = {
   estimate: ([, text]) => ({ cost: selectorCost(text?.size ?? nothing) }),
-  actual: ([, text = null]) => selectorCost(exactly(sizeOf(text))).max,
+  actual: ([, text = null]) => selectorCost(exactly(costSizeOf(text))).max,
 };
 
 const account: readonly [Parameter<Opaque>, Parameter<string>, Parameter<string>] = [authorizer, string, string];

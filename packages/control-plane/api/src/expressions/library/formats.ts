@@ -3,18 +3,18 @@ import {
   type CostModel,
   type Functions,
   is,
-  listOf,
+  createList,
   member,
   none,
   one,
   opaqueType,
-  optionalOf,
+  createOptional,
   parameters,
   parseTimestamp,
   perCharacter,
   plain,
   scaled,
-  sizeOf,
+  costSizeOf,
   types,
 } from '@flotilla/cel';
 import {
@@ -77,7 +77,7 @@ const validating: CostModel = {
   }),
   actual([format = null, text = null]) {
     const size = formatType.accepts(format) ? formatType.contentOf(format).patternSize : 0;
-    return Math.ceil((1 + sizeOf(text)) * perCharacter) * Math.ceil(size * perPatternCharacter);
+    return Math.ceil((1 + costSizeOf(text)) * perCharacter) * Math.ceil(size * perPatternCharacter);
   },
 };
 
@@ -95,7 +95,7 @@ export const formatFunctions: Functions = new Map([
         takes: [string],
         gives: types.optional(formatType.type),
         cost: one,
-        run: ([name]) => optionalOf(named.get(name)),
+        run: ([name]) => createOptional(named.get(name)),
       }),
     ],
   ],
@@ -108,7 +108,7 @@ export const formatFunctions: Functions = new Map([
         cost: validating,
         run([format, text]) {
           const problems = formatType.contentOf(format).problems(text);
-          return problems.length === 0 ? none : optionalOf(listOf(problems));
+          return problems.length === 0 ? none : createOptional(createList(problems));
         },
       }),
     ],

@@ -29,11 +29,11 @@ const quantity = opaqueType<Quantity>('kubernetes.Quantity');
 export const quantityType = quantity.type;
 const nanosPerUnit = 1_000_000_000n;
 
-export const quantityOf = (value: Quantity): Opaque => quantity.make(value, value.nanos);
+export const toCelQuantity = (value: Quantity): Opaque => quantity.make(value, value.nanos);
 
 function parse(text: string): Value {
   try {
-    return quantityOf(parseQuantity(text));
+    return toCelQuantity(parseQuantity(text));
   } catch (error) {
     if (error instanceof OperatingError) return failure(error.message);
     throw error;
@@ -52,12 +52,12 @@ const join = (run: Join): readonly Overload[] => [
   member({
     takes: [quantity, quantity],
     gives: quantity.type,
-    run: ([a, b]) => quantityOf(run(quantity.contentOf(a), quantity.contentOf(b))),
+    run: ([a, b]) => toCelQuantity(run(quantity.contentOf(a), quantity.contentOf(b))),
   }),
   member({
     takes: [quantity, int],
     gives: quantity.type,
-    run: ([a, b]) => quantityOf(run(quantity.contentOf(a), { nanos: b * nanosPerUnit, notation: 'exponent' })),
+    run: ([a, b]) => toCelQuantity(run(quantity.contentOf(a), { nanos: b * nanosPerUnit, notation: 'exponent' })),
   }),
 ];
 

@@ -6,8 +6,8 @@ import {
   type Value,
   type ValueMap,
   failure,
-  listOf,
-  mapOf,
+  createList,
+  createMap,
   member,
   opaqueType,
   parameters,
@@ -74,7 +74,7 @@ function valuesOf(query: string): ValueMap {
     values.push(value);
     found.set(name, values);
   }
-  return mapOf(Array.from(found, ([name, values]) => [name, listOf(values)] as const));
+  return createMap(Array.from(found, ([name, values]) => [name, createList(values)] as const));
 }
 
 const portPattern = /:(\d*)$/u;

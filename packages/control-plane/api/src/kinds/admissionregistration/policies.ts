@@ -19,8 +19,8 @@ import type {
   admissionregistrationV1 as v1,
 } from '../../object.ts';
 import { changed, withResetMetadata } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
-import { each, knownValue, notEmpty, oneOf, repeated } from '../../validation/checks.ts';
+import { loadModel } from '../../schema/model-of.ts';
+import { each, knownValue, notEmpty, requireOneOf, repeated } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
@@ -175,7 +175,7 @@ function mutationErrors(
 ): readonly FieldError[] {
   const expected = { JSONPatch: jsonPatch, ApplyConfiguration: applyConfiguration };
   if (patchType !== 'JSONPatch' && patchType !== 'ApplyConfiguration') {
-    return oneOf(`${path}.patchType`, patchType, ['ApplyConfiguration', 'JSONPatch']);
+    return requireOneOf(`${path}.patchType`, patchType, ['ApplyConfiguration', 'JSONPatch']);
   }
   const own = patchType === 'JSONPatch' ? 'jsonPatch' : 'applyConfiguration';
   const other = patchType === 'JSONPatch' ? 'applyConfiguration' : 'jsonPatch';
@@ -203,7 +203,7 @@ function validateMutating({ spec }: MutatingAdmissionPolicy): readonly FieldErro
     ...mutableErrors(spec.matchConstraints, 'spec.matchConstraints'),
     ...(mutations.length === 0 ? [missing('spec.mutations', 'mutations must contain at least one item')] : []),
     ...each(mutations, 'spec.mutations', (mutation, path) => mutationErrors(mutation, path, scope)),
-    ...oneOf('spec.reinvocationPolicy', spec.reinvocationPolicy, reinvocationPolicies),
+    ...requireOneOf('spec.reinvocationPolicy', spec.reinvocationPolicy, reinvocationPolicies),
   ];
 }
 
@@ -234,7 +234,7 @@ export const validatingAdmissionPolicies = defineKind<ValidatingAdmissionPolicy>
   ...policiesShared,
   kind: 'ValidatingAdmissionPolicy',
   plural: 'validatingadmissionpolicies',
-  model: modelOf('admissionregistration/v1', 'ValidatingAdmissionPolicy'),
+  model: loadModel('admissionregistration/v1', 'ValidatingAdmissionPolicy'),
   columns: [
     nameColumn,
     integer(
@@ -255,7 +255,7 @@ export const mutatingAdmissionPolicies = defineKind<MutatingAdmissionPolicy>({
   ...policiesShared,
   kind: 'MutatingAdmissionPolicy',
   plural: 'mutatingadmissionpolicies',
-  model: modelOf('admissionregistration/v1', 'MutatingAdmissionPolicy'),
+  model: loadModel('admissionregistration/v1', 'MutatingAdmissionPolicy'),
   columns: [
     nameColumn,
     integer(

@@ -10,8 +10,8 @@ import type {
   admissionregistrationV1 as v1,
 } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
-import { each, notEmpty, oneOf, repeated } from '../../validation/checks.ts';
+import { loadModel } from '../../schema/model-of.ts';
+import { each, notEmpty, requireOneOf, repeated } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
@@ -35,7 +35,7 @@ function paramErrors({ name = '', selector, parameterNotFoundAction }: v1.ParamR
       ? [forbidden(`${path}.name`, exclusive), forbidden(`${path}.selector`, exclusive)]
       : []),
     ...(name === '' && !selector ? [missing(path, 'one of name or selector must be specified')] : []),
-    ...oneOf(`${path}.parameterNotFoundAction`, parameterNotFoundAction, ['Deny', 'Allow']),
+    ...requireOneOf(`${path}.parameterNotFoundAction`, parameterNotFoundAction, ['Deny', 'Allow']),
   ];
 }
 
@@ -86,7 +86,7 @@ export const validatingAdmissionPolicyBindings = defineKind<ValidatingAdmissionP
   ...policiesShared,
   kind: 'ValidatingAdmissionPolicyBinding',
   plural: 'validatingadmissionpolicybindings',
-  model: modelOf('admissionregistration/v1', 'ValidatingAdmissionPolicyBinding'),
+  model: loadModel('admissionregistration/v1', 'ValidatingAdmissionPolicyBinding'),
   columns: columns(),
   defaults,
   validate: ({ spec }) => [...bindingErrors(spec), ...actionErrors(spec.validationActions)],
@@ -97,7 +97,7 @@ export const mutatingAdmissionPolicyBindings = defineKind<MutatingAdmissionPolic
   ...policiesShared,
   kind: 'MutatingAdmissionPolicyBinding',
   plural: 'mutatingadmissionpolicybindings',
-  model: modelOf('admissionregistration/v1', 'MutatingAdmissionPolicyBinding'),
+  model: loadModel('admissionregistration/v1', 'MutatingAdmissionPolicyBinding'),
   columns: columns(),
   defaults,
   validate: ({ spec }) => [...bindingErrors(spec), ...mutableErrors(spec.matchResources, 'spec.matchResources')],

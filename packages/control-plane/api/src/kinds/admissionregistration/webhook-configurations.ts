@@ -12,7 +12,7 @@ import type {
 } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { each, knownValue, repeated } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { dnsSubdomainProblems, dns1035LabelProblems } from '../../validation/names.ts';
@@ -131,7 +131,7 @@ export const mutatingWebhookConfigurations = defineKind<MutatingWebhookConfigura
   ...shared,
   kind: 'MutatingWebhookConfiguration',
   plural: 'mutatingwebhookconfigurations',
-  model: modelOf('admissionregistration/v1', 'MutatingWebhookConfiguration'),
+  model: loadModel('admissionregistration/v1', 'MutatingWebhookConfiguration'),
   columns: columns(),
   defaults: (object) => ({
     ...object,
@@ -149,7 +149,7 @@ export const validatingWebhookConfigurations = defineKind<ValidatingWebhookConfi
   ...shared,
   kind: 'ValidatingWebhookConfiguration',
   plural: 'validatingwebhookconfigurations',
-  model: modelOf('admissionregistration/v1', 'ValidatingWebhookConfiguration'),
+  model: loadModel('admissionregistration/v1', 'ValidatingWebhookConfiguration'),
   columns: columns(),
   defaults: (object) => ({
     ...object,

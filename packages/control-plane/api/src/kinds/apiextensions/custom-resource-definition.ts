@@ -11,7 +11,7 @@ import { definitionCodec } from '../../custom/schema/decode-schema.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 type Definition = CustomResourceDefinition;
@@ -68,7 +68,7 @@ export const customResourceDefinitions = defineKind<Definition>({
   shortNames: ['crd', 'crds'],
   categories: ['api-extensions'],
   namespaced: false,
-  model: modelOf('apiextensions/v1', 'CustomResourceDefinition'),
+  model: loadModel('apiextensions/v1', 'CustomResourceDefinition'),
   codec: definitionCodec,
   storagePrefix: '/registry/apiextensions.k8s.io/customresourcedefinitions/',
   nameRule: dnsSubdomainProblems,

@@ -7,7 +7,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
 import type { APIService, APIServiceCondition } from '../../object.ts';
 import { withMetadata, withResetMetadata } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { each, formatted, notEmpty } from '../../validation/checks.ts';
 import { fixedNameErrors, invalidAll } from '../../validation/metadata.ts';
 import {
@@ -75,7 +75,7 @@ function validateStatus({ status }: APIService): readonly FieldError[] {
   );
 }
 
-export function availabilityOf({ status }: APIService): APIServiceCondition | undefined {
+export function findAvailableCondition({ status }: APIService): APIServiceCondition | undefined {
   return status?.conditions?.find(({ type }) => type === 'Available');
 }
 
@@ -91,7 +91,7 @@ export function localAvailability(now: string | undefined): APIServiceCondition 
 }
 
 function availabilityText(apiService: APIService): string {
-  const { status = 'Unknown', reason = '' } = availabilityOf(apiService) ?? {};
+  const { status = 'Unknown', reason = '' } = findAvailableCondition(apiService) ?? {};
   return status === 'True' || reason === '' ? status : `${status} (${reason})`;
 }
 
@@ -102,7 +102,7 @@ export const apiServices = defineKind<APIService>({
   plural: 'apiservices',
   categories: ['api-extensions'],
   namespaced: false,
-  model: modelOf('apiregistration/v1', 'APIService'),
+  model: loadModel('apiregistration/v1', 'APIService'),
   storagePrefix: '/registry/apiregistration.k8s.io/apiservices/',
   nameRule: pathSegmentProblems,
   takesPlainFinalizers: true,

@@ -4,7 +4,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { missing } from '../../field-error.ts';
 import type { ControllerRevision } from '../../object.ts';
 import { controllerOf } from '../../owner.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { nonNegative } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
@@ -15,7 +15,7 @@ export const controllerRevisions = defineKind<ControllerRevision>({
   kind: 'ControllerRevision',
   plural: 'controllerrevisions',
   namespaced: true,
-  model: modelOf('apps/v1', 'ControllerRevision'),
+  model: loadModel('apps/v1', 'ControllerRevision'),
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,

@@ -2,14 +2,14 @@
 import { ageColumn, integer, labelsText, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
-import { percentOf } from '../../int-or-percent.ts';
+import { parsePercent } from '../../int-or-percent.ts';
 import type { DaemonSet, DaemonSetUpdateStrategy, RollingUpdateDaemonSet } from '../../object.ts';
 import { changed, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
 import { type Codec, compiledCodec } from '../../schema/codec.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { undecodable } from '../../schema/scalar.ts';
 import { atMostAll, countOrPercent, nonNegative } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
@@ -30,7 +30,7 @@ function templateGenerationOf({ metadata }: DaemonSet): number {
   return Number.isSafeInteger(given) && given > 0 ? given : 1;
 }
 
-const model = modelOf('apps/v1', 'DaemonSet');
+const model = loadModel('apps/v1', 'DaemonSet');
 const plainCodec = compiledCodec(model);
 
 /** Kubernetes reads the annotation as a number while it decodes. */
@@ -58,7 +58,7 @@ function validateRollingUpdate(
   { maxUnavailable = 0, maxSurge = 0 }: RollingUpdateDaemonSet,
   path: string,
 ): readonly FieldError[] {
-  const isNone = (value: number | string): boolean => value === 0 || percentOf(value) === 0;
+  const isNone = (value: number | string): boolean => value === 0 || parsePercent(value) === 0;
   const [stays, swells] = [isNone(maxUnavailable), !isNone(maxSurge)];
   return [
     ...countOrPercent(`${path}.maxUnavailable`, maxUnavailable),

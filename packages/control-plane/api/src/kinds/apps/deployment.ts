@@ -1,9 +1,9 @@
 /** Deployments: pods that are replaced step by step when their template changes. */
 import type { Deployment, DeploymentStrategy, RollingUpdateDeployment } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
 import { forbidden, invalid, missing, notSupported, type FieldError } from '../../field-error.ts';
-import { percentOf } from '../../int-or-percent.ts';
+import { parsePercent } from '../../int-or-percent.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
@@ -36,7 +36,7 @@ function validateRollingUpdate(
   { maxUnavailable = 0, maxSurge = 0 }: RollingUpdateDeployment,
   path: string,
 ): readonly FieldError[] {
-  const nothingMoves = [maxUnavailable, maxSurge].every((value) => value === 0 || percentOf(value) === 0);
+  const nothingMoves = [maxUnavailable, maxSurge].every((value) => value === 0 || parsePercent(value) === 0);
   return [
     ...countOrPercent(`${path}.maxUnavailable`, maxUnavailable),
     ...countOrPercent(`${path}.maxSurge`, maxSurge),
@@ -81,7 +81,7 @@ export const deployments = defineKind<Deployment>({
   shortNames: ['deploy'],
   categories: ['all'],
   namespaced: true,
-  model: modelOf('apps/v1', 'Deployment'),
+  model: loadModel('apps/v1', 'Deployment'),
   nameRule: dnsSubdomainProblems,
   checksNameOnCreateOnly: true,
   subresources: [scaleSubresource],

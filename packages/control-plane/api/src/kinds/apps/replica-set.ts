@@ -1,6 +1,6 @@
 /** ReplicaSets: a number of equal pods. */
 import type { ReplicaSet } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integer, nameColumn } from '../../columns.ts';
 import type { FieldError } from '../../field-error.ts';
 import { changed } from '../../object-rules.ts';
@@ -31,7 +31,7 @@ export const replicaSets = defineKind<ReplicaSet>({
   shortNames: ['rs'],
   categories: ['all'],
   namespaced: true,
-  model: modelOf('apps/v1', 'ReplicaSet'),
+  model: loadModel('apps/v1', 'ReplicaSet'),
   nameRule: dnsSubdomainProblems,
   checksNameOnCreateOnly: true,
   subresources: [scaleSubresource],

@@ -2,13 +2,13 @@
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid } from '../../field-error.ts';
-import { percentOf } from '../../int-or-percent.ts';
+import { parsePercent } from '../../int-or-percent.ts';
 import type { PersistentVolumeClaim, PodTemplateSpec, StatefulSet, StatefulSetSpec } from '../../object.ts';
 import { changed, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import {
   atMostAll,
   countOrPercent,
@@ -72,7 +72,7 @@ function validateStrategy({ updateStrategy }: StatefulSetSpec): readonly FieldEr
   if (type !== 'RollingUpdate') return [invalid(path, updateStrategy, "must be 'RollingUpdate' or 'OnDelete'")];
   const { partition, maxUnavailable } = rollingUpdate ?? {};
   const field = `${path}.rollingUpdate.maxUnavailable`;
-  const isNone = maxUnavailable === 0 || percentOf(maxUnavailable ?? 1) === 0;
+  const isNone = maxUnavailable === 0 || parsePercent(maxUnavailable ?? 1) === 0;
   return [
     ...nonNegative(`${path}.rollingUpdate.partition`, partition),
     ...(maxUnavailable === undefined ? [] : countOrPercent(field, maxUnavailable)),
@@ -150,7 +150,7 @@ export const statefulSets = defineKind<StatefulSet>({
   shortNames: ['sts'],
   categories: ['all'],
   namespaced: true,
-  model: modelOf('apps/v1', 'StatefulSet'),
+  model: loadModel('apps/v1', 'StatefulSet'),
   nameRule: dnsLabelProblems,
   checksNameOnCreateOnly: true,
   subresources: [scaleSubresource],

@@ -1,7 +1,7 @@
 /** Reviews that identify a user. The server answers them and never stores them. */
 import { defineKind } from '../../registration/define-kind.ts';
 import type { SelfSubjectReview, TokenReview } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 
 const shared = {
   group: 'authentication.k8s.io',
@@ -15,12 +15,12 @@ export const selfSubjectReviews = defineKind<SelfSubjectReview>({
   ...shared,
   kind: 'SelfSubjectReview',
   plural: 'selfsubjectreviews',
-  model: modelOf('authentication/v1', 'SelfSubjectReview'),
+  model: loadModel('authentication/v1', 'SelfSubjectReview'),
 });
 
 export const tokenReviews = defineKind<TokenReview>({
   ...shared,
   kind: 'TokenReview',
   plural: 'tokenreviews',
-  model: modelOf('authentication/v1', 'TokenReview'),
+  model: loadModel('authentication/v1', 'TokenReview'),
 });

@@ -6,7 +6,7 @@ import type {
   SelfSubjectRulesReview,
   SubjectAccessReview,
 } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 
 const shared = {
   group: 'authorization.k8s.io',
@@ -20,21 +20,21 @@ export const selfSubjectAccessReviews = defineKind<SelfSubjectAccessReview>({
   ...shared,
   kind: 'SelfSubjectAccessReview',
   plural: 'selfsubjectaccessreviews',
-  model: modelOf('authorization/v1', 'SelfSubjectAccessReview'),
+  model: loadModel('authorization/v1', 'SelfSubjectAccessReview'),
 });
 
 export const selfSubjectRulesReviews = defineKind<SelfSubjectRulesReview>({
   ...shared,
   kind: 'SelfSubjectRulesReview',
   plural: 'selfsubjectrulesreviews',
-  model: modelOf('authorization/v1', 'SelfSubjectRulesReview'),
+  model: loadModel('authorization/v1', 'SelfSubjectRulesReview'),
 });
 
 export const subjectAccessReviews = defineKind<SubjectAccessReview>({
   ...shared,
   kind: 'SubjectAccessReview',
   plural: 'subjectaccessreviews',
-  model: modelOf('authorization/v1', 'SubjectAccessReview'),
+  model: loadModel('authorization/v1', 'SubjectAccessReview'),
 });
 
 export const localSubjectAccessReviews = defineKind<LocalSubjectAccessReview>({
@@ -42,5 +42,5 @@ export const localSubjectAccessReviews = defineKind<LocalSubjectAccessReview>({
   kind: 'LocalSubjectAccessReview',
   plural: 'localsubjectaccessreviews',
   namespaced: true,
-  model: modelOf('authorization/v1', 'LocalSubjectAccessReview'),
+  model: loadModel('authorization/v1', 'LocalSubjectAccessReview'),
 });

@@ -5,7 +5,7 @@
 import { isRecord } from '@flotilla/base';
 import type { KubeObject, autoscalingV1, autoscalingV2 } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import type { Model } from '../../schema/schema.ts';
 import { currentFromV1, currentToV1, metricFromV1, metricToV1 } from './v1-metrics.ts';
 
@@ -52,7 +52,7 @@ function parsedList<T>(json: string | undefined, model: Model<T>): readonly T[] 
 
 /** Rules in an annotation get no default policies. */
 function behaviorFromV1(json: string): autoscalingV2.HorizontalPodAutoscalerBehavior | undefined {
-  const model = modelOf('autoscaling/v2', 'HorizontalPodAutoscalerBehavior');
+  const model = loadModel('autoscaling/v2', 'HorizontalPodAutoscalerBehavior');
   const { scaleUp, scaleDown } = decode(model, JSON.parse(json, withSmallKeys)).object;
   if (!scaleUp && !scaleDown) return undefined;
   return { scaleUp: scaleUp && { policies: [], ...scaleUp }, scaleDown: scaleDown && { policies: [], ...scaleDown } };
@@ -134,10 +134,10 @@ function statusFromV1({ metadata, status }: V1): NonNullable<V2['status']> {
   } = status ?? { currentReplicas: 0, desiredReplicas: 0 };
   // The annotation of v1 always has a value, so the same write would add one the next time.
   const cpu = { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: use, averageValue: '0' } } };
-  const all = parsedList(annotations[carried.currentMetrics], modelOf('autoscaling/v1', 'MetricStatus'));
+  const all = parsedList(annotations[carried.currentMetrics], loadModel('autoscaling/v1', 'MetricStatus'));
   const conditions = parsedList(
     annotations[carried.conditions],
-    modelOf('autoscaling/v2', 'HorizontalPodAutoscalerCondition'),
+    loadModel('autoscaling/v2', 'HorizontalPodAutoscalerCondition'),
   );
   return {
     ...counts,
@@ -157,7 +157,7 @@ export function fromV1(object: KubeObject): V2 {
     resource: { name: 'cpu', target: { type: 'Utilization', averageUtilization: percent } },
   };
   const metrics = [
-    ...(parsedList(annotations[carried.metrics], modelOf('autoscaling/v1', 'MetricSpec')) ?? []).map(metricFromV1),
+    ...(parsedList(annotations[carried.metrics], loadModel('autoscaling/v1', 'MetricSpec')) ?? []).map(metricFromV1),
     ...(percent === undefined ? [] : [cpu]),
   ];
   return {

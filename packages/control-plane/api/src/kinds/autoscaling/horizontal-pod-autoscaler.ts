@@ -6,7 +6,7 @@ import type { autoscalingV2 } from '../../object.ts';
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { fromV1, toV1, withoutCarried } from './autoscaler-versions.ts';
 import { targetsText } from './autoscaler-targets.ts';
@@ -67,11 +67,11 @@ export const horizontalPodAutoscalers = defineKind<Autoscaler>({
   shortNames: ['hpa'],
   categories: ['all'],
   namespaced: true,
-  model: modelOf('autoscaling/v2', 'HorizontalPodAutoscaler'),
+  model: loadModel('autoscaling/v2', 'HorizontalPodAutoscaler'),
   otherVersions: [
     {
       version: 'v1',
-      model: modelOf('autoscaling/v1', 'HorizontalPodAutoscaler'),
+      model: loadModel('autoscaling/v1', 'HorizontalPodAutoscaler'),
       toStored: fromV1,
       fromStored: toV1,
     },

@@ -7,8 +7,8 @@ import type { CronJob } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { selectorText } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
-import { modelOf } from '../../schema/model-of.ts';
-import { nonNegative, oneOf } from '../../validation/checks.ts';
+import { loadModel } from '../../schema/model-of.ts';
+import { nonNegative, requireOneOf } from '../../validation/checks.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { validateJobSpec } from './job-validation.ts';
 import { parseSchedule } from './schedule.ts';
@@ -58,7 +58,7 @@ function validateCronJob({ spec }: CronJob, old?: CronJob): readonly FieldError[
     ...(spec.schedule === old?.spec.schedule ? [] : scheduleErrors(spec.schedule)),
     ...nonNegative('spec.startingDeadlineSeconds', spec.startingDeadlineSeconds),
     ...(spec.timeZone === old?.spec.timeZone ? [] : timeZoneErrors(spec.timeZone)),
-    ...oneOf('spec.concurrencyPolicy', spec.concurrencyPolicy, ['Allow', 'Forbid', 'Replace']),
+    ...requireOneOf('spec.concurrencyPolicy', spec.concurrencyPolicy, ['Allow', 'Forbid', 'Replace']),
     ...validateJobSpec(spec.jobTemplate.spec, path),
     ...(selector ? [invalid(`${path}.selector`, selector, '`selector` will be auto-generated')] : []),
     ...(manualSelector === true ? [notSupported(`${path}.manualSelector`, true, ['nil', 'false'])] : []),
@@ -88,7 +88,7 @@ export const cronJobs = defineKind<CronJob>({
   shortNames: ['cj'],
   categories: ['all'],
   namespaced: true,
-  model: modelOf('batch/v1', 'CronJob'),
+  model: loadModel('batch/v1', 'CronJob'),
   nameRule: dnsSubdomainProblems,
   statusMetadata: { takesPlainFinalizers: true },
   checksNameOnCreateOnly: true,

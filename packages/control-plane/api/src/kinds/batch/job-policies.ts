@@ -17,7 +17,7 @@ const exitCodesMax = 255;
 const conditionsMax = 20;
 const indexesMaxLength = 64 * 1024;
 
-/** As `oneOf`, where the error of an empty value names the others. */
+/** As `requireOneOf`, where the error of an empty value names the others. */
 function oneOfListed(field: string, value: string, supported: readonly string[]): readonly FieldError[] {
   const listed = supported.map((name) => JSON.stringify(name)).join(' ');
   return value === '' ? [missing(field, `valid values: [${listed}]`)] : knownValue(field, value, supported);

@@ -3,7 +3,7 @@ import { type FieldError, invalid, missing, notSupported, tooLong } from '../../
 import type { Job, JobSpec, PodSpec } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
-import { matchesLabels, requirementsOf } from '../../selector/label-selector.ts';
+import { matchesLabels, compileLabelSelector } from '../../selector/label-selector.ts';
 import { domainPrefixedPath, knownValue, nonNegative } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { immutable } from '../../validation/metadata.ts';
@@ -115,7 +115,7 @@ function ownLabelErrors({ metadata, spec }: Job, old: Job | undefined): readonly
         const detail = `must be '${value}'`;
         return labels[name] === undefined ? [missing(field, detail)] : [invalid(field, labels, detail)];
       }),
-    ...(matchesLabels(requirementsOf(spec.selector), expected)
+    ...(matchesLabels(compileLabelSelector(spec.selector), expected)
       ? []
       : [invalid('spec.selector', spec.selector, '`selector` not auto-generated')]),
   ];
@@ -131,7 +131,7 @@ export function validateJob(job: Job, old?: Job): readonly FieldError[] {
     ...ownLabelErrors(job, old),
     ...validateJobSpec(spec, 'spec'),
     ...(selector ? validateLabelSelector(selector, 'spec.selector') : [missing('spec.selector')]),
-    ...(selector && matchesLabels(requirementsOf(selector), labels ?? {})
+    ...(selector && matchesLabels(compileLabelSelector(selector), labels ?? {})
       ? []
       : [invalid('spec.template.metadata.labels', labels, '`selector` does not match template `labels`')]),
     ...(isNameless

@@ -7,7 +7,7 @@ import type { Job } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { withTemplateLabels } from '../../pod/pod-defaults.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultJobSpec, withSelector } from './job-defaults.ts';
 import { holds, validateJobStatus } from './job-status.ts';
@@ -47,7 +47,7 @@ export const jobs = defineKind<Job>({
   plural: 'jobs',
   categories: ['all'],
   namespaced: true,
-  model: modelOf('batch/v1', 'Job'),
+  model: loadModel('batch/v1', 'Job'),
   nameRule: dnsSubdomainProblems,
   fieldSelectors: { 'status.successful': ({ status }) => String(status?.succeeded ?? 0) },
   columns: [

@@ -8,10 +8,10 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { humanDuration } from '../../units/duration.ts';
 import { type FieldError, duplicate, invalid, missing, notSupported, tooLong } from '../../field-error.ts';
 import type { CertificateSigningRequest } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { each, repeated } from '../../validation/checks.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
-import { conditionOf, datedConditions, signedStatus, statusErrors } from './request-status.ts';
+import { findSigningRequestCondition, datedConditions, signedStatus, statusErrors } from './request-status.ts';
 import { requestProblem } from './signing-request.ts';
 
 const metadataRules = { namespaced: false, nameRule: pathSegmentProblems, takesPlainFinalizers: false };
@@ -107,13 +107,17 @@ function validateRequest({ spec }: CertificateSigningRequest): readonly FieldErr
 }
 
 function conditionText(request: CertificateSigningRequest): string {
-  const verdict = conditionOf(request, 'Denied') ? 'Denied' : conditionOf(request, 'Approved') ? 'Approved' : 'Pending';
-  const failed = conditionOf(request, 'Failed') ? [',Failed'] : [];
+  const verdict = findSigningRequestCondition(request, 'Denied')
+    ? 'Denied'
+    : findSigningRequestCondition(request, 'Approved')
+      ? 'Approved'
+      : 'Pending';
+  const failed = findSigningRequestCondition(request, 'Failed') ? [',Failed'] : [];
   const issued = (request.status?.certificate ?? '') === '' ? [] : [',Issued'];
   return [verdict, ...failed, ...issued].join('');
 }
 
-const model = modelOf('certificates/v1', 'CertificateSigningRequest');
+const model = loadModel('certificates/v1', 'CertificateSigningRequest');
 const identity = { group: 'certificates.k8s.io', version: 'v1', kind: 'CertificateSigningRequest' } as const;
 
 export const certificateSigningRequests = defineKind<CertificateSigningRequest>({

@@ -4,7 +4,7 @@
  */
 import { type FieldError, duplicate, forbidden, invalid } from '../../field-error.ts';
 import type { CertificateSigningRequest, CertificateSigningRequestCondition } from '../../object.ts';
-import { each, notEmpty, oneOf, repeated } from '../../validation/checks.ts';
+import { each, notEmpty, requireOneOf, repeated } from '../../validation/checks.ts';
 import { certificateProblem } from './signing-request.ts';
 
 type Condition = CertificateSigningRequestCondition;
@@ -13,11 +13,14 @@ const decisions: readonly string[] = ['Approved', 'Denied'];
 /** Conditions that are either True or absent. They are never False, and cannot be removed. */
 const verdicts: readonly string[] = [...decisions, 'Failed'];
 
-export function conditionOf({ status }: CertificateSigningRequest, wanted: string): Condition | undefined {
+export function findSigningRequestCondition(
+  { status }: CertificateSigningRequest,
+  wanted: string,
+): Condition | undefined {
   return status?.conditions?.find(({ type }) => type === wanted);
 }
 
-/** As in `conditionOf`, the first condition of a type counts. */
+/** As in `findSigningRequestCondition`, the first condition of a type counts. */
 function conditionsByType({ status }: CertificateSigningRequest): ReadonlyMap<string, Condition> {
   return new Map(status?.conditions?.toReversed().map((condition) => [condition.type, condition]));
 }
@@ -68,7 +71,7 @@ function conditionErrors(conditions: readonly Condition[] | undefined): readonly
   const [first] = (conditions ?? []).filter(({ type }) => decisions.includes(type));
   return each(conditions, 'status.conditions', ({ type, status }, path, index) => [
     ...notEmpty(`${path}.type`, type),
-    ...oneOf(`${path}.status`, status, verdicts.includes(type) ? ['True'] : ['False', 'True', 'Unknown']),
+    ...requireOneOf(`${path}.status`, status, verdicts.includes(type) ? ['True'] : ['False', 'True', 'Unknown']),
     ...(decisions.includes(type) && type !== first?.type
       ? [invalid('status.conditions', type, 'Approved and Denied conditions are mutually exclusive')]
       : []),
@@ -86,8 +89,10 @@ export function statusErrors(
   const { certificate = '' } = object.status ?? {};
   const { certificate: oldCertificate = '' } = old.status ?? {};
   const problem = certificate === '' || certificate === oldCertificate ? undefined : certificateProblem(certificate);
-  const isNew = (type: string): boolean => conditionOf(object, type) !== undefined && !conditionOf(old, type);
-  const isGone = (type: string): boolean => conditionOf(old, type) !== undefined && !conditionOf(object, type);
+  const isNew = (type: string): boolean =>
+    findSigningRequestCondition(object, type) !== undefined && !findSigningRequestCondition(old, type);
+  const isGone = (type: string): boolean =>
+    findSigningRequestCondition(old, type) !== undefined && !findSigningRequestCondition(object, type);
   const refused = (what: string) => (type: string) =>
     forbidden(path, `updates may not ${what} a condition of type ${JSON.stringify(type)}`);
   return [

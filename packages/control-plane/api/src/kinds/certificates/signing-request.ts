@@ -2,7 +2,7 @@
  * Checks a certificate request (PKCS #10) before it is stored: PEM, well formed, and signed with the key that it asks a certificate for.
  */
 import { X509Certificate, constants, createPublicKey, verify } from 'node:crypto';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 
 /** The first block of this type; undefined where there is none. */
 function pemBlock(text: string, type: string): Buffer | undefined {
@@ -103,7 +103,7 @@ export function requestProblem(request: string): string | undefined {
     checkSignature(der);
     return undefined;
   } catch (error) {
-    return messageOf(error);
+    return errorMessageOf(error);
   }
 }
 
@@ -211,6 +211,6 @@ export function certificateProblem(certificate: string): string | undefined {
     for (const [block] of blocks) void new X509Certificate(block);
     return undefined;
   } catch (error) {
-    return messageOf(error);
+    return errorMessageOf(error);
   }
 }

@@ -3,7 +3,7 @@
  * that it replaces.
  */
 import type { Lease } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { invalid } from '../../field-error.ts';
 import { nonNegative } from '../../validation/checks.ts';
@@ -23,7 +23,7 @@ export const leases = defineKind<Lease>({
   kind: 'Lease',
   plural: 'leases',
   namespaced: true,
-  model: modelOf('coordination/v1', 'Lease'),
+  model: loadModel('coordination/v1', 'Lease'),
   nameRule: dnsSubdomainProblems,
   checksNameOnCreateOnly: true,
   takesPlainFinalizers: true,

@@ -1,7 +1,7 @@
 /** Bindings: which node a pod is to run on. Such an order is carried out and never stored. */
 import { defineKind } from '../../registration/define-kind.ts';
 import type { Binding } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 
 export const bindings = defineKind<Binding>({
   group: '',
@@ -9,7 +9,7 @@ export const bindings = defineKind<Binding>({
   kind: 'Binding',
   plural: 'bindings',
   namespaced: true,
-  model: modelOf('core/v1', 'Binding'),
+  model: loadModel('core/v1', 'Binding'),
   nameRule: () => [],
   verbs: ['create'],
 });

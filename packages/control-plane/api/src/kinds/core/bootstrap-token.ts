@@ -29,7 +29,7 @@ function valuesIn(data: Secret['data']): (key: string) => string {
 }
 
 /** Undefined for a Secret of another type. */
-export function bootstrapTokenOf({ type, data }: Secret): BootstrapToken | undefined {
+export function parseBootstrapToken({ type, data }: Secret): BootstrapToken | undefined {
   if (type !== 'bootstrap.kubernetes.io/token') return undefined;
   const value = valuesIn(data);
   const extraGroups = value('auth-extra-groups');
@@ -80,7 +80,7 @@ export function serverTokenHash(text: string): string {
 }
 
 /** Undefined for a Secret of another type. */
-export function serverTokenOf({ type, data }: Secret): ServerToken | undefined {
+export function parseServerToken({ type, data }: Secret): ServerToken | undefined {
   if (type !== serverTokens.secretType) return undefined;
   const value = valuesIn(data);
   const [expiration, claimHash] = [value('expiration'), value('claim-hash')];

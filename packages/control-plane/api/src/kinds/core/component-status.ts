@@ -2,7 +2,7 @@
 import { nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { ComponentStatus } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 
 function healthy({ conditions }: ComponentStatus): NonNullable<ComponentStatus['conditions']>[number] | undefined {
   return conditions?.find(({ type }) => type === 'Healthy');
@@ -15,7 +15,7 @@ export const componentStatuses = defineKind<ComponentStatus>({
   plural: 'componentstatuses',
   shortNames: ['cs'],
   namespaced: false,
-  model: modelOf('core/v1', 'ComponentStatus'),
+  model: loadModel('core/v1', 'ComponentStatus'),
   nameRule: () => [],
   verbs: ['get', 'list'],
   deprecation: 'v1 ComponentStatus is deprecated in v1.19+',

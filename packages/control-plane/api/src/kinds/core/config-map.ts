@@ -1,6 +1,6 @@
 /** ConfigMaps: settings for programs. */
 import type { ConfigMap } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integer, nameColumn } from '../../columns.ts';
 import { collect, forbidden, invalid, tooLong, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
@@ -50,7 +50,7 @@ export const configMaps = defineKind<ConfigMap>({
   plural: 'configmaps',
   shortNames: ['cm'],
   namespaced: true,
-  model: modelOf('core/v1', 'ConfigMap'),
+  model: loadModel('core/v1', 'ConfigMap'),
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,

@@ -4,9 +4,9 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, missing } from '../../field-error.ts';
 import type { EndpointAddress, EndpointSubset, Endpoints } from '../../object.ts';
 import { protocols } from '../../pod/validate-container.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { endpointIpErrors, ipErrors, ipWarnings } from '../../validation/addresses.ts';
-import { each, formatted, givenFormatted, oneOf, optionalFormatted } from '../../validation/checks.ts';
+import { each, formatted, givenFormatted, requireOneOf, optionalFormatted } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
@@ -34,7 +34,7 @@ function subsetErrors({ addresses = [], notReadyAddresses = [], ports = [] }: En
     ...each(ports, `${path}.ports`, ({ name, port, protocol, appProtocol }, at) => [
       ...(ports.length > 1 ? formatted : optionalFormatted)(`${at}.name`, name, dnsLabelProblems),
       ...invalidAll(`${at}.port`, port, portNumberProblems(port)),
-      ...oneOf(`${at}.protocol`, protocol, protocols),
+      ...requireOneOf(`${at}.protocol`, protocol, protocols),
       ...givenFormatted(`${at}.appProtocol`, appProtocol, qualifiedNameProblems),
     ]),
   ];
@@ -67,7 +67,7 @@ export const endpoints = defineKind<Endpoints>({
   shortNames: ['ep'],
   namespaced: true,
   deprecation: 'v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice',
-  model: modelOf('core/v1', 'Endpoints'),
+  model: loadModel('core/v1', 'Endpoints'),
   storagePrefix: '/registry/services/endpoints/',
   nameRule: dnsSubdomainProblems,
   columns: [nameColumn, text({ name: 'Endpoints', description: 'Where it leads.' }, endpointsText), ageColumn],

@@ -4,7 +4,7 @@ import { isMirrorPod } from '../../pod/annotations.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import type { Part } from '../../resource.ts';
-import { onlySpecOf, podPartErrors } from './pod-part.ts';
+import { replaceOnlySpec, podPartErrors } from './pod-part.ts';
 
 const field = 'spec.ephemeralContainers';
 
@@ -24,7 +24,7 @@ export const ephemeralContainersPart: Part = {
   rules: {
     prepare: (object: Pod, old: Pod) => {
       const { ephemeralContainers } = object.spec;
-      return onlySpecOf(object, old, { ...old.spec, ephemeralContainers });
+      return replaceOnlySpec(object, old, { ...old.spec, ephemeralContainers });
     },
     validate: (object: Pod, old: Pod) =>
       isMirrorPod(old)

@@ -1,6 +1,6 @@
 /** Events: what happened, kept for an hour. */
 import type { Event } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { integer, nameColumn, text, wide } from '../../columns.ts';
 import { age } from '../../units/duration.ts';
 import { invalid, type FieldError } from '../../field-error.ts';
@@ -99,12 +99,12 @@ export const events = defineKind<Event>({
   plural: 'events',
   shortNames: ['ev'],
   namespaced: true,
-  model: modelOf('core/v1', 'Event'),
+  model: loadModel('core/v1', 'Event'),
   otherVersions: [
     {
       group: 'events.k8s.io',
       version: 'v1',
-      model: modelOf('events/v1', 'Event'),
+      model: loadModel('events/v1', 'Event'),
       fieldLabels: {
         'metadata.name': 'metadata.name',
         'metadata.namespace': 'metadata.namespace',

@@ -9,7 +9,7 @@ export const legacyTokenTracking = {
   name: 'kube-apiserver-legacy-service-account-token-tracking',
 } as const;
 
-/** Labels of a token's Secret. Each value is a day, as `dayOf` writes it. */
+/** Labels of a token's Secret. Each value is a day, as `formatDate` writes it. */
 export const legacyTokenLabels = {
   lastUsed: 'kubernetes.io/legacy-token-last-used',
   invalidSince: 'kubernetes.io/legacy-token-invalid-since',

@@ -1,12 +1,12 @@
 /** LimitRanges: how small and how large containers, pods and claims of a namespace may be. */
 import { withRoundedLists } from '../../amounts.ts';
-import { entryOf, withMetadata } from '../../object-rules.ts';
+import { getOwnEntry, withMetadata } from '../../object-rules.ts';
 import { createdColumn, nameColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { duplicate, type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
 import type { LimitRange, LimitRangeItem, ResourceList } from '../../object.ts';
 import { compareQuantities, parseQuantity } from '../../units/quantity.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { each, repeated } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
@@ -36,7 +36,7 @@ const ascending: readonly (readonly [low: Bound, high: Bound, named: Bound, show
 
 function amountOf(item: LimitRangeItem, bound: Bound, name: string): string | undefined {
   const list: ResourceList | undefined = item[bound];
-  return entryOf(list, name);
+  return getOwnEntry(list, name);
 }
 
 function isAbove(a: string, b: string): boolean {
@@ -130,7 +130,7 @@ export const limitRanges = defineKind<LimitRange>({
   plural: 'limitranges',
   shortNames: ['limits'],
   namespaced: true,
-  model: modelOf('core/v1', 'LimitRange'),
+  model: loadModel('core/v1', 'LimitRange'),
   nameRule: dnsSubdomainProblems,
   columns: [nameColumn, createdColumn],
   defaults: (object) => ({

@@ -1,7 +1,7 @@
 /** Namespaces. One that is deleted stays, Terminating, until its `spec.finalizers` are gone; only the finalize endpoint removes them. */
 import type { KubeObject, Namespace } from '../../object.ts';
 import type { Part } from '../../resource.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { invalid, type FieldError } from '../../field-error.ts';
@@ -51,14 +51,14 @@ export const namespaces = defineKind<Namespace>({
   namespaced: false,
   // All but deletecollection.
   verbs: ['create', 'delete', 'get', 'list', 'patch', 'update', 'watch'],
-  model: modelOf('core/v1', 'Namespace'),
+  model: loadModel('core/v1', 'Namespace'),
   nameRule: dnsLabelProblems,
   subresources: [
     {
       name: 'finalize',
       responseKind: { group: '', version: 'v1', kind: 'Namespace' },
       verbs: ['update'],
-      model: modelOf('core/v1', 'Namespace'),
+      model: loadModel('core/v1', 'Namespace'),
       part: finalizePart,
     },
   ],

@@ -1,7 +1,7 @@
 /** Nodes: the machines. Stored under `minions`, as they were first called. */
 import { findCondition, isReady } from '../../conditions.ts';
 import type { Node, NodeSpec, Taint } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, joined, nameColumn, none, text, wide } from '../../columns.ts';
 import { duplicate, forbidden, invalid, type FieldError } from '../../field-error.ts';
@@ -9,7 +9,7 @@ import type { Column } from '../../kind.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { taintEffects } from '../../pod/validate-scheduling.ts';
 import { parseRange, rangeErrors, rangeWarnings } from '../../validation/addresses.ts';
-import { each, oneOf, positive, repeated } from '../../validation/checks.ts';
+import { each, requireOneOf, positive, repeated } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { proxySubresource } from './connections.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -80,7 +80,7 @@ function validateTaint({ key, value = '', effect }: Taint, path: string): readon
   return [
     ...invalidAll(`${path}.key`, key, qualifiedNameProblems(key)),
     ...(problems.length === 0 ? [] : [invalid(`${path}.value`, value, problems.join(';'))]),
-    ...oneOf(`${path}.effect`, effect, taintEffects),
+    ...requireOneOf(`${path}.effect`, effect, taintEffects),
   ];
 }
 
@@ -171,7 +171,7 @@ export const nodes = defineKind<Node>({
   plural: 'nodes',
   shortNames: ['no'],
   namespaced: false,
-  model: modelOf('core/v1', 'Node'),
+  model: loadModel('core/v1', 'Node'),
   storagePrefix: '/registry/minions/',
   nameRule: dnsSubdomainProblems,
   fieldSelectors: { 'spec.unschedulable': ({ spec }) => String(spec.unschedulable ?? false) },

@@ -7,14 +7,14 @@ import type { PersistentVolumeClaim, PersistentVolumeClaimSpec, TypedLocalObject
 import { deepEqual } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { compareQuantities, parseQuantity, quantityUnits } from '../../units/quantity.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { isNative } from '../../validation/resource-names.ts';
 import { accessModesText } from '../../volume/access-modes.ts';
 import { claimSpecWarnings, validateClaimSpec } from '../../volume/claim-spec.ts';
 import { defaultClaimSpec } from '../../volume/defaults.ts';
-import { hasAnnotation, warnedOf } from '../../validation/warnings.ts';
+import { hasAnnotation, applicableWarnings } from '../../validation/warnings.ts';
 
 const classAnnotation = 'volume.beta.kubernetes.io/storage-class';
 
@@ -149,7 +149,7 @@ export const persistentVolumeClaims = defineKind<PersistentVolumeClaim>({
   plural: 'persistentvolumeclaims',
   shortNames: ['pvc'],
   namespaced: true,
-  model: modelOf('core/v1', 'PersistentVolumeClaim'),
+  model: loadModel('core/v1', 'PersistentVolumeClaim'),
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
@@ -189,7 +189,7 @@ export const persistentVolumeClaims = defineKind<PersistentVolumeClaim>({
     prepareForUpdate: withSources,
   },
   warnings: (claim) => [
-    ...warnedOf([
+    ...applicableWarnings([
       hasAnnotation(claim, classAnnotation),
       `metadata.annotations[${classAnnotation}]: deprecated since v1.8; use "storageClassName" attribute instead`,
     ]),

@@ -4,14 +4,14 @@ import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { PersistentVolume, PersistentVolumeSource, PersistentVolumeSpec, StringMap } from '../../object.ts';
-import { deepEqual, entryOf } from '../../object-rules.ts';
+import { deepEqual, getOwnEntry } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { each } from '../../validation/checks.ts';
 import { fieldIsImmutable, immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { positiveAmountErrors } from '../../validation/resource-names.ts';
-import { nodeTermWarnings, warnedOf } from '../../validation/warnings.ts';
+import { nodeTermWarnings, applicableWarnings } from '../../validation/warnings.ts';
 import { accessModesText } from '../../volume/access-modes.ts';
 import { defaultSources } from '../../volume/defaults.ts';
 import { isDirectorySwitch } from '../../volume/local-volume-records.ts';
@@ -66,7 +66,7 @@ function withBetaLabels(affinity: Affinity, old: Affinity): Affinity {
     ...term,
     matchExpressions: term.matchExpressions?.map((expression, index) => {
       const key = old?.required?.nodeSelectorTerms[at]?.matchExpressions?.[index]?.key ?? expression.key;
-      return expression.key === (entryOf(gaLabels, key) ?? '') ? { ...expression, key } : expression;
+      return expression.key === (getOwnEntry(gaLabels, key) ?? '') ? { ...expression, key } : expression;
     }),
   }));
   return nodeSelectorTerms ? { required: { nodeSelectorTerms } } : affinity;
@@ -108,7 +108,7 @@ export const persistentVolumes = defineKind<PersistentVolume>({
   plural: 'persistentvolumes',
   shortNames: ['pv'],
   namespaced: false,
-  model: modelOf('core/v1', 'PersistentVolume'),
+  model: loadModel('core/v1', 'PersistentVolume'),
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
@@ -154,7 +154,7 @@ export const persistentVolumes = defineKind<PersistentVolume>({
     prepareForStatusUpdate: withTransitionTime,
   },
   warnings: ({ spec }) => [
-    ...warnedOf([
+    ...applicableWarnings([
       spec.persistentVolumeReclaimPolicy === 'Recycle',
       'spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. Instead, the recommended approach is to use dynamic provisioning.',
     ]),

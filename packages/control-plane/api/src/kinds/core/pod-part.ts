@@ -7,7 +7,7 @@ import { validateMetadataUpdate } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 /** The old pod with another spec. Its metadata is treated as in a write to a status. */
-export function onlySpecOf({ metadata }: Pod, old: Pod, spec: PodSpec): Pod {
+export function replaceOnlySpec({ metadata }: Pod, old: Pod, spec: PodSpec): Pod {
   const { generation = 0 } = old.metadata;
   const pod = withResetMetadata({ ...old, metadata, spec }, old);
   return withMetadata(pod, { generation: deepEqual(spec, old.spec) ? generation : generation + 1 });

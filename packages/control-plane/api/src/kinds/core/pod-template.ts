@@ -5,7 +5,7 @@ import type { PodTemplate } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { defaultPodTemplate } from '../../pod/pod-defaults.ts';
 import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
 
@@ -15,7 +15,7 @@ export const podTemplates = defineKind<PodTemplate>({
   kind: 'PodTemplate',
   plural: 'podtemplates',
   namespaced: true,
-  model: modelOf('core/v1', 'PodTemplate'),
+  model: loadModel('core/v1', 'PodTemplate'),
   nameRule: dnsSubdomainProblems,
   checksNameOnCreateOnly: true,
   columns: [

@@ -1,6 +1,6 @@
 /** Pods: the containers that run together on one node. */
 import type { Pod, PodStatus } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { defaultPodOnly, defaultPodSpec, defaultPodStatus } from '../../pod/pod-defaults.ts';
 import { isFinished } from '../../pod/lifecycle.ts';
 import { podColumns } from '../../pod/pod-columns.ts';
@@ -77,7 +77,7 @@ function validateNewPod({ metadata, spec }: Pod): readonly FieldError[] {
   ];
 }
 
-const podModel = modelOf('core/v1', 'Pod');
+const podModel = loadModel('core/v1', 'Pod');
 
 /** A part of the spec that has its own endpoint; what is sent and answered there is a pod. */
 function specPart(name: string, part: Part): Subresource {
@@ -100,14 +100,14 @@ export const pods = defineKind<Pod>({
       name: 'binding',
       responseKind: { group: '', version: 'v1', kind: 'Binding' },
       verbs: ['create'],
-      model: modelOf('core/v1', 'Binding'),
+      model: loadModel('core/v1', 'Binding'),
       part: bindingPart,
     },
     {
       name: 'eviction',
       responseKind: { group: 'policy', version: 'v1', kind: 'Eviction' },
       verbs: ['create'],
-      model: modelOf('policy/v1', 'Eviction'),
+      model: loadModel('policy/v1', 'Eviction'),
     },
     { name: 'log', responseKind: { group: '', version: 'v1', kind: 'Pod' }, verbs: ['get'] },
     specPart('ephemeralcontainers', ephemeralContainersPart),

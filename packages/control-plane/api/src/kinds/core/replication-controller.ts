@@ -6,7 +6,7 @@ import type { ReplicationController } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { defaultPodTemplate, withTemplateLabels } from '../../pod/pod-defaults.ts';
 import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { matchesLabels, requirementsOfMap } from '../../selector/label-selector.ts';
 import { nonNegative } from '../../validation/checks.ts';
 import { replicaCountErrors } from '../apps/replica-counts.ts';
@@ -53,7 +53,7 @@ export const replicationControllers = defineKind<ReplicationController>({
   shortNames: ['rc'],
   categories: ['all'],
   namespaced: true,
-  model: modelOf('core/v1', 'ReplicationController'),
+  model: loadModel('core/v1', 'ReplicationController'),
   storagePrefix: '/registry/controllers/',
   nameRule: dnsSubdomainProblems,
   subresources: [scaleSubresource],

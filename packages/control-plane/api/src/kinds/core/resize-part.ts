@@ -6,7 +6,7 @@ import { deepEqual } from '../../object-rules.ts';
 import { qosClassOf } from '../../pod/qos.ts';
 import type { Part } from '../../resource.ts';
 import { each } from '../../validation/checks.ts';
-import { onlySpecOf, podPartErrors } from './pod-part.ts';
+import { replaceOnlySpec, podPartErrors } from './pod-part.ts';
 
 const resizable = ['cpu', 'memory'] as const;
 const sides = ['requests', 'limits'] as const;
@@ -107,7 +107,7 @@ export const resizePart: Part = {
     prepare: (object: Pod, old: Pod) => {
       const sent = object.spec;
       const { containers, initContainers = [] } = old.spec;
-      return onlySpecOf(object, old, {
+      return replaceOnlySpec(object, old, {
         ...old.spec,
         containers: resized(containers, sent.containers),
         initContainers: sent.initContainers && resized(initContainers, sent.initContainers),

@@ -9,8 +9,8 @@ import type {
   ResourceQuotaSpec,
   ScopedResourceSelectorRequirement,
 } from '../../object.ts';
-import { deepEqual, entryOf } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { deepEqual, getOwnEntry } from '../../object-rules.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { fieldIsImmutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { amountErrors, isQuotaResource, resourceNameErrors } from '../../validation/resource-names.ts';
@@ -136,7 +136,7 @@ function usageText({ status }: ResourceQuota, isShown: (name: string) => boolean
   return Object.keys(hard)
     .filter(isShown)
     .toSorted()
-    .map((name) => `${name}: ${entryOf(used, name) ?? '0'}/${hard[name] ?? ''}`)
+    .map((name) => `${name}: ${getOwnEntry(used, name) ?? '0'}/${hard[name] ?? ''}`)
     .join(', ');
 }
 
@@ -149,7 +149,7 @@ export const resourceQuotas = defineKind<ResourceQuota>({
   plural: 'resourcequotas',
   shortNames: ['quota'],
   namespaced: true,
-  model: modelOf('core/v1', 'ResourceQuota'),
+  model: loadModel('core/v1', 'ResourceQuota'),
   nameRule: dnsSubdomainProblems,
   checksNameOnCreateOnly: true,
   columns: [

@@ -1,7 +1,7 @@
 /** Secrets: confidential settings. */
 import type { Secret, StringMap } from '../../object.ts';
 import { parseJson } from '../../schema/parse-json.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
 import { collect, invalid, missing, tooLong, type FieldError } from '../../field-error.ts';
 import { notEmpty } from '../../validation/checks.ts';
@@ -85,7 +85,7 @@ export const secrets = defineKind<Secret>({
   kind: 'Secret',
   plural: 'secrets',
   namespaced: true,
-  model: modelOf('core/v1', 'Secret'),
+  model: loadModel('core/v1', 'Secret'),
   nameRule: dnsSubdomainProblems,
   fieldSelectors: { type: ({ type = '' }) => type },
   columns: [

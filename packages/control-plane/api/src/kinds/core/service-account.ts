@@ -1,10 +1,10 @@
 /** ServiceAccounts: identities of pods towards the API. */
 import type { ServiceAccount } from '../../object.ts';
 import { tokenRequestModel } from '../../request-bodies.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
-import { hasAnnotation, warnedOf } from '../../validation/warnings.ts';
+import { hasAnnotation, applicableWarnings } from '../../validation/warnings.ts';
 
 const enforceAnnotation = 'kubernetes.io/enforce-mountable-secrets';
 
@@ -21,7 +21,7 @@ export const serviceAccounts = defineKind<ServiceAccount>({
   plural: 'serviceaccounts',
   shortNames: ['sa'],
   namespaced: true,
-  model: modelOf('core/v1', 'ServiceAccount'),
+  model: loadModel('core/v1', 'ServiceAccount'),
   nameRule: dnsSubdomainProblems,
   subresources: [
     {
@@ -33,7 +33,7 @@ export const serviceAccounts = defineKind<ServiceAccount>({
   ],
   strategy: { deleteAnswer: 'object', prepareForCreate: withSecretNames, prepareForUpdate: withSecretNames },
   warnings: (account, old) =>
-    warnedOf([
+    applicableWarnings([
       hasAnnotation(account, enforceAnnotation) && !(old && hasAnnotation(old, enforceAnnotation)),
       `metadata.annotations[${enforceAnnotation}]: deprecated in v1.32+; prefer separate namespaces to isolate access to mounted secrets`,
     ]),

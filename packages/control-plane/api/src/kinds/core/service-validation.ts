@@ -10,7 +10,7 @@ import {
   formatted,
   givenFormatted,
   knownValue,
-  oneOf,
+  requireOneOf,
   optionalFormatted,
   portReference,
   repeated,
@@ -40,7 +40,7 @@ function validatePort(servicePort: ServicePort, path: string, needsName: boolean
   return [
     ...(needsName ? formatted : optionalFormatted)(`${path}.name`, name, dnsLabelProblems),
     ...invalidAll(`${path}.port`, port, portNumberProblems(port)),
-    ...oneOf(`${path}.protocol`, protocol, protocols),
+    ...requireOneOf(`${path}.protocol`, protocol, protocols),
     ...(targetPort === undefined ? [] : portReference(`${path}.targetPort`, targetPort)),
     ...givenFormatted(`${path}.appProtocol`, appProtocol, qualifiedNameProblems),
   ];
@@ -114,7 +114,7 @@ function validateAffinity({ sessionAffinity, sessionAffinityConfig }: ServiceSpe
   const seconds = sessionAffinityConfig?.clientIP?.timeoutSeconds;
   const field = 'spec.sessionAffinityConfig.clientIP.timeoutSeconds';
   return [
-    ...oneOf('spec.sessionAffinity', sessionAffinity, ['ClientIP', 'None']),
+    ...requireOneOf('spec.sessionAffinity', sessionAffinity, ['ClientIP', 'None']),
     ...(sessionAffinity === 'ClientIP' && seconds !== undefined && (seconds <= 0 || seconds > affinityMaxSeconds)
       ? [invalid(field, seconds, `must be greater than 0 and less than ${affinityMaxSeconds}`)]
       : []),
@@ -162,7 +162,7 @@ function validateTraffic(spec: ServiceSpec): readonly FieldError[] {
   const { externalTrafficPolicy: outside, healthCheckNodePort = 0, internalTrafficPolicy, trafficDistribution } = spec;
   return [
     ...(isExternal(spec)
-      ? oneOf('spec.externalTrafficPolicy', outside, policies)
+      ? requireOneOf('spec.externalTrafficPolicy', outside, policies)
       : outside
         ? [invalid('spec.externalTrafficPolicy', outside, 'may only be set for externally-accessible services')]
         : []),
@@ -203,7 +203,7 @@ export function validateService(service: Service): readonly FieldError[] {
       const malformed = ipErrors(at, ip);
       return malformed.length > 0 ? malformed : endpointIpErrors(at, ip);
     }),
-    ...oneOf('spec.type', type, types),
+    ...requireOneOf('spec.type', type, types),
     ...validateBalancer(spec),
     ...validateAnnotations(service),
     ...validateTraffic(spec),

@@ -1,6 +1,6 @@
 /** Services: one address for many pods. Addresses and node ports are allocated by the registry, not here. */
 import type { Service, ServicePort } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, joined, labelsText, nameColumn, none, text, wide } from '../../columns.ts';
 import type { Column } from '../../kind.ts';
 import {
@@ -16,7 +16,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { ipWarnings, rangeWarnings } from '../../validation/addresses.ts';
 import { each } from '../../validation/checks.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
-import { hasAnnotation, warnedOf } from '../../validation/warnings.ts';
+import { hasAnnotation, applicableWarnings } from '../../validation/warnings.ts';
 
 function externalText({ spec, status }: Service): string {
   const { type, externalIPs = [], externalName = '' } = spec;
@@ -51,7 +51,7 @@ function serviceWarnings(service: Service): readonly string[] {
   const isName = type === 'ExternalName';
   const hasExternalIps = externalIPs.length > 0;
   const hints = 'service.kubernetes.io/topology-aware-hints';
-  return warnedOf(
+  return applicableWarnings(
     [
       hasAnnotation(service, hints),
       `annotation ${hints} is deprecated, please use service.kubernetes.io/topology-mode instead`,
@@ -88,7 +88,7 @@ export const services = defineKind<Service>({
   shortNames: ['svc'],
   categories: ['all'],
   namespaced: true,
-  model: modelOf('core/v1', 'Service'),
+  model: loadModel('core/v1', 'Service'),
   storagePrefix: '/registry/services/specs/',
   nameRule: dnsLabelProblems,
   checksNameOnCreateOnly: true,

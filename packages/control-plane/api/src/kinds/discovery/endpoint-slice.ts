@@ -1,6 +1,6 @@
 /** EndpointSlices: which addresses answer for a service. A service may have many slices of at most 1,000 endpoints. */
 import type { Endpoint, EndpointSlice } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { duplicate, invalid, missing, tooMany, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
@@ -8,7 +8,14 @@ import { deepEqual } from '../../object-rules.ts';
 import { protocols } from '../../pod/validate-container.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { endpointIpErrors, ipErrors } from '../../validation/addresses.ts';
-import { each, givenFormatted, knownValue, oneOf, optionalFormatted, repeated } from '../../validation/checks.ts';
+import {
+  each,
+  givenFormatted,
+  knownValue,
+  requireOneOf,
+  optionalFormatted,
+  repeated,
+} from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { isIP } from 'node:net';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -105,7 +112,7 @@ function portErrors(ports: EndpointSlice['ports']): readonly FieldError[] {
 function validateSlice({ addressType, endpoints, ports }: EndpointSlice, old?: EndpointSlice): readonly FieldError[] {
   const isSettled = old !== undefined && deepEqual(endpoints, old.endpoints);
   return [
-    ...oneOf('addressType', addressType, ['FQDN', 'IPv4', 'IPv6']),
+    ...requireOneOf('addressType', addressType, ['FQDN', 'IPv4', 'IPv6']),
     ...portErrors(ports),
     ...(endpoints.length > endpointsMax
       ? [tooMany('endpoints', endpoints.length, endpointsMax)]
@@ -127,7 +134,7 @@ export const endpointSlices = defineKind<EndpointSlice>({
   kind: 'EndpointSlice',
   plural: 'endpointslices',
   namespaced: true,
-  model: modelOf('discovery/v1', 'EndpointSlice'),
+  model: loadModel('discovery/v1', 'EndpointSlice'),
   nameRule: dnsSubdomainProblems,
   columns,
   defaults: (object) => ({

@@ -4,7 +4,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { flowcontrolV1 as v1 } from '../../object.ts';
 import { changed, withOldMetadata } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { each, notEmpty, repeated, wildcardAlone } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
@@ -150,7 +150,7 @@ export const flowSchemas = defineKind<v1.FlowSchema>({
   kind: 'FlowSchema',
   plural: 'flowschemas',
   namespaced: false,
-  model: modelOf('flowcontrol/v1', 'FlowSchema'),
+  model: loadModel('flowcontrol/v1', 'FlowSchema'),
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,

@@ -6,7 +6,7 @@ import type { Cell, Column } from '../../kind.ts';
 import type { flowcontrolV1 as v1 } from '../../object.ts';
 import { changed, withOldMetadata } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { within } from '../../validation/checks.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { flowConditionErrors } from './flow-schema.ts';
@@ -121,7 +121,7 @@ export const priorityLevelConfigurations = defineKind<Level>({
   kind: 'PriorityLevelConfiguration',
   plural: 'prioritylevelconfigurations',
   namespaced: false,
-  model: modelOf('flowcontrol/v1', 'PriorityLevelConfiguration'),
+  model: loadModel('flowcontrol/v1', 'PriorityLevelConfiguration'),
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,

@@ -2,7 +2,7 @@
 import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { NodeMetrics, PodMetrics } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 
 const shared = {
   group: 'metrics.k8s.io',
@@ -19,7 +19,7 @@ export const nodeMetrics = defineKind<NodeMetrics>({
   plural: 'nodes',
   namespaced: false,
   storagePrefix: '/registry/metrics.k8s.io/nodes/',
-  model: modelOf('metrics/v1beta1', 'NodeMetrics'),
+  model: loadModel('metrics/v1beta1', 'NodeMetrics'),
   columns: [
     nameColumn,
     text({ name: 'CPU', description: 'Processors in use.' }, ({ usage }) => usage['cpu'] ?? ''),
@@ -34,6 +34,6 @@ export const podMetrics = defineKind<PodMetrics>({
   plural: 'pods',
   namespaced: true,
   storagePrefix: '/registry/metrics.k8s.io/pods/',
-  model: modelOf('metrics/v1beta1', 'PodMetrics'),
+  model: loadModel('metrics/v1beta1', 'PodMetrics'),
   columns: [nameColumn, text(window, (object) => object.window), ageColumn],
 });

@@ -4,7 +4,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, missing, tooLong } from '../../field-error.ts';
 import type { IngressClass, IngressClassParametersReference } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { domainPrefixedPath, formatted, givenFormatted, knownValue } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
@@ -43,7 +43,7 @@ export const ingressClasses = defineKind<IngressClass>({
   kind: 'IngressClass',
   plural: 'ingressclasses',
   namespaced: false,
-  model: modelOf('networking/v1', 'IngressClass'),
+  model: loadModel('networking/v1', 'IngressClass'),
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,

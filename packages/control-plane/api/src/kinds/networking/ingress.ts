@@ -5,7 +5,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing } from '../../field-error.ts';
 import type { HTTPIngressPath, Ingress, IngressBackend, IngressRule } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { ipErrors } from '../../validation/addresses.ts';
 import { each, formatted, givenFormatted, knownValue, optionalFormatted } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
@@ -17,7 +17,7 @@ import {
   portNumberProblems,
   wildcardHostProblems,
 } from '../../validation/names.ts';
-import { hasAnnotation, warnedOf } from '../../validation/warnings.ts';
+import { hasAnnotation, applicableWarnings } from '../../validation/warnings.ts';
 
 function backendErrors({ service, resource }: IngressBackend, path: string): readonly FieldError[] {
   if (service && resource) return [invalid(path, '', 'cannot set both resource and service backends')];
@@ -128,7 +128,7 @@ export const ingresses = defineKind<Ingress>({
   plural: 'ingresses',
   shortNames: ['ing'],
   namespaced: true,
-  model: modelOf('networking/v1', 'Ingress'),
+  model: loadModel('networking/v1', 'Ingress'),
   storagePrefix: '/registry/ingress/',
   nameRule: dnsSubdomainProblems,
   columns: [
@@ -150,7 +150,7 @@ export const ingresses = defineKind<Ingress>({
   validateStatusUpdate: validateStatus,
   raisesGeneration: changed('spec'),
   warnings: (object, old) =>
-    warnedOf([
+    applicableWarnings([
       !old && hasAnnotation(object, 'kubernetes.io/ingress.class') && object.spec.ingressClassName === undefined,
       `annotation "kubernetes.io/ingress.class" is deprecated, please use 'spec.ingressClassName' instead`,
     ]),

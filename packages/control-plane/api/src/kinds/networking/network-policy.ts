@@ -5,7 +5,7 @@ import { type FieldError, forbidden, invalid, missing } from '../../field-error.
 import type { IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { selectorText } from '../../pod/pod-columns.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { isWithin, parseRange, rangeErrors } from '../../validation/addresses.ts';
 import { each, knownValue, portReference } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
@@ -88,7 +88,7 @@ export const networkPolicies = defineKind<NetworkPolicy>({
   plural: 'networkpolicies',
   shortNames: ['netpol'],
   namespaced: true,
-  model: modelOf('networking/v1', 'NetworkPolicy'),
+  model: loadModel('networking/v1', 'NetworkPolicy'),
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,

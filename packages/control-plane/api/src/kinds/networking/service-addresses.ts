@@ -4,7 +4,7 @@ import { ageColumn, nameColumn, none, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing } from '../../field-error.ts';
 import type { IPAddress, ServiceCIDR } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { ipErrors, parseRange, rangeErrors } from '../../validation/addresses.ts';
 import { each, formatted, optionalFormatted } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
@@ -36,7 +36,7 @@ export const ipAddresses = defineKind<IPAddress>({
   kind: 'IPAddress',
   plural: 'ipaddresses',
   shortNames: ['ip'],
-  model: modelOf('networking/v1', 'IPAddress'),
+  model: loadModel('networking/v1', 'IPAddress'),
   nameRule: addressNameProblems,
   columns: [
     nameColumn,
@@ -88,7 +88,7 @@ export const serviceCidrs = defineKind<ServiceCIDR>({
   ...shared,
   kind: 'ServiceCIDR',
   plural: 'servicecidrs',
-  model: modelOf('networking/v1', 'ServiceCIDR'),
+  model: loadModel('networking/v1', 'ServiceCIDR'),
   nameRule: dnsSubdomainProblems,
   checksNameOnCreateOnly: true,
   columns: [

@@ -3,7 +3,7 @@ import { ageColumn, nameColumn, text } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate } from '../../field-error.ts';
 import type { RuntimeClass } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { validateOverhead } from '../../pod/validate-resources.ts';
 import { validateTolerations } from '../../pod/validate-scheduling.ts';
 import { each, formatted, repeated } from '../../validation/checks.ts';
@@ -32,7 +32,7 @@ export const runtimeClasses = defineKind<RuntimeClass>({
   kind: 'RuntimeClass',
   plural: 'runtimeclasses',
   namespaced: false,
-  model: modelOf('node/v1', 'RuntimeClass'),
+  model: loadModel('node/v1', 'RuntimeClass'),
   nameRule: dnsSubdomainProblems,
   takesPlainFinalizers: true,
   columns: [

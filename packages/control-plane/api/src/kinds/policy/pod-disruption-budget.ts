@@ -4,7 +4,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid } from '../../field-error.ts';
 import type { IntOrString, PodDisruptionBudget } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { atMostAll, countOrPercent, knownValue, nonNegative } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
@@ -38,7 +38,7 @@ export const podDisruptionBudgets = defineKind<PodDisruptionBudget>({
   plural: 'poddisruptionbudgets',
   shortNames: ['pdb'],
   namespaced: true,
-  model: modelOf('policy/v1', 'PodDisruptionBudget'),
+  model: loadModel('policy/v1', 'PodDisruptionBudget'),
   nameRule: pathSegmentProblems,
   takesPlainFinalizers: true,
   columns: [

@@ -3,7 +3,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
 import type { Column } from '../../kind.ts';
 import type { ClusterRoleBinding, RoleBinding } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { pathSegmentProblems } from '../../validation/names.ts';
 import { bindingErrors, defaultRoleRef, defaultSubject, roleRefErrors, subjectsText } from './rules.ts';
 
@@ -42,7 +42,7 @@ export const roleBindings = defineKind<RoleBinding>({
   kind: 'RoleBinding',
   plural: 'rolebindings',
   namespaced: true,
-  model: modelOf('rbac/v1', 'RoleBinding'),
+  model: loadModel('rbac/v1', 'RoleBinding'),
   columns: columns<RoleBinding>(),
   defaults,
   validate: (binding) => bindingErrors(binding, { isNamespaced: true }),
@@ -54,7 +54,7 @@ export const clusterRoleBindings = defineKind<ClusterRoleBinding>({
   kind: 'ClusterRoleBinding',
   plural: 'clusterrolebindings',
   namespaced: false,
-  model: modelOf('rbac/v1', 'ClusterRoleBinding'),
+  model: loadModel('rbac/v1', 'ClusterRoleBinding'),
   columns: columns<ClusterRoleBinding>(),
   defaults,
   validate: (binding) => bindingErrors(binding, { isNamespaced: false }),

@@ -3,7 +3,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { createdColumn, nameColumn } from '../../columns.ts';
 import { invalid, missing } from '../../field-error.ts';
 import type { ClusterRole, Role } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { each } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { pathSegmentProblems } from '../../validation/names.ts';
@@ -22,7 +22,7 @@ export const roles = defineKind<Role>({
   kind: 'Role',
   plural: 'roles',
   namespaced: true,
-  model: modelOf('rbac/v1', 'Role'),
+  model: loadModel('rbac/v1', 'Role'),
   validate: ({ rules }) => each(rules, 'rules', (rule, path) => ruleErrors(rule, path, { isNamespaced: true })),
 });
 
@@ -31,7 +31,7 @@ export const clusterRoles = defineKind<ClusterRole>({
   kind: 'ClusterRole',
   plural: 'clusterroles',
   namespaced: false,
-  model: modelOf('rbac/v1', 'ClusterRole'),
+  model: loadModel('rbac/v1', 'ClusterRole'),
   validate: ({ rules, aggregationRule }) => [
     ...each(rules, 'rules', (rule, path) => ruleErrors(rule, path, { isNamespaced: false })),
     ...(aggregationRule && !aggregationRule.clusterRoleSelectors?.length

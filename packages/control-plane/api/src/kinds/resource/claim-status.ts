@@ -4,7 +4,7 @@ import type { resourceV1 as v1 } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
 import { parseRange, rangeText } from '../../validation/addresses.ts';
-import { each, notEmpty, oneOf, repeated } from '../../validation/checks.ts';
+import { each, notEmpty, requireOneOf, repeated } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { claimSettingErrors, defaultTolerations, rawErrors, referenceErrors, requestNames } from './device-claim.ts';
@@ -53,7 +53,7 @@ function allocationErrors(allocation: v1.AllocationResult, { spec, status }: v1.
       config,
       `${path}.devices.config`,
       (setting, at) => [
-        ...oneOf(`${at}.source`, setting.source, ['FromClaim', 'FromClass']),
+        ...requireOneOf(`${at}.source`, setting.source, ['FromClaim', 'FromClass']),
         ...claimSettingErrors(setting, at, known),
       ],
       { max: settingsMax },

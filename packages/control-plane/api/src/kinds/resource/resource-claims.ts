@@ -4,7 +4,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { forbidden, invalid } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { changed, withResetMetadata } from '../../object-rules.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { immutable, validateAnnotations, validateLabels } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { claimStatusErrors, preparedStatus } from './claim-status.ts';
@@ -33,7 +33,7 @@ export const resourceClaims = defineKind<v1.ResourceClaim>({
   kind: 'ResourceClaim',
   plural: 'resourceclaims',
   namespaced: true,
-  model: modelOf('resource/v1', 'ResourceClaim'),
+  model: loadModel('resource/v1', 'ResourceClaim'),
   columns: [nameColumn, text({ name: 'State', description: 'Whether it has its devices.' }, stateText), ageColumn],
   defaults: (object) => ({ ...object, spec: defaultClaim(object.spec) }),
   validate: ({ spec }) => claimErrors(spec, 'spec'),
@@ -56,7 +56,7 @@ export const resourceClaimTemplates = defineKind<v1.ResourceClaimTemplate>({
   kind: 'ResourceClaimTemplate',
   plural: 'resourceclaimtemplates',
   namespaced: true,
-  model: modelOf('resource/v1', 'ResourceClaimTemplate'),
+  model: loadModel('resource/v1', 'ResourceClaimTemplate'),
   defaults: (object) => ({ ...object, spec: { ...object.spec, spec: defaultClaim(object.spec.spec) } }),
   validate: ({ spec }) => [
     ...validateLabels(spec.metadata.labels, 'spec.metadata.labels'),
@@ -85,7 +85,7 @@ export const deviceClasses = defineKind<v1.DeviceClass>({
   kind: 'DeviceClass',
   plural: 'deviceclasses',
   namespaced: false,
-  model: modelOf('resource/v1', 'DeviceClass'),
+  model: loadModel('resource/v1', 'DeviceClass'),
   validate: ({ spec: { selectors, config, extendedResourceName: name } }) => [
     ...selectorErrors(selectors, 'spec.selectors'),
     ...listErrors(config, 'spec.config', settingErrors),

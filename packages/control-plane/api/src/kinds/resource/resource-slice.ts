@@ -5,8 +5,8 @@ import { type FieldError, invalid, missing, tooLong, tooMany } from '../../field
 import type { resourceV1 as v1 } from '../../object.ts';
 import { changed } from '../../object-rules.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
-import { modelOf } from '../../schema/model-of.ts';
-import { formatted, oneOf } from '../../validation/checks.ts';
+import { loadModel } from '../../schema/model-of.ts';
+import { formatted, requireOneOf } from '../../validation/checks.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
@@ -88,7 +88,7 @@ function taintErrors({ key, value = '', effect }: v1.DeviceTaint, path: string):
   return [
     ...invalidAll(`${path}.key`, key, qualifiedNameProblems(key)),
     ...invalidAll(`${path}.value`, value, labelValueProblems(value)),
-    ...oneOf(`${path}.effect`, effect, taintEffects),
+    ...requireOneOf(`${path}.effect`, effect, taintEffects),
   ];
 }
 
@@ -202,7 +202,7 @@ export const resourceSlices = defineKind<v1.ResourceSlice>({
   plural: 'resourceslices',
   checksNameOnCreateOnly: true,
   namespaced: false,
-  model: modelOf('resource/v1', 'ResourceSlice'),
+  model: loadModel('resource/v1', 'ResourceSlice'),
   fieldSelectors: {
     'spec.nodeName': ({ spec }) => spec.nodeName ?? '',
     'spec.driver': ({ spec }) => spec.driver,

@@ -3,8 +3,8 @@ import { ageColumn, boolean, integer, nameColumn, text } from '../../columns.ts'
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden } from '../../field-error.ts';
 import type { PriorityClass } from '../../object.ts';
-import { modelOf } from '../../schema/model-of.ts';
-import { oneOf } from '../../validation/checks.ts';
+import { loadModel } from '../../schema/model-of.ts';
+import { requireOneOf } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
@@ -40,7 +40,7 @@ function levelErrors(object: PriorityClass): readonly FieldError[] {
 function validateClass(object: PriorityClass): readonly FieldError[] {
   return [
     ...levelErrors(object),
-    ...oneOf('preemptionPolicy', object.preemptionPolicy, ['PreemptLowerPriority', 'Never']),
+    ...requireOneOf('preemptionPolicy', object.preemptionPolicy, ['PreemptLowerPriority', 'Never']),
   ];
 }
 
@@ -51,7 +51,7 @@ export const priorityClasses = defineKind<PriorityClass>({
   plural: 'priorityclasses',
   shortNames: ['pc'],
   namespaced: false,
-  model: modelOf('scheduling/v1', 'PriorityClass'),
+  model: loadModel('scheduling/v1', 'PriorityClass'),
   nameRule: dnsSubdomainProblems,
   checksNameOnCreateOnly: true,
   columns: [

@@ -12,7 +12,7 @@ import type {
 } from '../../object.ts';
 import { deepEqual, withMetadata, withResetMetadata } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { each, knownValue, nonNegative, notEmpty, repeated, tokenLifeErrors, within } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
@@ -60,7 +60,7 @@ export const csiDrivers = defineKind<CSIDriver>({
   plural: 'csidrivers',
   checksNameOnCreateOnly: true,
   namespaced: false,
-  model: modelOf('storage/v1', 'CSIDriver'),
+  model: loadModel('storage/v1', 'CSIDriver'),
   columns: [
     nameColumn,
     boolean(
@@ -164,7 +164,7 @@ export const csiNodes = defineKind<CSINode>({
   kind: 'CSINode',
   plural: 'csinodes',
   namespaced: false,
-  model: modelOf('storage/v1', 'CSINode'),
+  model: loadModel('storage/v1', 'CSINode'),
   columns: [
     nameColumn,
     integer({ name: 'Drivers', description: 'Drivers that run on it.' }, ({ spec }) => spec.drivers.length),
@@ -221,7 +221,7 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
   plural: 'volumeattachments',
   statusMetadata: { nameRule: dnsSubdomainProblems },
   namespaced: false,
-  model: modelOf('storage/v1', 'VolumeAttachment'),
+  model: loadModel('storage/v1', 'VolumeAttachment'),
   columns: [
     nameColumn,
     text({ name: 'Attacher', description: 'The driver.' }, ({ spec }) => spec.attacher),
@@ -254,7 +254,7 @@ export const csiStorageCapacities = defineKind<CSIStorageCapacity>({
   kind: 'CSIStorageCapacity',
   plural: 'csistoragecapacities',
   namespaced: true,
-  model: modelOf('storage/v1', 'CSIStorageCapacity'),
+  model: loadModel('storage/v1', 'CSIStorageCapacity'),
   columns: [
     nameColumn,
     text(
@@ -282,7 +282,7 @@ export const volumeAttributesClasses = defineKind<VolumeAttributesClass>({
   plural: 'volumeattributesclasses',
   shortNames: ['vac'],
   namespaced: false,
-  model: modelOf('storage/v1', 'VolumeAttributesClass'),
+  model: loadModel('storage/v1', 'VolumeAttributesClass'),
   columns: [
     nameColumn,
     text({ name: 'DriverName', description: 'The driver that knows it.' }, ({ driverName }) => driverName),

@@ -4,7 +4,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { duplicate, type FieldError, missing } from '../../field-error.ts';
 import type { StorageClass, TopologySelectorTerm } from '../../object.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
-import { modelOf } from '../../schema/model-of.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { each, knownValue, repeated } from '../../validation/checks.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
@@ -57,7 +57,7 @@ export const storageClasses = defineKind<StorageClass>({
   plural: 'storageclasses',
   shortNames: ['sc'],
   namespaced: false,
-  model: modelOf('storage/v1', 'StorageClass'),
+  model: loadModel('storage/v1', 'StorageClass'),
   nameRule: dnsSubdomainProblems,
   warnings: ({ provisioner }, old) =>
     old || provisioner === localProvisioner

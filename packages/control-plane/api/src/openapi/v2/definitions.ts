@@ -3,7 +3,7 @@
  * `allOf` or `oneOf`: a leaf that takes more than one type is published as a string.
  */
 import type { Schema } from '../../schema/schema.ts';
-import { type DescribedModel, descriptionOf } from '../descriptions.ts';
+import { type DescribedModel, descriptionField } from '../descriptions.ts';
 import { fieldExtensions, modelExtensions } from '../extensions.ts';
 import type { PublishedModel } from '../published-models.ts';
 import { isNamedScalar, namedScalars, plainScalars } from '../scalars.ts';
@@ -43,15 +43,15 @@ function untypedOf(schema: Schema): OpenApiV2Schema {
 
 function propertyOf(field: DescribedModel['fields'][string], { name }: PublishedModel['model']): OpenApiV2Schema {
   const schema = name.endsWith('.JSONSchemaProps') ? untypedOf(field.schema) : schemaOf(field.schema);
-  return { ...descriptionOf(field), ...schema, ...fieldExtensions(field.merging) };
+  return { ...descriptionField(field), ...schema, ...fieldExtensions(field.merging) };
 }
 
-export function definitionOf({ model, gvks, own }: PublishedModel): OpenApiV2Schema {
+export function toOpenApiV2Definition({ model, gvks, own }: PublishedModel): OpenApiV2Schema {
   if (own) return { ...own.v2(), ...modelExtensions(model, gvks) };
   const entries = Object.entries(model.fields);
   const required = entries.filter(([, field]) => field.required).map(([name]) => name);
   return {
-    ...descriptionOf(model),
+    ...descriptionField(model),
     type: 'object',
     ...(required.length > 0 && { required }),
     properties: Object.fromEntries(entries.map(([name, field]) => [name, propertyOf(field, model)])),

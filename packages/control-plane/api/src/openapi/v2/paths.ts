@@ -39,6 +39,6 @@ function answerOf({ answer }: Operation): Pick<OpenApiV2Response, 'schema'> {
 }
 
 /** All paths of a kind. */
-export function pathsOf(kind: Kind): Readonly<Record<string, OpenApiV2PathItem>> {
+export function buildOpenApiV2Paths(kind: Kind): Readonly<Record<string, OpenApiV2PathItem>> {
   return pathsIn({ parameter: parameterOf, request: requestOf, answer: answerOf }, kind);
 }

@@ -1,6 +1,6 @@
 /** The match conditions: expressions that decide whether a webhook or a policy is asked about a request. */
 import type { MatchCondition } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type Compiled, type Scope, compileExpression } from '@flotilla/cel';
 import type { Evaluation } from './expressions.ts';
 
@@ -30,7 +30,7 @@ export async function conditionsHold(
     try {
       if ((await evaluation.run(programOf(condition, scope), budget)) === false) return false;
     } catch (error) {
-      problems.push(messageOf(error));
+      problems.push(errorMessageOf(error));
     }
   }
   if (problems.length > 0) throw new Error(problems.length === 1 ? problems[0] : `[${problems.join(', ')}]`);

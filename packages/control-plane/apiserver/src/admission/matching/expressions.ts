@@ -7,7 +7,7 @@ import {
   authorizerValue,
   resourceCheckValue,
 } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type Compiled, type Program, type Value, isProgram, objectTouchesMax, readAny } from '@flotilla/cel';
 import { type User, accountUser } from '../../request/user.ts';
 import type { AdmissionAttributes, Allows } from '../plugin.ts';
@@ -48,7 +48,7 @@ async function decide(allows: Allows, user: User, question: Question): Promise<D
     const isAllowed = await allows(who, { verb, group, resource, subresource, namespace, name, ...path });
     return { isAllowed, reason: '', error: '' };
   } catch (error) {
-    return { isAllowed: false, reason: '', error: messageOf(error) };
+    return { isAllowed: false, reason: '', error: errorMessageOf(error) };
   }
 }
 
@@ -75,7 +75,7 @@ async function valuesOf(
   ] as const;
 }
 
-export async function evaluationOf(
+export async function prepareEvaluation(
   attributes: AdmissionAttributes,
   { kind, allows, values: own = new Map(), variables = new Map() }: EvaluationContext,
 ): Promise<Evaluation> {

@@ -5,7 +5,7 @@ import {
   type KubeObject,
   type LabelSelector,
   matchesLabels,
-  requirementsOf,
+  compileLabelSelector,
 } from '@flotilla/api';
 import { type AdmissionAttributes, type ClusterReader, existingNamespace } from '../plugin.ts';
 import { shownIn } from './shown.ts';
@@ -79,12 +79,12 @@ async function namespaceFits(
   // that selects the webhook.
   const own = operation === 'DELETE' || subresource !== '' ? (current ?? object) : object;
   const found = isNamespace ? own : await existingNamespace(cluster, namespace);
-  return matchesLabels(requirementsOf(selector), found.metadata.labels);
+  return matchesLabels(compileLabelSelector(selector), found.metadata.labels);
 }
 
 async function objectFits(selector: LabelSelector | undefined, attributes: AdmissionAttributes): Promise<boolean> {
   if (!selector || isEmpty(selector)) return true;
-  const requirements = requirementsOf(selector);
+  const requirements = compileLabelSelector(selector);
   const fits = (one: Partial<KubeObject> | null): boolean =>
     one?.metadata !== undefined && matchesLabels(requirements, one.metadata.labels);
   const { object, oldObject } = await shownIn(attributes.kind, attributes);

@@ -8,7 +8,7 @@ import {
   ingressClasses,
   ingressControllerName,
   localProvisioner,
-  storageClassOf,
+  storageClassNameOf,
   storageClasses,
 } from '@flotilla/api';
 import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, isCreation } from '../plugin.ts';
@@ -32,7 +32,7 @@ export const disabledAddons: AdmissionPlugin = {
 async function neededAddon({ resource, object }: AdmissionAttributes, cluster: ClusterReader) {
   if (resource.resource === 'persistentvolumeclaims') {
     const claim = object as PersistentVolumeClaim;
-    const name = storageClassOf(claim);
+    const name = storageClassNameOf(claim);
     if (name === '' || claim.spec.volumeName) return undefined;
     return (await cluster.get(storageClasses, name))?.provisioner === localProvisioner ? 'storage' : undefined;
   }

@@ -20,7 +20,7 @@ import {
 import { isNamelessNode, nodeNameOf } from '../../request/user.ts';
 import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from '../plugin.ts';
 import { tokenRejection } from './node-tokens.ts';
-import { apiReferenceOf } from './pod-references.ts';
+import { findApiReference } from './pod-references.ts';
 
 /** @returns why the request is rejected; undefined when it is allowed. */
 type Rule = (node: string, attributes: AdmissionAttributes) => string | undefined;
@@ -123,7 +123,7 @@ function createsMirrorPod(node: string, { object }: AdmissionAttributes): string
   if (owner.blockOwnerDeletion === true) {
     return `node ${quoted(node)} must not set blockOwnerDeletion on an owner reference`;
   }
-  const reference = apiReferenceOf(spec);
+  const reference = findApiReference(spec);
   return reference && `node ${quoted(node)} can not create pods that reference ${reference}`;
 }
 

@@ -24,7 +24,7 @@ const referencingProjections: Readonly<Partial<Record<keyof Projection, string>>
 };
 
 /** Returns the resource that the pod refers to, in Kubernetes' words; undefined if it refers to none. */
-export function apiReferenceOf(spec: PodSpec): string | undefined {
+export function findApiReference(spec: PodSpec): string | undefined {
   const { serviceAccountName = '', imagePullSecrets = [], resourceClaims = [], volumes = [] } = spec;
   if (serviceAccountName !== '') return 'serviceaccounts';
   if (imagePullSecrets.length > 0) return 'secrets';

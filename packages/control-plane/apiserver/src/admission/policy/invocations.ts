@@ -5,9 +5,9 @@ import {
   type KindRegistry,
   type KubeObject,
   matchesLabels,
-  requirementsOf,
+  compileLabelSelector,
 } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { matchedVersion } from '../matching/rules.ts';
 import { inVersion } from '../matching/shown.ts';
 import type { AdmissionAttributes, ClusterReader } from '../plugin.ts';
@@ -71,7 +71,7 @@ async function paramsOf(
   }
   const named = name === '' ? undefined : await cluster.get(kind, name, from);
   const all = name === '' && selector ? await cluster.list(kind, from) : [];
-  const requirements = requirementsOf(selector ?? {});
+  const requirements = compileLabelSelector(selector ?? {});
   const found = named ? [named] : all.filter(({ metadata }) => matchesLabels(requirements, metadata.labels));
   if (found.length === 0 && parameterNotFoundAction === 'Deny') {
     throw new Error('no params found for policy binding with `Deny` parameterNotFoundAction');
@@ -89,14 +89,14 @@ async function invoked<P extends Policy, B extends Binding>(
   try {
     return { policy, binding, kind, params: await paramsOf(paramKind, paramRef, where) };
   } catch (error) {
-    return { policy, binding, kind, params: [], problem: `failed to configure binding: ${messageOf(error)}` };
+    return { policy, binding, kind, params: [], problem: `failed to configure binding: ${errorMessageOf(error)}` };
   }
 }
 
 const byName = (a: KubeObject, b: KubeObject): number => (a.metadata.name < b.metadata.name ? -1 : 1);
 
 /** The invocations for a request, in the order of the names of policies, then of bindings. */
-export async function invocationsOf<P extends Policy, B extends Binding>(
+export async function findPolicyInvocations<P extends Policy, B extends Binding>(
   { policies, bindings }: PolicyKinds<P, B>,
   attributes: AdmissionAttributes,
   { cluster, kinds }: { readonly cluster: ClusterReader; readonly kinds: KindRegistry },

@@ -3,7 +3,7 @@ import {
   ApiError,
   applyJsonPatch,
   FailedTest,
-  jsonOf,
+  celValueToJson,
   type KindRegistry,
   type KubeObject,
   type MutatingAdmissionPolicy,
@@ -13,7 +13,7 @@ import {
   type Mutation,
   withFields,
 } from '@flotilla/api';
-import { assert, messageOf } from '@flotilla/base';
+import { assert, errorMessageOf } from '@flotilla/base';
 import type { Evaluation } from '../matching/expressions.ts';
 import { shownIn, withChange } from '../matching/shown.ts';
 import {
@@ -24,8 +24,8 @@ import {
   isDue,
   rejection,
 } from '../plugin.ts';
-import { type Invocation, invocationsOf } from './invocations.ts';
-import { evaluationOfPolicy, isWanted, policyBudget, programsOf } from './programs.ts';
+import { type Invocation, findPolicyInvocations } from './invocations.ts';
+import { evaluationOfPolicy, isWanted, policyBudget, compilePolicyPrograms } from './programs.ts';
 
 type Changing = Invocation<MutatingAdmissionPolicy, MutatingAdmissionPolicyBinding>;
 
@@ -53,9 +53,9 @@ async function changedBy(
   { policy, kind }: Changing,
   { evaluation, attributes }: { readonly evaluation: Evaluation; readonly attributes: AdmissionAttributes },
 ): Promise<KubeObject> {
-  const programs = programsOf(policy);
+  const programs = compilePolicyPrograms(policy);
   const { expression = '' } = (patchType === 'JSONPatch' ? jsonPatch : applyConfiguration) ?? {};
-  const change = jsonOf(await evaluation.run(programs.of(expression, programs.scope), { left: policyBudget }));
+  const change = celValueToJson(await evaluation.run(programs.of(expression, programs.scope), { left: policyBudget }));
   const { type, object } = await shownIn(kind, attributes);
   assert(object !== null, 'a policy is asked to change an object that is being deleted');
   const changed = patchType === 'JSONPatch' ? patched(object, change) : withFields(type, object, change as object);
@@ -82,7 +82,7 @@ async function changedByPolicy(invocation: Changing, param: KubeObject | undefin
       object = await changedBy(mutation, invocation, { evaluation: await evaluationNow(), attributes });
     }
   } catch (error) {
-    if (failurePolicy !== 'Ignore') throw policyRejection(invocation, messageOf(error), where.attributes);
+    if (failurePolicy !== 'Ignore') throw policyRejection(invocation, errorMessageOf(error), where.attributes);
   }
   return object;
 }
@@ -96,7 +96,7 @@ export function mutatingPolicies(allows: Allows, registry: () => KindRegistry): 
     async mutate(attributes, cluster) {
       let { object } = attributes;
       if (attributes.operation === 'DELETE') return object;
-      for (const invocation of await invocationsOf(policyKinds, attributes, { cluster, kinds: registry() })) {
+      for (const invocation of await findPolicyInvocations(policyKinds, attributes, { cluster, kinds: registry() })) {
         const { policy, binding, params, problem } = invocation;
         const { failurePolicy, reinvocationPolicy } = policy.spec;
         if (problem !== undefined && failurePolicy !== 'Ignore') throw policyRejection(invocation, problem, attributes);

@@ -10,7 +10,7 @@ import {
 } from '@flotilla/api';
 import { type Compiled, type Scope, type Value, compileExpression, readAny } from '@flotilla/cel';
 import { conditionsHold } from '../matching/conditions.ts';
-import { type Evaluation, evaluationOf } from '../matching/expressions.ts';
+import { type Evaluation, prepareEvaluation } from '../matching/expressions.ts';
 import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';
 import type { Binding, Invocation, Policy } from './invocations.ts';
 
@@ -24,7 +24,7 @@ interface Programs extends PolicyScope {
 
 const known = new WeakMap<Policy, Programs>();
 
-export function programsOf(policy: Policy): Programs {
+export function compilePolicyPrograms(policy: Policy): Programs {
   const before = known.get(policy);
   if (before) return before;
   const scope = policyScope(policy.spec);
@@ -68,7 +68,7 @@ export async function evaluationOfPolicy(
     ['namespaceObject', await namespaceValue(attributes, cluster)],
     ['params', readAny(param)],
   ]);
-  return evaluationOf(attributes, { kind, allows, values, variables: programsOf(policy).variables });
+  return prepareEvaluation(attributes, { kind, allows, values, variables: compilePolicyPrograms(policy).variables });
 }
 
 /** @throws Error with the text of a condition that fails. */

@@ -13,7 +13,7 @@ import {
   validatingAdmissionPolicies,
   validatingAdmissionPolicyBindings,
 } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { type Budget, type Evaluation, OutOfBudget } from '../matching/expressions.ts';
 import {
   type AdmissionAttributes,
@@ -22,8 +22,8 @@ import {
   type ClusterReader,
   rejection,
 } from '../plugin.ts';
-import { type Invocation, invocationsOf } from './invocations.ts';
-import { evaluationOfPolicy, isWanted, policyBudget, programsOf } from './programs.ts';
+import { type Invocation, findPolicyInvocations } from './invocations.ts';
+import { evaluationOfPolicy, isWanted, policyBudget, compilePolicyPrograms } from './programs.ts';
 
 type Judged = Invocation<ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding>;
 
@@ -44,7 +44,7 @@ async function messageFor(
   policy: ValidatingAdmissionPolicy,
   { evaluation, budget }: { readonly evaluation: Evaluation; readonly budget: Budget },
 ): Promise<string> {
-  const programs = programsOf(policy);
+  const programs = compilePolicyPrograms(policy);
   const written = message.trim() || `failed expression: ${expression.trim()}`;
   if (messageExpression.trim() === '') return written;
   try {
@@ -61,7 +61,7 @@ async function objectionsOf(policy: ValidatingAdmissionPolicy, evaluation: Evalu
   const { validations = [], failurePolicy } = policy.spec;
   const isStrict = failurePolicy !== 'Ignore';
   const budget = { left: policyBudget };
-  const programs = programsOf(policy);
+  const programs = compilePolicyPrograms(policy);
   const objections: Objection[] = [];
   for (const [index, validation] of validations.entries()) {
     try {
@@ -69,7 +69,7 @@ async function objectionsOf(policy: ValidatingAdmissionPolicy, evaluation: Evalu
       const message = await messageFor(validation, policy, { evaluation, budget });
       objections.push({ message, reason: validation.reason ?? 'Invalid', index });
     } catch (error) {
-      const failed = { message: messageOf(error), reason: 'Invalid', index };
+      const failed = { message: errorMessageOf(error), reason: 'Invalid', index };
       if (error instanceof OutOfBudget) return isStrict ? [failed] : [];
       if (isStrict) objections.push(failed);
     }
@@ -124,7 +124,9 @@ export function validatingPolicies(allows: Allows, registry: () => KindRegistry)
       await publishAnnotations(policy, evaluation, where.attributes);
       return objections;
     } catch (error) {
-      return policy.spec.failurePolicy === 'Ignore' ? [] : [{ message: messageOf(error), reason: 'Invalid', index: 0 }];
+      return policy.spec.failurePolicy === 'Ignore'
+        ? []
+        : [{ message: errorMessageOf(error), reason: 'Invalid', index: 0 }];
     }
   };
 
@@ -134,7 +136,7 @@ export function validatingPolicies(allows: Allows, registry: () => KindRegistry)
     seesOrders: true,
     async validate(attributes, cluster) {
       const denials: ApiError[] = [];
-      for (const invocation of await invocationsOf(kinds, attributes, { cluster, kinds: registry() })) {
+      for (const invocation of await findPolicyInvocations(kinds, attributes, { cluster, kinds: registry() })) {
         const { policy, params, problem } = invocation;
         if (problem !== undefined && policy.spec.failurePolicy !== 'Ignore') {
           denials.push(denialOf(invocation, { message: problem, reason: 'Invalid', index: 0 }, attributes));
@@ -162,7 +164,7 @@ async function publishAnnotations(
   { annotate }: AdmissionAttributes,
 ): Promise<void> {
   const { auditAnnotations = [], failurePolicy } = policy.spec;
-  const programs = programsOf(policy);
+  const programs = compilePolicyPrograms(policy);
   const budget = { left: policyBudget };
   for (const { key, valueExpression } of auditAnnotations) {
     try {

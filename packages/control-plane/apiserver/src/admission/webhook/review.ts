@@ -8,7 +8,7 @@ import {
   internalError,
   statusCodes,
 } from '@flotilla/api';
-import { isRecord, messageOf } from '@flotilla/base';
+import { isRecord, errorMessageOf } from '@flotilla/base';
 import type { ClusterDial } from '../../egress/dial.ts';
 import { postJson, type WebhookNetwork } from '../../egress/post-json.ts';
 import { admissionRequest } from '../matching/request.ts';
@@ -87,7 +87,7 @@ async function askWebhook(webhook: Webhook, { attributes, kind }: Question, netw
   const body = { kind: 'AdmissionReview', apiVersion, request };
   const { clientConfig: client, timeoutSeconds = 10 } = webhook;
   const review = await postJson({ client, body, timeoutSeconds }, network).catch((error: unknown) => {
-    throw new Error(`failed to call webhook: ${messageOf(error)}`, { cause: error });
+    throw new Error(`failed to call webhook: ${errorMessageOf(error)}`, { cause: error });
   });
   return readAnswer(review, { version, uid: request.uid });
 }
@@ -110,5 +110,5 @@ export function denial(name: string, { status }: Answer): ApiError {
 
 /** The error that the caller gets when a required webhook does not answer. */
 export function unanswered(name: string, error: unknown): ApiError {
-  return internalError(`failed calling webhook ${JSON.stringify(name)}: ${messageOf(error)}`);
+  return internalError(`failed calling webhook ${JSON.stringify(name)}: ${errorMessageOf(error)}`);
 }

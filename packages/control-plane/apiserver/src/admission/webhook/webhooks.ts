@@ -8,9 +8,9 @@ import {
   type MutatingWebhook,
   type ValidatingWebhook,
 } from '@flotilla/api';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import { conditionsHold } from '../matching/conditions.ts';
-import { evaluationOf } from '../matching/expressions.ts';
+import { prepareEvaluation } from '../matching/expressions.ts';
 import { matchedVersion } from '../matching/rules.ts';
 import { shownIn } from '../matching/shown.ts';
 import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';
@@ -62,11 +62,15 @@ export async function wantedBy(
     });
   if (!matchConditions || matchConditions.length === 0) return kind;
   try {
-    return (await conditionsHold(matchConditions, conditionScope, await evaluationOf(attributes, { kind, allows })))
+    return (await conditionsHold(
+      matchConditions,
+      conditionScope,
+      await prepareEvaluation(attributes, { kind, allows }),
+    ))
       ? kind
       : undefined;
   } catch (error) {
     if (failurePolicy === 'Ignore') return undefined;
-    throw forbidden(attributes.resource, attributes.name, messageOf(error));
+    throw forbidden(attributes.resource, attributes.name, errorMessageOf(error));
   }
 }

@@ -6,7 +6,7 @@ import type { PlainClaims } from './settings.ts';
 /** @throws Error that says which claim is missing or wrong. */
 export function claimedUser(claims: JWTPayload, settings: PlainClaims): User {
   const name = userName(claims, settings);
-  const groups = groupsOf(claims, settings);
+  const groups = readGroupsClaim(claims, settings);
   checkClaims(claims, settings.requiredClaims);
   return authenticated(name, groups);
 }
@@ -38,7 +38,7 @@ export function userName(
 }
 
 /** A single group may be a string instead of a list. */
-export function groupsOf(
+export function readGroupsClaim(
   claims: JWTPayload,
   { groupsClaim, groupsPrefix }: Pick<PlainClaims, 'groupsClaim' | 'groupsPrefix'>,
 ): readonly string[] {
@@ -50,7 +50,9 @@ export function groupsOf(
   }
   const value = claims[groupsClaim];
   const problem = `oidc: parse groups claim ${JSON.stringify(groupsClaim)}`;
-  const groups = Array.isArray(value) ? value.map((one) => requireString(one, problem)) : [requireString(value, problem)];
+  const groups = Array.isArray(value)
+    ? value.map((one) => requireString(one, problem))
+    : [requireString(value, problem)];
   return groups.map((group) => groupsPrefix + group);
 }
 

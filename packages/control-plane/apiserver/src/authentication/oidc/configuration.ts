@@ -6,7 +6,7 @@ import type { JWTPayload } from 'jose';
 import { invalidConfiguration, readConfiguration } from '../../config/files.ts';
 import { evaluated, expression } from '../../config/expressions.ts';
 import { type User, authenticated } from '../../request/user.ts';
-import { checkClaims, groupsOf, userName } from './claimed-user.ts';
+import { checkClaims, readGroupsClaim, userName } from './claimed-user.ts';
 import { type OidcSettings, issuerProblem, signingAlgorithms } from './settings.ts';
 
 export interface AuthenticationFile {
@@ -160,7 +160,7 @@ function userOf(payload: JWTPayload, config: ProviderConfig): User {
   if (name === '') throw new Error('oidc: the username is empty');
   const own = groups?.expression
     ? textsOf(ask(groups.expression), 'groups')
-    : groupsOf(payload, { groupsClaim: groups?.claim ?? '', groupsPrefix: groups?.prefix ?? '' });
+    : readGroupsClaim(payload, { groupsClaim: groups?.claim ?? '', groupsPrefix: groups?.prefix ?? '' });
   const uidText = uid && requireString(uid.expression ? ask(uid.expression) : readAny(payload[uid.claim]), 'uid');
   const facts = extra
     .map(({ key, valueExpression }) => [key, textsOf(ask(valueExpression), `extra ${key}`)] as const)

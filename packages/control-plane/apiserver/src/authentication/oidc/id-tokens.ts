@@ -1,5 +1,5 @@
 /** Authenticates OIDC ID tokens. */
-import { type Clock, messageOf } from '@flotilla/base';
+import { type Clock, errorMessageOf } from '@flotilla/base';
 import { type JWTPayload, type JWTVerifyOptions, decodeProtectedHeader, errors, jwtVerify } from 'jose';
 import { quotedList } from '../../authorization/rules.ts';
 import { type TokenAuthenticator, claimedIssuer } from '../authenticator.ts';
@@ -39,7 +39,7 @@ async function firstKeys(provider: Provider): Promise<void> {
   try {
     await provider.readKeys();
   } catch (error) {
-    throw new Error(`oidc: authenticator not initialized: ${messageOf(error)}`, { cause: error });
+    throw new Error(`oidc: authenticator not initialized: ${errorMessageOf(error)}`, { cause: error });
   }
 }
 
@@ -88,7 +88,7 @@ function problemOf(error: unknown, token: string, { algorithms, audiences }: Oid
     return `${problem}: oidc: id token signed with unsupported algorithm, ${names}`;
   }
   if (isUnknownKey(error)) return `${problem}: failed to verify signature: failed to verify id token signature`;
-  const text = messageOf(error);
+  const text = errorMessageOf(error);
   return text.startsWith('oidc: ') ? text : `${problem}: ${text}`;
 }
 

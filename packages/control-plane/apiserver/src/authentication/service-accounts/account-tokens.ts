@@ -1,5 +1,5 @@
 /** Authenticates ServiceAccount tokens: bound tokens from a TokenRequest, and legacy tokens in Secrets. */
-import { type Clock, messageOf } from '@flotilla/base';
+import { type Clock, errorMessageOf } from '@flotilla/base';
 import type { VerifyingKey } from '@flotilla/base/token-signing';
 import { type Kind, type Secret, secrets, serviceAccounts } from '@flotilla/api';
 import type { JWTPayload } from 'jose';
@@ -63,7 +63,7 @@ export function accountTokens(options: AccountTokensOptions): TokenAuthenticator
     if (issuer === undefined || !(issuer === legacyIssuer || issuers.includes(issuer))) return undefined;
     return payloads.verify(token).then(
       (verified) => judge(understand(verified, token), question),
-      (error: unknown): TokenVerdict => ({ type: 'rejected', why: messageOf(error) }),
+      (error: unknown): TokenVerdict => ({ type: 'rejected', why: errorMessageOf(error) }),
     );
   };
 }

@@ -56,6 +56,6 @@ export function readLegacyClaims(payload: Readonly<Record<string, unknown>>): Le
   return claims;
 }
 
-export function claimOf({ metadata }: KubeObject): ObjectClaim {
+export function toObjectClaim({ metadata }: KubeObject): ObjectClaim {
   return { name: metadata.name, uid: metadata.uid ?? '' };
 }

@@ -2,7 +2,7 @@
 import type { KubeObject } from '@flotilla/api';
 import type { SigningKey } from '@flotilla/base/token-signing';
 import { accountUserName } from '../../request/user.ts';
-import { type AccountClaims, type TokenClaims, claimOf } from './claims.ts';
+import { type AccountClaims, type TokenClaims, toObjectClaim } from './claims.ts';
 
 /** One year: the extended lifetime of projected tokens, whatever the kubelet requested. */
 const extendedSeconds = 365 * 24 * 60 * 60;
@@ -33,7 +33,7 @@ export function issueToken(key: SigningKey, issuer: string, order: TokenOrder): 
     jti: id,
     'kubernetes.io': {
       namespace,
-      serviceaccount: claimOf(account),
+      serviceaccount: toObjectClaim(account),
       ...bound,
       ...(isExtended && { warnafter: nowSeconds + lifeSeconds }),
     },

@@ -2,9 +2,9 @@
  * Tracks the last-used date of legacy tokens in a label on their Secrets, so that a controller can clean up unused
  * ones. A request only records the use in memory: it never waits for the write, and never fails with it.
  */
-import { type Kind, type Secret, dayOf, legacyTokenLabels, legacyTokenTracking, secrets } from '@flotilla/api';
-import { type Clock, createBoundedMap, messageOf, sleep } from '@flotilla/base';
-import { patchOf } from '../../registry/own-writes.ts';
+import { type Kind, type Secret, formatDate, legacyTokenLabels, legacyTokenTracking, secrets } from '@flotilla/api';
+import { type Clock, createBoundedMap, errorMessageOf, sleep } from '@flotilla/base';
+import { buildMergePatchWrite } from '../../registry/own-writes.ts';
 import { type Data, type Keeping, keepSystemConfigMap } from '../../registry/system-config-map.ts';
 
 const dayMs = 86_400_000;
@@ -40,15 +40,15 @@ export function legacyUses(clock: Clock): LegacyUses {
     }
   };
   const withSince = (present: Data): Data =>
-    isDay(present['since'] ?? '') ? present : { ...present, since: dayOf(clock.wallMs()) };
+    isDay(present['since'] ?? '') ? present : { ...present, since: formatDate(clock.wallMs()) };
 
   return {
     note(secret) {
       const { uid = '', labels } = secret.metadata;
       const [nowMs, lastUsed] = [clock.wallMs(), labels?.[legacyTokenLabels.lastUsed]];
-      const day = dayOf(nowMs);
+      const day = formatDate(nowMs);
       // Another server's clock may be past midnight already. The two servers must not undo each other's label.
-      if (lastUsed === day || lastUsed === dayOf(nowMs + dayMs)) return;
+      if (lastUsed === day || lastUsed === formatDate(nowMs + dayMs)) return;
       if (clock.monotonicMs() < (notedAtMs.get(uid) ?? -Infinity) + retryMs || waiting.size >= waitingMax) return;
       notedAtMs.set(uid, clock.monotonicMs());
       waiting.set(uid, { secret, day });
@@ -67,7 +67,7 @@ interface Use {
 
 function isDay(text: string): boolean {
   const ms = Date.parse(text);
-  return !Number.isNaN(ms) && dayOf(ms) === text;
+  return !Number.isNaN(ms) && formatDate(ms) === text;
 }
 
 async function writeLabel({ secret, day }: Use, { registry, context, logger }: Keeping): Promise<void> {
@@ -75,9 +75,9 @@ async function writeLabel({ secret, day }: Use, { registry, context, logger }: K
   // The uid makes the patch fail on another Secret of the same name.
   const patch = { metadata: { uid, labels: { [legacyTokenLabels.lastUsed]: day } } };
   try {
-    await registry.write(patchOf({ kind: secrets as unknown as Kind, namespace, name }, patch), context);
+    await registry.write(buildMergePatchWrite({ kind: secrets as unknown as Kind, namespace, name }, patch), context);
   } catch (error) {
     if (context.signal.aborted) return;
-    logger.warn('failed to record the last use of a legacy token', { namespace, name, error: messageOf(error) });
+    logger.warn('failed to record the last use of a legacy token', { namespace, name, error: errorMessageOf(error) });
   }
 }

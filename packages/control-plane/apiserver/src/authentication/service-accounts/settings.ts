@@ -1,5 +1,5 @@
 /** Settings for ServiceAccount tokens. */
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type SigningKey, type VerifyingKey, readSigningKey, readVerifyingKeys } from '@flotilla/base/token-signing';
 
 export interface ServiceAccountSettings {
@@ -30,7 +30,7 @@ export function readAccountKeys({ keys, signingKey }: ServiceAccountSettings): A
     try {
       return use();
     } catch (error) {
-      throw new OperatingError('INVALID_OPTIONS', `--${flag}: ${messageOf(error)}`, { cause: error });
+      throw new OperatingError('INVALID_OPTIONS', `--${flag}: ${errorMessageOf(error)}`, { cause: error });
     }
   };
   const signing = read('service-account-signing-key-file', () => readSigningKey(signingKey));

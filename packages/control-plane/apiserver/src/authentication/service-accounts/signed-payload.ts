@@ -1,6 +1,6 @@
 /** Verifies a token's signature. The claims are cached, so that a client's next request skips the verification. */
 import { createHash } from 'node:crypto';
-import { type Clock, createBoundedMap, messageOf } from '@flotilla/base';
+import { type Clock, createBoundedMap, errorMessageOf } from '@flotilla/base';
 import type { VerifyingKey } from '@flotilla/base/token-signing';
 import { type JWTPayload, decodeProtectedHeader, errors, jwtVerify } from 'jose';
 
@@ -55,7 +55,7 @@ function problemOf(error: unknown): string {
   if (error instanceof errors.JWSSignatureVerificationFailed) {
     return 'go-jose/go-jose: error in cryptographic primitive';
   }
-  return messageOf(error);
+  return errorMessageOf(error);
 }
 
 function digest(token: string): string {

@@ -46,7 +46,7 @@ export function serviceAddresses({ client, ownRanges, prepared, clock, randomnes
 
   return {
     async allocate(asked, old, signal) {
-      const had = old ? addressesOf(old) : [];
+      const had = old ? clusterIpsOf(old) : [];
       if (asked.spec.type === 'ExternalName') return planOf(withAddresses(asked, undefined), had, []);
       const ranges = ownRanges.length > 0 ? ownRanges : await readRanges(signal);
       const configured = [...new Set(ranges.map(({ family }) => family))];
@@ -60,7 +60,7 @@ export function serviceAddresses({ client, ownRanges, prepared, clock, randomnes
       }
       return planOf(service, had, parts);
     },
-    release: (service) => addressesOf(service).map((address) => addresses.release(address)),
+    release: (service) => clusterIpsOf(service).map((address) => addresses.release(address)),
   };
 
   /** The plan that gives the service these addresses, and gives back those that it had and loses. */
@@ -92,7 +92,7 @@ export function serviceAddresses({ client, ownRanges, prepared, clock, randomnes
     if (usable.length === 0) throw internalError('failed to allocate IP: there is no ServiceCIDR');
     const chosen = wanted === '' ? await drawFrom(usable, signal) : choose(service, wanted, usable);
     const { guard, operation } = addresses.take(chosen.address, {
-      value: encodeStored(ipAddressOf(service, { address: chosen.address, nowMs: clock.wallMs(), randomness })),
+      value: encodeStored(buildIpAddress(service, { address: chosen.address, nowMs: clock.wallMs(), randomness })),
       taken: () =>
         wanted === ''
           ? 'retry'
@@ -145,7 +145,7 @@ function choose(service: Service, address: string, ranges: readonly ServiceRange
 }
 
 /** The addresses that a service has for itself, one of each of its families. */
-export function addressesOf({ spec: { clusterIP = '', clusterIPs = [clusterIP] } }: Service): readonly string[] {
+export function clusterIpsOf({ spec: { clusterIP = '', clusterIPs = [clusterIP] } }: Service): readonly string[] {
   return clusterIPs.filter((address) => address !== '' && address !== headless);
 }
 
@@ -159,7 +159,7 @@ interface IpAddressInput {
   readonly randomness: Randomness;
 }
 
-export function ipAddressOf({ metadata }: Service, { address, nowMs, randomness }: IpAddressInput): IPAddress {
+export function buildIpAddress({ metadata }: Service, { address, nowMs, randomness }: IpAddressInput): IPAddress {
   const { namespace, name } = metadata;
   return {
     apiVersion: ipAddresses.apiVersion,

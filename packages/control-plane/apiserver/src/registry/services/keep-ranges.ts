@@ -3,11 +3,11 @@
  * finalizer keeps a deleted one until no service has an address that only this range covers.
  */
 import { type ServiceCIDR, deepEqual, ipAddresses, isReady, isReason, serviceCidrs, timestamp } from '@flotilla/api';
-import { type Clock, type Logger, messageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import { prefixRange } from '@flotilla/etcd-client';
 import { decodableObjects } from '../../cache/version.ts';
 import type { StoreWatch } from '../../cache/store-watch.ts';
-import { creationOf, patchOf } from '../own-writes.ts';
+import { buildCreateWrite, buildMergePatchWrite } from '../own-writes.ts';
 import type { AddressRange } from './address-range.ts';
 import { isServed } from './addresses.ts';
 import { usableRanges } from './ranges.ts';
@@ -38,12 +38,12 @@ export async function ensureOwnRange(
   if (present && deepEqual(present.spec.cidrs, cidrs) && present.metadata.deletionTimestamp === undefined) return;
   try {
     if (present) {
-      await registry.write(patchOf(target, { metadata: { finalizers: null } }), context);
+      await registry.write(buildMergePatchWrite(target, { metadata: { finalizers: null } }), context);
       await registry.delete(target, {}, context).catch(unlessGone);
     }
     const { apiVersion, kind } = serviceCidrs;
     const metadata = { name: ownName, finalizers: [finalizer] };
-    await registry.write(creationOf(target, { apiVersion, kind, metadata, spec: { cidrs } }), context);
+    await registry.write(buildCreateWrite(target, { apiVersion, kind, metadata, spec: { cidrs } }), context);
     await registry.write(readyPatch(target.name, clock), context);
   } catch (error) {
     // Another server that starts at the same time was faster.
@@ -77,7 +77,7 @@ export async function keepRanges(options: KeepRangesOptions): Promise<void> {
         await repairAllocations(options);
       }
     } catch (error) {
-      if (!signal.aborted) logger.warn('failed to repair Service IP allocations', { error: messageOf(error) });
+      if (!signal.aborted) logger.warn('failed to repair Service IP allocations', { error: errorMessageOf(error) });
       pauseMs = retryMs;
     }
     await sleep(clock, pauseMs, AbortSignal.any([signal, changed.signal]));
@@ -99,13 +99,16 @@ async function settleRanges(options: KeepRangesOptions): Promise<boolean> {
     if (living.includes(one)) {
       if (others.length === finalizers.length) {
         await registry
-          .write(patchOf(target, { metadata: { finalizers: [...finalizers, finalizer] } }), context)
+          .write(buildMergePatchWrite(target, { metadata: { finalizers: [...finalizers, finalizer] } }), context)
           .catch(unlessGone);
       }
       if (!isReady(one)) await registry.write(readyPatch(name, clock), context).catch(unlessGone);
     } else if (others.length < finalizers.length) {
       if (await isUsed(options, one, living)) isWaiting = true;
-      else await registry.write(patchOf(target, { metadata: { finalizers: others } }), context).catch(unlessGone);
+      else
+        await registry
+          .write(buildMergePatchWrite(target, { metadata: { finalizers: others } }), context)
+          .catch(unlessGone);
     }
   }
   return isWaiting;
@@ -125,11 +128,11 @@ async function isUsed(
     .some((address) => isServed(address, ending) && !isServed(address, staying));
 }
 
-function readyPatch(name: string, clock: Clock): ReturnType<typeof patchOf> {
+function readyPatch(name: string, clock: Clock): ReturnType<typeof buildMergePatchWrite> {
   const lastTransitionTime = timestamp(clock.wallMs());
   const ready = { type: 'Ready', status: 'True', reason: '', message: 'Kubernetes Service CIDR is ready' };
   const conditions = [{ ...ready, lastTransitionTime }];
-  return patchOf({ kind: serviceCidrs, namespace: '', name }, { status: { conditions } }, 'status');
+  return buildMergePatchWrite({ kind: serviceCidrs, namespace: '', name }, { status: { conditions } }, 'status');
 }
 
 function unlessGone(error: unknown): void {

@@ -44,7 +44,7 @@ type Reject = (port: number, problem: string) => Error;
 export function serviceNodePorts(range: PortRange, reserved: Reservations): Allocator {
   return {
     async allocate(service, old, signal) {
-      const had = new Set(old ? portsOf(old) : []);
+      const had = new Set(old ? nodePortsOf(old) : []);
       /** New port number → the function for its error; undefined for a number that this server has drawn. */
       const taken = new Map<number, Reject | undefined>();
       const except = new Set([...had].map(String));
@@ -66,7 +66,7 @@ export function serviceNodePorts(range: PortRange, reserved: Reservations): Allo
       };
       const spec = await completed(service, { draw, request });
       const object = { ...service, spec };
-      const wanted = new Set(portsOf(object));
+      const wanted = new Set(nodePortsOf(object));
       const { namespace = '', name, uid = '' } = service.metadata;
       const claims = [...taken].map(([port, reject]) =>
         reserved.take(String(port), {
@@ -83,12 +83,12 @@ export function serviceNodePorts(range: PortRange, reserved: Reservations): Allo
         ],
       };
     },
-    release: (service) => portsOf(service).map((port) => reserved.release(String(port))),
+    release: (service) => nodePortsOf(service).map((port) => reserved.release(String(port))),
   };
 }
 
 /** All port numbers that a service owns, each once. An ExternalName may name any number as its node port, and owns none. */
-export function portsOf({ spec }: Service): readonly number[] {
+export function nodePortsOf({ spec }: Service): readonly number[] {
   if (!hasNodePorts(spec)) return [];
   const { ports = [], healthCheckNodePort = 0 } = spec;
   const all = [...ports.map(({ nodePort = 0 }) => nodePort), healthCheckNodePort];

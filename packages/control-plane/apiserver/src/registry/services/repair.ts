@@ -6,11 +6,11 @@ import { type KubeObject, type Service, ipAddresses, services } from '@flotilla/
 import { type Clock, type Randomness, ipFamilyOf } from '@flotilla/base';
 import { type Compare, type EtcdClient, type KeyValue, type Operation, prefixRange } from '@flotilla/etcd-client';
 import { decodableObjects, decodeStored, encodeStored, ifDecodable } from '../../cache/version.ts';
-import { patchOf } from '../own-writes.ts';
+import { buildMergePatchWrite } from '../own-writes.ts';
 import type { Registry } from '../registry.ts';
 import type { WriteContext } from '../request.ts';
-import { addressesOf, ipAddressOf, isServed, managedByLabel, managedByServer } from './addresses.ts';
-import { portsOf } from './node-ports.ts';
+import { clusterIpsOf, buildIpAddress, isServed, managedByLabel, managedByServer } from './addresses.ts';
+import { nodePortsOf } from './node-ports.ts';
 import { serviceRanges } from './ranges.ts';
 
 export const nodePortsPrefix = '/flotilla/node-ports/';
@@ -36,10 +36,10 @@ export async function moveServicesIntoRanges({ registry, client, context }: Repa
   for (const { service } of (await storedServices(client, context.signal)).decoded) {
     const isMisplaced = (address: string): boolean =>
       ranges.some(({ family }) => family === ipFamilyOf(address)) && !isServed(address, ranges);
-    if (!addressesOf(service).some(isMisplaced)) continue;
+    if (!clusterIpsOf(service).some(isMisplaced)) continue;
     const { namespace = '', name } = service.metadata;
     // Any write does it: see `addresses.ts`.
-    await registry.write(patchOf({ kind: services, namespace, name }, {}), context);
+    await registry.write(buildMergePatchWrite({ kind: services, namespace, name }, {}), context);
   }
 }
 
@@ -76,14 +76,14 @@ function allocationsOf(
 ): readonly (readonly [key: string, value: () => string | Uint8Array])[] {
   const { namespace = '', name, uid = '' } = service.metadata;
   return [
-    ...addressesOf(service).map(
+    ...clusterIpsOf(service).map(
       (address) =>
         [
           addressPrefix + address,
-          () => encodeStored(ipAddressOf(service, { address, nowMs: clock.wallMs(), randomness })),
+          () => encodeStored(buildIpAddress(service, { address, nowMs: clock.wallMs(), randomness })),
         ] as const,
     ),
-    ...portsOf(service).map((port) => [nodePortsPrefix + port, () => `${namespace}/${name}/${uid}`] as const),
+    ...nodePortsOf(service).map((port) => [nodePortsPrefix + port, () => `${namespace}/${name}/${uid}`] as const),
   ];
 }
 

@@ -1,6 +1,14 @@
 /** The invariants of attachments. Two of them hold at every moment, so each write of an attachment is checked as it comes. */
 import { nodes, volumeAttachments } from '@flotilla/api';
-import { createUser, createVolume, placesOf, removeUser, reportNode, runAttacher, volume } from '../attachments.ts';
+import {
+  createUser,
+  createVolume,
+  readAttachmentNodes,
+  removeUser,
+  reportNode,
+  runAttacher,
+  volume,
+} from '../attachments.ts';
 import { all, differences, ignoringGone, livingPods } from './edits.ts';
 import type { Subject } from './history.ts';
 import type { Environment } from './environment.ts';
@@ -12,7 +20,7 @@ function checkWrites(environment: Environment): void {
   violations.set(environment, found);
   environment.server.interceptAnswer = async ({ ref }) => {
     if (ref.resource !== 'volumeattachments') return;
-    const { attachments } = await placesOf(environment.client);
+    const { attachments } = await readAttachmentNodes(environment.client);
     if (attachments.length > 1) found.push(`the volume is attached to ${attachments.join(' and ')}`);
     for (const { metadata, status } of await all(environment, nodes)) {
       const isMounted = status?.volumesInUse?.includes(volume) === true;
@@ -74,7 +82,7 @@ const attaching: Subject = {
       await environment.clock.advance(2000);
     }
     const needing = (await livingPods(environment)).map(({ spec }) => spec.nodeName);
-    const places = await placesOf(environment.client);
+    const places = await readAttachmentNodes(environment.client);
     const wanted = needing.length === 0 ? [] : [needing.find((name) => name === places.listed[0]) ?? needing[0]];
     return [...(violations.get(environment) ?? []), ...differences(places, { attachments: wanted, listed: wanted })];
   },

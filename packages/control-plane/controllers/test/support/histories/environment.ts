@@ -14,7 +14,7 @@ import {
   isConflict,
   isNotFound,
 } from '@flotilla/api-client';
-import { type ManualClock, createManualClock, createTaskGroup, messageOf, seededRandomness } from '@flotilla/base';
+import { type ManualClock, createManualClock, createTaskGroup, errorMessageOf, seededRandomness } from '@flotilla/base';
 import { type ControllerSettings, type RunningControllers, startControllers } from '@flotilla/controllers';
 import { type SimulatedNodes, startSimulatedNodes } from '@flotilla/simulated-nodes';
 import { type Load, clientUnderLoad, noLoad } from '../load.ts';
@@ -108,7 +108,7 @@ export async function createEnvironment(options: EnvironmentOptions): Promise<En
         everStarted.push(manager);
         return manager.stopped;
       })
-      .catch((error: unknown) => crashes.push(messageOf(error)));
+      .catch((error: unknown) => crashes.push(errorMessageOf(error)));
     return { running, cut: () => transport.close() };
   };
   const managers = [start(0), start(1)];

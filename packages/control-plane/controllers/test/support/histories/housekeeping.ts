@@ -15,7 +15,7 @@ import {
   services,
   validatingAdmissionPolicies,
 } from '@flotilla/api';
-import { policyOf } from '../policies.ts';
+import { buildPolicy } from '../policies.ts';
 import { all, at, create, deletePod, differences, ignoringGone, merge, namesOf, template } from './edits.ts';
 import type { Subject } from './history.ts';
 import type { Environment } from './environment.ts';
@@ -192,7 +192,7 @@ const policyStatus: Subject = {
   name: 'the warnings of an admission policy are those of its newest generation',
   controllers: ['validatingadmissionpolicy-status-controller'],
   nodes: 0,
-  arrange: ({ client }) => client.resource(validatingAdmissionPolicies).create(policyOf({ expression: 'true' })),
+  arrange: ({ client }) => client.resource(validatingAdmissionPolicies).create(buildPolicy({ expression: 'true' })),
   edits: {
     'change the policy'(environment, dice) {
       const expression = `object.spec.${dice % 2 === 0 ? 'replicas' : 'copies'} < ${dice}`;

@@ -1,6 +1,6 @@
 /** The thread in which histories run: it checks each subject whose name it gets, and answers with the failure, if there is one. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { assert, messageOf } from '@flotilla/base';
+import { assert, errorMessageOf } from '@flotilla/base';
 import { type Extent, checkHistories } from './history.ts';
 import { subjects } from './subjects.ts';
 
@@ -14,7 +14,7 @@ async function failureOf(name: string): Promise<string | undefined> {
     await checkHistories(subject, workerData as Extent);
     return undefined;
   } catch (error) {
-    return `${messageOf(error)}\n${error instanceof Error ? messageOf(error.cause) : ''}`;
+    return `${errorMessageOf(error)}\n${error instanceof Error ? errorMessageOf(error.cause) : ''}`;
   }
 }
 

@@ -2,11 +2,11 @@
 import type { KubeObject, Node, Scale } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { deletionWarning, drainWarnings, findReplicaManager } from '../../objects/consequences.ts';
-import { isKind, kindOf } from '../../objects/kinds.ts';
+import { isKind, qualifiedKindName } from '../../objects/kinds.ts';
 import { type RollingWorkload, isPaused, rollingKinds } from '../../objects/rollout.ts';
 import { Action } from '../../parts/action.tsx';
 import { Notice, Problems } from '../../parts/marks.tsx';
-import { pathTo, resourceOf } from '../../server/discovery.ts';
+import { pathTo, findServedResource } from '../../server/discovery.ts';
 import { getJson } from '../../server/request.ts';
 import { useObjects } from '../../server/use-objects.ts';
 import { type Reader, useRepeated } from '../../server/use-repeated.ts';
@@ -16,7 +16,7 @@ const subjectOf = ({ kind, metadata: { name, namespace } }: KubeObject): string 
   `${kind} ${name}${namespace ? ` in ${namespace}` : ''}`;
 
 export function Actions({ object }: { readonly object: KubeObject }): VNode {
-  const resource = resourceOf(kindOf(object));
+  const resource = findServedResource(qualifiedKindName(object));
   return (
     <>
       {resource?.subresources.includes('scale') && (

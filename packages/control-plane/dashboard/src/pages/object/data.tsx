@@ -1,9 +1,9 @@
 /** The summaries of claims, ConfigMaps and Secrets: what they hold, and who uses them. */
 import type { ConfigMap, KubeObject, PersistentVolumeClaim, Secret } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { healthOf } from '../../objects/health.ts';
+import { assessHealth } from '../../objects/health.ts';
 import { topLevel } from '../../objects/holdings.ts';
-import { dependenciesOf } from '../../objects/pod-spec.ts';
+import { findDependencies } from '../../objects/pod-spec.ts';
 import { dataEntries } from '../../objects/secrets.ts';
 import { Card, Facts } from '../../parts/card.tsx';
 import { List, nameColumn } from '../../parts/list.tsx';
@@ -49,7 +49,7 @@ export function DataSummary({ object }: { readonly object: ConfigMap | Secret })
 export function UsedBy({ object: { kind, metadata } }: { readonly object: KubeObject }): VNode {
   const { workloads, pods, readings } = useWorkloads(metadata.namespace);
   const usesOf = (user: KubeObject): string =>
-    dependenciesOf(user)
+    findDependencies(user)
       .filter((one) => one.kind === kind && one.name === metadata.name)
       .map(({ how }) => how)
       .join('; ');
@@ -60,7 +60,7 @@ export function UsedBy({ object: { kind, metadata } }: { readonly object: KubeOb
       columns={[
         nameColumn,
         { title: 'How', cell: usesOf },
-        { title: 'State', cell: (user) => <State {...healthOf(user)} why={undefined} /> },
+        { title: 'State', cell: (user) => <State {...assessHealth(user)} why={undefined} /> },
       ]}
       readings={readings}
       rowsPerPage={10}

@@ -4,7 +4,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { Problems, Switch } from '../../parts/marks.tsx';
 import { pathTo } from '../../server/discovery.ts';
-import { urlOf } from '../../server/request.ts';
+import { serverUrl } from '../../server/request.ts';
 import { searchPattern, splitAtMatches, useLog } from '../../server/use-log.ts';
 import { useContainerChoice } from './container-choice.tsx';
 
@@ -47,7 +47,7 @@ export function Logs({ pod }: { readonly pod: Pod }): VNode {
           {pattern ? `Matching lines: ${found.length} of the last ${lines.length}` : `Lines: ${lines.length}`}
           {found.length > maxDrawnLines && `; the last ${maxDrawnLines} are shown`}
         </small>
-        <a href={urlOf(path).href} download={`${pod.metadata.name}-${container}.log`}>
+        <a href={serverUrl(path).href} download={`${pod.metadata.name}-${container}.log`}>
           Download
         </a>
       </div>

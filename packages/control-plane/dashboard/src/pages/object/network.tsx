@@ -2,7 +2,7 @@
 import type { Ingress, Service } from '@flotilla/api';
 import { ingressUrls, serviceUrls } from '@flotilla/api/urls';
 import type { VNode } from 'preact';
-import { type Endpoint, endpointsOf, whyNoEndpoints } from '../../objects/endpoints.ts';
+import { type Endpoint, listServiceEndpoints, whyNoEndpoints } from '../../objects/endpoints.ts';
 import { type Rule, backendHealth, listRules } from '../../objects/ingress.ts';
 import { referenceTo } from '../../objects/kinds.ts';
 import { Card, Facts, chips } from '../../parts/card.tsx';
@@ -61,7 +61,7 @@ export function ServiceSummary({ service }: { readonly service: Service }): VNod
 function Endpoints({ service }: { readonly service: Service }): VNode {
   const { namespace } = service.metadata;
   const [slices, pods] = [useObjects('EndpointSlice', { namespace }), useObjects('Pod', { namespace })];
-  const endpoints = endpointsOf(service, slices.value ?? []);
+  const endpoints = listServiceEndpoints(service, slices.value ?? []);
   const columns: readonly Column<Endpoint>[] = [
     { title: 'Pod', cell: ({ pod }) => pod && <Link to={{ kind: 'Pod', namespace, name: pod }} /> },
     { title: 'Address', cell: ({ address }) => address },

@@ -2,13 +2,13 @@
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { healthOf } from '../../objects/health.ts';
+import { assessHealth } from '../../objects/health.ts';
 import { type Reference, isKind } from '../../objects/kinds.ts';
 import { linkTo } from '../../objects/route.ts';
 import { holdsSecret, withSecretsHidden } from '../../objects/secrets.ts';
 import { lazy } from '../../parts/lazy.tsx';
 import { Problems, State } from '../../parts/marks.tsx';
-import { resourceOf } from '../../server/discovery.ts';
+import { findServedResource } from '../../server/discovery.ts';
 import { useObjects } from '../../server/use-objects.ts';
 import { Actions } from './actions.tsx';
 import { Logs } from './logs.tsx';
@@ -44,7 +44,7 @@ export function ObjectPage({ reference, tab }: { readonly reference: Reference; 
   const reading = useObjects(kind, { namespace, fields: { 'metadata.name': name } });
   const object = reading.value?.find(({ metadata }) => metadata.name === name);
   const tabs = object ? tabsOf(object, { isRevealed }) : [];
-  const resource = resourceOf(kind);
+  const resource = findServedResource(kind);
   return (
     <>
       <div class="bar heading">
@@ -53,7 +53,7 @@ export function ObjectPage({ reference, tab }: { readonly reference: Reference; 
             <a href={linkTo({ page: kind })}>{resource?.title ?? kind}</a>
             {resource?.isNamespaced && ` in ${namespace}`}
           </small>
-          <h1>{name}</h1> {object && <State {...healthOf(object)} />}
+          <h1>{name}</h1> {object && <State {...assessHealth(object)} />}
         </div>
         {object && (
           <div class="buttons">

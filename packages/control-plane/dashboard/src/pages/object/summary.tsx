@@ -3,7 +3,7 @@ import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { labelTexts } from '../../objects/endpoints.ts';
 import { type Condition, conditionsOf } from '../../objects/health.ts';
-import { isKind, kindOf, referenceTo } from '../../objects/kinds.ts';
+import { isKind, qualifiedKindName, referenceTo } from '../../objects/kinds.ts';
 import { cellText } from '../../objects/listing.ts';
 import { Card, Facts, chips } from '../../parts/card.tsx';
 import { type Column, Table } from '../../parts/list.tsx';
@@ -33,8 +33,8 @@ const conditionColumns: readonly Column<Condition>[] = [
 
 function answersOf(object: KubeObject): VNode | undefined {
   const { name, namespace } = object.metadata;
-  if (kindOf(object) === 'ServiceAccount') return <UsedBy object={object} />;
-  if (isWorkload(object) || kindOf(object) === 'StackService') return <WorkloadSummary workload={object} />;
+  if (qualifiedKindName(object) === 'ServiceAccount') return <UsedBy object={object} />;
+  if (isWorkload(object) || qualifiedKindName(object) === 'StackService') return <WorkloadSummary workload={object} />;
   if (isKind(object, 'Pod')) return <PodSummary pod={object} />;
   if (isKind(object, 'Service')) return <ServiceSummary service={object} />;
   if (isKind(object, 'Ingress')) return <IngressSummary ingress={object} />;
@@ -42,7 +42,9 @@ function answersOf(object: KubeObject): VNode | undefined {
   if (isKind(object, 'VerticalPodAutoscaler'))
     return <RecommendationsPage namespace={namespace} fields={{ 'metadata.name': name }} />;
   if (isKind(object, 'CustomResourceDefinition'))
-    return <KindPage kind={kindOf({ apiVersion: `${object.spec.group}/`, kind: object.spec.names?.kind })} />;
+    return (
+      <KindPage kind={qualifiedKindName({ apiVersion: `${object.spec.group}/`, kind: object.spec.names?.kind })} />
+    );
   if (isKind(object, 'Node')) return <NodeSummary node={object} />;
   if (isKind(object, 'ConfigMap', 'Secret')) return <DataSummary object={object} />;
   return isKind(object, 'Namespace') ? <WorkloadsPage namespace={name} /> : undefined;
@@ -73,7 +75,7 @@ function Details({ object }: { readonly object: KubeObject }): VNode {
     Age: creationTimestamp && <Age since={creationTimestamp} />,
     Owners: ownerReferences?.map((owner) => (
       <div>
-        {owner.kind} <Link to={{ kind: kindOf(owner), name: owner.name, namespace }} />
+        {owner.kind} <Link to={{ kind: qualifiedKindName(owner), name: owner.name, namespace }} />
       </div>
     )),
     Labels: chips(labelTexts(labels)),

@@ -5,15 +5,15 @@ import { labelTexts } from '../../objects/endpoints.ts';
 import { containerHealth } from '../../objects/health.ts';
 import { podsByWorkload, podsOfStackService } from '../../objects/holdings.ts';
 import { isKind } from '../../objects/kinds.ts';
-import { containersOf, dependenciesOf, podSpecOf } from '../../objects/pod-spec.ts';
+import { allContainers, findDependencies, podSpecOf } from '../../objects/pod-spec.ts';
 import {
   type Revision,
   type RollingWorkload,
   changeCause,
   isPaused,
-  revisionsOf,
+  listRevisions,
   rollingKinds,
-  rolloutOf,
+  assessRollout,
 } from '../../objects/rollout.ts';
 import { Action } from '../../parts/action.tsx';
 import { Card, Facts, chips } from '../../parts/card.tsx';
@@ -28,7 +28,7 @@ import { PodList } from '../pods.tsx';
 
 const Diff = lazy(async () => (await import('../../parts/code.tsx')).Diff);
 
-const imagesOf = (spec: PodSpec | undefined): VNode[] => chips(containersOf(spec).map(({ image }) => image));
+const imagesOf = (spec: PodSpec | undefined): VNode[] => chips(allContainers(spec).map(({ image }) => image));
 
 export function WorkloadSummary({ workload }: { readonly workload: KubeObject }): VNode {
   const { namespace, uid } = workload.metadata;
@@ -94,14 +94,14 @@ function Containers({ object }: { readonly object: KubeObject }): VNode {
     { title: 'Requests', isDetail: true, cell: ({ resources }) => chips(labelTexts(resources?.requests)) },
     { title: 'Limits', isDetail: true, cell: ({ resources }) => chips(labelTexts(resources?.limits)) },
   ];
-  const uses = dependenciesOf(object).map((one) => (
+  const uses = findDependencies(object).map((one) => (
     <div>
       {one.kind} <Link to={one} /> <span class="quiet">{one.how}</span>
     </div>
   ));
   return (
     <Card title="Containers">
-      <Table columns={columns} rows={containersOf(spec)} keyOf={({ name }) => name} />
+      <Table columns={columns} rows={allContainers(spec)} keyOf={({ name }) => name} />
       <Facts of={{ Node: spec?.nodeName && <Link to={{ kind: 'Node', name: spec.nodeName }} />, Uses: uses }} />
     </Card>
   );
@@ -110,7 +110,7 @@ function Containers({ object }: { readonly object: KubeObject }): VNode {
 function Rollout({ workload }: { readonly workload: RollingWorkload }): VNode {
   const { name, namespace } = workload.metadata;
   const sources = useObjects(workload.kind === 'Deployment' ? 'ReplicaSet' : 'ControllerRevision', { namespace });
-  const revisions = revisionsOf(workload, sources.value ?? []);
+  const revisions = listRevisions(workload, sources.value ?? []);
   const rollback = (revision: Revision): VNode => (
     <Action
       verb="Roll back"
@@ -145,7 +145,7 @@ function Rollout({ workload }: { readonly workload: RollingWorkload }): VNode {
     <section aria-label="Rollout">
       <div class="bar">
         <h2>Rollout</h2>
-        <State {...rolloutOf(workload)} />
+        <State {...assessRollout(workload)} />
       </div>
       <Problems readings={[sources]} />
       <Table columns={columns} rows={revisions} keyOf={({ source }) => source.metadata.uid} />

@@ -6,10 +6,10 @@
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { kindOf } from '../../objects/kinds.ts';
+import { qualifiedKindName } from '../../objects/kinds.ts';
 import { Action } from '../../parts/action.tsx';
 import { Diff, Editor } from '../../parts/code.tsx';
-import { resourceOf } from '../../server/discovery.ts';
+import { findServedResource } from '../../server/discovery.ts';
 import { type Draft, type Verdict, checkDraft, formatYaml, rebaseDraft, writablePart } from '../../server/drafts.ts';
 import { replace } from '../../server/writes.ts';
 
@@ -21,7 +21,9 @@ addEventListener('beforeunload', (event) => drafts.size > 0 && event.preventDefa
 
 function whyReadOnly({ object, isHidden }: Props): string | undefined {
   if (isHidden) return 'Reveal the values to edit this.';
-  return resourceOf(kindOf(object))?.verbs.includes('update') ? undefined : 'This kind is read-only.';
+  return findServedResource(qualifiedKindName(object))?.verbs.includes('update')
+    ? undefined
+    : 'This kind is read-only.';
 }
 
 interface Props {

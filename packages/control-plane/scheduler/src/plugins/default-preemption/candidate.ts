@@ -1,5 +1,5 @@
 /** One node on which room could be made, and the choice between several. */
-import { type Pod, type PodDisruptionBudget, matchesLabels, requirementsOf } from '@flotilla/api';
+import { type Pod, type PodDisruptionBudget, matchesLabels, compileLabelSelector } from '@flotilla/api';
 import { priorityOf } from '../../framework/nominations.ts';
 import type { UnschedulablePod } from '../../framework/plugin.ts';
 import type { PluginRejection } from '../../framework/rejection.ts';
@@ -118,6 +118,6 @@ function concerns({ metadata, spec, status }: PodDisruptionBudget, { pod }: Plac
   if (metadata.namespace !== namespace || labels === undefined || spec.selector === undefined) return false;
   // The budget has counted this pod's eviction already.
   if (status?.disruptedPods?.[name] !== undefined) return false;
-  const selector = requirementsOf(spec.selector);
+  const selector = compileLabelSelector(spec.selector);
   return selector.length > 0 && matchesLabels(selector, labels);
 }

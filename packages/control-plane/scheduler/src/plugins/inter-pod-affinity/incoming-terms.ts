@@ -34,7 +34,7 @@ export function incomingTerms(pod: Pod): IncomingTerms {
 }
 
 /** The pods that match all of the terms. */
-export function selectionOf(terms: readonly PodTerm[], namespaces: Namespaces): PodSelection {
+export function selectPodsByTerms(terms: readonly PodTerm[], namespaces: Namespaces): PodSelection {
   const names = terms.map((term) => namesOf(term, namespaces)).reduce(intersection);
   const selector = terms.flatMap((term) => term.selector);
   const key = JSON.stringify([terms.map((term) => term.key), names && [...names]]);

@@ -4,14 +4,14 @@
  */
 import type { Pod } from '@flotilla/api';
 import type { EventsOfInterest } from '../../framework/cluster-event.ts';
-import { boundsOf } from '../../framework/normalize.ts';
+import { findScoreBounds } from '../../framework/normalize.ts';
 import { type Plugin, type PluginContext, maxNodeScore } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { type PodTerm, termSelects } from '../../nodes/pod-term.ts';
 import { type PodsByRow, addByDomain } from '../../nodes/row-counts.ts';
 import { noDomain } from '../../nodes/topology-domains.ts';
-import { incomingTerms, selectionOf } from './incoming-terms.ts';
+import { incomingTerms, selectPodsByTerms } from './incoming-terms.ts';
 
 const noFriends: Rejection = {
   reasons: ["node(s) didn't match pod affinity rules"],
@@ -98,12 +98,13 @@ export function interPodAffinity(
         if (term.role === 'forbids' && selectsPod(term, pod)) forbidden.push(neighbors(term.topologyKey, term.byRow));
       });
       if (forbidden.length + requiredNear.length + requiredAway.length === 0) return { outcome: 'skip' };
-      const friends = requiredNear.length === 0 ? undefined : nodes.countsOf(selectionOf(requiredNear, namespaces));
+      const friends =
+        requiredNear.length === 0 ? undefined : nodes.countsOf(selectPodsByTerms(requiredNear, namespaces));
       const near = friends ? requiredNear.map(({ topologyKey }) => neighbors(topologyKey, friends)) : [];
       const mayBegin =
         near.every(({ sums }) => sums.every((sum) => sum === 0)) && requiredNear.every((term) => selectsPod(term, pod));
       const away = requiredAway.map((term) =>
-        neighbors(term.topologyKey, nodes.countsOf(selectionOf([term], namespaces))),
+        neighbors(term.topologyKey, nodes.countsOf(selectPodsByTerms([term], namespaces))),
       );
       return { outcome: 'filter', state: { near, mayBegin, away, forbidden } };
     },
@@ -126,7 +127,7 @@ export function interPodAffinity(
         addByDomain(neighbors.sums, byRow, { of: neighbors.of, weight });
       };
       for (const { term, weight } of preferred) {
-        weigh(term.topologyKey, nodes.countsOf(selectionOf([term], namespaces)), weight);
+        weigh(term.topologyKey, nodes.countsOf(selectPodsByTerms([term], namespaces)), weight);
       }
       nodes.terms.candidates(pod, (term) => {
         if (term.role === 'forbids' || !selectsPod(term, pod)) return;
@@ -145,7 +146,7 @@ export function interPodAffinity(
 
 /** The lowest becomes 0, the highest 100; all 0 when they are equal. */
 function stretch(scores: Float64Array): void {
-  const { lowest, highest } = boundsOf(scores);
+  const { lowest, highest } = findScoreBounds(scores);
   const range = highest - lowest;
   for (let i = 0; i < scores.length; i++) {
     scores[i] = range === 0 ? 0 : Math.trunc(maxNodeScore * (((scores[i] ?? 0) - lowest) / range));

@@ -4,7 +4,7 @@
  * changes no balance and is not scored.
  */
 import { type Plugin, maxNodeScore } from '../../framework/plugin.ts';
-import { type Requests, requestsOf } from '../../nodes/pod-requests.ts';
+import { type Requests, computePodRequests } from '../../nodes/pod-requests.ts';
 import { type WeightedResource, defaultResources, isScored } from './scoring-strategy.ts';
 
 const unchangedScore = 75;
@@ -19,9 +19,9 @@ export function nodeResourcesBalancedAllocation({ resources = defaultResources }
 > {
   return {
     name: 'NodeResourcesBalancedAllocation',
-    signature: (pod) => requestsOf(pod).key,
+    signature: (pod) => computePodRequests(pod).key,
     preScore(pod) {
-      const { requests } = requestsOf(pod);
+      const { requests } = computePodRequests(pod);
       const asks = resources.some(({ name }) => (requests.get(name) ?? 0) > 0);
       return asks ? { outcome: 'score', state: requests } : { outcome: 'skip' };
     },

@@ -5,7 +5,7 @@ import { goesBefore, priorityOf } from '../../framework/nominations.ts';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection, Shortfall } from '../../framework/rejection.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
-import { type Requests, requestsOf } from '../../nodes/pod-requests.ts';
+import { type Requests, computePodRequests } from '../../nodes/pod-requests.ts';
 import { isPreempted } from '../../nodes/preempted.ts';
 import { type ScoringStrategy, defaultResources, strategyScore } from './scoring-strategy.ts';
 
@@ -56,14 +56,14 @@ export function nodeResourcesFit(args: NodeResourcesFitArgs = {}): Plugin<Reques
     (ignoredResources.includes(resource) || ignoredResourceGroups.includes(resource.split('/')[0] ?? ''));
   const ignoresSome = ignoredResources.length + ignoredResourceGroups.length > 0;
   const wantedOf = (pod: Pod): Requests => {
-    const { requests } = requestsOf(pod);
+    const { requests } = computePodRequests(pod);
     return ignoresSome ? new Map([...requests].filter(([resource]) => !isIgnored(resource))) : requests;
   };
   /** The pod's requests, with those of the promised pods that go before it. */
   const wantedBeside = (pod: Pod, nominated: readonly Pod[] = []): Requests => {
     const sums = new Map(wantedOf(pod));
     for (const other of nominated.filter((one) => goesBefore(one, pod))) {
-      const { requests } = requestsOf(other);
+      const { requests } = computePodRequests(other);
       for (const [resource, amount] of sums) if (amount > 0) sums.set(resource, amount + (requests.get(resource) ?? 0));
     }
     return sums;
@@ -91,10 +91,10 @@ export function nodeResourcesFit(args: NodeResourcesFitArgs = {}): Plugin<Reques
       nodeAllocatableChanged: nodeHasCapacity,
       podRemoved: podFreedCapacity,
     },
-    signature: (pod) => requestsOf(pod).key,
+    signature: (pod) => computePodRequests(pod).key,
     preFilter: (pod) => ({ outcome: 'filter', state: wantedOf(pod) }),
     filter: (_pod, nodes, row, requests) => lackOf(requests, nodes, row),
-    preScore: (pod) => ({ outcome: 'score', state: requestsOf(pod).scoringRequests }),
+    preScore: (pod) => ({ outcome: 'score', state: computePodRequests(pod).scoringRequests }),
     score: (_pod, nodes, row, requests) => strategyScore(scoringStrategy, nodes, row, requests),
   };
 }

@@ -5,15 +5,15 @@ import {
   csiNodes,
   persistentVolumeClaims,
   persistentVolumes,
-  storageClassOf,
+  storageClassNameOf,
   storageClasses,
 } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import type { Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
 import type { Place } from '../../nodes/node-table.ts';
-import { type CsiVolume, csiDriverOf, csiVolumeOf } from '../../volumes/csi-volume.ts';
-import { claimsOf } from '../../volumes/pod-claims.ts';
+import { type CsiVolume, findCsiDriver, toCsiVolume } from '../../volumes/csi-volume.ts';
+import { listPodClaims } from '../../volumes/pod-claims.ts';
 
 const rejection: Rejection = {
   reasons: ['node(s) exceed max volume count'],
@@ -34,15 +34,15 @@ export function nodeVolumeLimits({ cache }: Pick<PluginContext, 'cache'>): Plugi
     const claim = cache(persistentVolumeClaims).get(nameKey({ namespace, name }));
     if (!claim) return undefined;
     const volume = cache(persistentVolumes).get(claim.spec.volumeName ?? '');
-    if (volume) return csiVolumeOf(volume.spec, node);
-    const provisioner = cache(storageClasses).get(storageClassOf(claim))?.provisioner;
-    const driver = provisioner === undefined ? undefined : csiDriverOf(provisioner, node);
+    if (volume) return toCsiVolume(volume.spec, node);
+    const provisioner = cache(storageClasses).get(storageClassNameOf(claim))?.provisioner;
+    const driver = provisioner === undefined ? undefined : findCsiDriver(provisioner, node);
     return driver === undefined ? undefined : { driver, handle: `${namespace}/${name}` };
   };
   const volumesOf = (pod: Pod, node: CSINode): readonly CsiVolume[] => [
-    ...claimsOf(pod).flatMap(({ name }) => volumeOfClaim(pod.metadata.namespace, name, node) ?? []),
+    ...listPodClaims(pod).flatMap(({ name }) => volumeOfClaim(pod.metadata.namespace, name, node) ?? []),
     ...(pod.spec.volumes ?? []).flatMap((volume) =>
-      volume.csi ? [] : (csiVolumeOf({ ...volume, csi: undefined }, node) ?? []),
+      volume.csi ? [] : (toCsiVolume({ ...volume, csi: undefined }, node) ?? []),
     ),
   ];
 

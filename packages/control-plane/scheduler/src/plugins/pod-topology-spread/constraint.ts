@@ -8,7 +8,7 @@ import {
   labelSelectorText,
   matchesLabels,
   requiredNodeMatcher,
-  requirementsOf,
+  compileLabelSelector,
   requirementsOfMap,
   tolerates,
 } from '@flotilla/api';
@@ -65,7 +65,7 @@ export function ownConstraints(pod: Pod, whenUnsatisfiable: WhenUnsatisfiable): 
 }
 
 function compile(pod: Pod, constraint: TopologySpreadConstraint): Constraint {
-  const selector = [...requirementsOf(constraint.labelSelector), ...ownValues(pod, constraint.matchLabelKeys)];
+  const selector = [...compileLabelSelector(constraint.labelSelector), ...ownValues(pod, constraint.matchLabelKeys)];
   return {
     topologyKey: constraint.topologyKey,
     maxSkew: constraint.maxSkew,

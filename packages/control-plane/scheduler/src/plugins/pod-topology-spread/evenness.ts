@@ -1,6 +1,6 @@
 /** ScheduleAnyway constraints with their counts: which domain has the fewest pods of the group. */
 import type { Pod } from '@flotilla/api';
-import { boundsOf } from '../../framework/normalize.ts';
+import { findScoreBounds } from '../../framework/normalize.ts';
 import { maxNodeScore } from '../../framework/plugin.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { type PodsByRow, addByDomain } from '../../nodes/row-counts.ts';
@@ -35,7 +35,11 @@ export interface ScoringInput {
   readonly rows: Int32Array;
 }
 
-export function scoringOf(pod: Pod, nodes: NodeTable, { constraints, needsAllLabels, rows }: ScoringInput): Scoring {
+export function prepareSpreadScoring(
+  pod: Pod,
+  nodes: NodeTable,
+  { constraints, needsAllLabels, rows }: ScoringInput,
+): Scoring {
   const labeled = needsAllLabels ? fullyLabeled(nodes, constraints) : undefined;
   const scored = labeled ? rows.filter((row) => labeled[row] === 1) : rows;
   const parts = constraints.map((constraint): Part => {
@@ -51,7 +55,7 @@ export function scoringOf(pod: Pod, nodes: NodeTable, { constraints, needsAllLab
     // With more domains, each pod weighs more.
     const weight = Math.log(present + 2);
     const allHaveLabel = needsAllLabels || havingLabel === nodes.nodeCount;
-    const least = allHaveLabel ? boundsOf(pods).lowest * weight + (maxSkew - 1) : 0;
+    const least = allHaveLabel ? findScoreBounds(pods).lowest * weight + (maxSkew - 1) : 0;
     return { of, pods, isByRow, weight, maxSkew, least };
   });
   return { parts, labeled };
@@ -97,7 +101,7 @@ export function isEmptiest({ parts, labeled }: Scoring, row: number): boolean {
 
 /** The emptiest domain gets the highest score. */
 export function normalizeUnevenness(scores: Float64Array): void {
-  const { lowest: least, highest: most } = boundsOf(scores);
+  const { lowest: least, highest: most } = findScoreBounds(scores);
   for (let i = 0; i < scores.length; i++) {
     const score = scores[i] ?? NaN;
     if (Number.isNaN(score)) scores[i] = 0;

@@ -8,7 +8,7 @@ import {
   matchesLabels,
   replicaSets,
   replicationControllers,
-  requirementsOf,
+  compileLabelSelector,
   requirementsOfMap,
   services,
   statefulSets,
@@ -26,7 +26,7 @@ const serviceIndexers = {
 };
 
 /** Requirements that select the pod's group; undefined when no service and no owner selects the pod. */
-export function groupSelectorOf({ cache }: Pick<PluginContext, 'cache'>) {
+export function createGroupSelector({ cache }: Pick<PluginContext, 'cache'>) {
   const ownSelector = (pod: Pod): LabelRequirements | undefined => {
     const owner = controllerOf(pod);
     if (!owner) return undefined;
@@ -34,11 +34,11 @@ export function groupSelectorOf({ cache }: Pick<PluginContext, 'cache'>) {
     switch (owner.kind) {
       case 'ReplicaSet': {
         const replicaSet = cache(replicaSets).get(key);
-        return replicaSet && requirementsOf(replicaSet.spec.selector);
+        return replicaSet && compileLabelSelector(replicaSet.spec.selector);
       }
       case 'StatefulSet': {
         const statefulSet = cache(statefulSets).get(key);
-        return statefulSet && requirementsOf(statefulSet.spec.selector);
+        return statefulSet && compileLabelSelector(statefulSet.spec.selector);
       }
       case 'ReplicationController': {
         const controller = cache(replicationControllers).get(key);

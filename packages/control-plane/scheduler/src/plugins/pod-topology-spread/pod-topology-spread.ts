@@ -16,8 +16,8 @@ import {
   ownConstraints,
   systemDefaults,
 } from './constraint.ts';
-import { type Scoring, isEmptiest, normalizeUnevenness, scoringOf, unevennessAt } from './evenness.ts';
-import { type Skew, skewsOf } from './skew.ts';
+import { type Scoring, isEmptiest, normalizeUnevenness, prepareSpreadScoring, unevennessAt } from './evenness.ts';
+import { type Skew, computeSkews } from './skew.ts';
 
 const uneven: Rejection = {
   reasons: ["node(s) didn't match pod topology spread constraints"],
@@ -74,7 +74,7 @@ export function podTopologySpread(
     preFilter(pod, nodes) {
       const constraints = constraintsOf(pod, 'DoNotSchedule');
       if (constraints.length === 0) return { outcome: 'skip' };
-      return { outcome: 'filter', state: skewsOf(pod, nodes, constraints) };
+      return { outcome: 'filter', state: computeSkews(pod, nodes, constraints) };
     },
     filter(_pod, _nodes, row, skews) {
       for (const { constraint, domains, counts, least } of skews) {
@@ -91,7 +91,10 @@ export function podTopologySpread(
       if (constraints.length === 0) return { outcome: 'skip' };
       // The system's default constraints still spread pods over machines if nodes have no zone label.
       const needsAllLabels = configured !== undefined || (pod.spec.topologySpreadConstraints ?? []).length > 0;
-      return { outcome: 'score', state: scoringOf(pod, nodes, { constraints, needsAllLabels, rows: fitting() }) };
+      return {
+        outcome: 'score',
+        state: prepareSpreadScoring(pod, nodes, { constraints, needsAllLabels, rows: fitting() }),
+      };
     },
     score: (_pod, _nodes, row, scoring) => unevennessAt(scoring, row),
     isUnbeaten: (row, scoring) => isEmptiest(scoring, row),

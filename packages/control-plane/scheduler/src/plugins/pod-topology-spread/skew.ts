@@ -15,7 +15,7 @@ export interface Skew {
 }
 
 /** Only nodes that have the labels of all constraints are counted. */
-export function skewsOf(pod: Pod, nodes: NodeTable, constraints: readonly Constraint[]): readonly Skew[] {
+export function computeSkews(pod: Pod, nodes: NodeTable, constraints: readonly Constraint[]): readonly Skew[] {
   const labeled = fullyLabeled(nodes, constraints);
   return constraints.map((constraint) => {
     const domains = nodes.domains(constraint.topologyKey);

@@ -7,12 +7,12 @@ import {
   persistentVolumeClaims,
   persistentVolumes,
   readHold,
-  storageClassOf,
+  storageClassNameOf,
   storageClasses,
 } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import type { PluginContext } from '../../framework/plugin.ts';
-import { claimsOf } from '../../volumes/pod-claims.ts';
+import { listPodClaims } from '../../volumes/pod-claims.ts';
 
 export type ClaimState =
   | {
@@ -26,10 +26,10 @@ export type ClaimState =
 
 const blocked = (reason: string): ClaimState => ({ outcome: 'blocked', reason });
 
-export function claimStateOf(pod: Pod, { cache }: Pick<PluginContext, 'cache'>): ClaimState {
+export function computeClaimState(pod: Pod, { cache }: Pick<PluginContext, 'cache'>): ClaimState {
   const bound: PersistentVolumeClaim[] = [];
   const waiting: PersistentVolumeClaim[] = [];
-  for (const { name, isEphemeral } of claimsOf(pod)) {
+  for (const { name, isEphemeral } of listPodClaims(pod)) {
     const claim = cache(persistentVolumeClaims).get(nameKey({ namespace: pod.metadata.namespace, name }));
     const quoted = JSON.stringify(name);
     if (!claim) {
@@ -52,7 +52,8 @@ export function claimStateOf(pod: Pod, { cache }: Pick<PluginContext, 'cache'>):
     const volume = cache(persistentVolumes).get(claim.spec.volumeName ?? '');
     const hold = volume && readHold(volume);
     if (hold) return blocked(`persistentvolumeclaim ${quoted} is held for ${hold.purpose}`);
-    const isDelayed = cache(storageClasses).get(storageClassOf(claim))?.volumeBindingMode === 'WaitForFirstConsumer';
+    const isDelayed =
+      cache(storageClasses).get(storageClassNameOf(claim))?.volumeBindingMode === 'WaitForFirstConsumer';
     if (isBound(claim)) bound.push(claim);
     else if (isDelayed && (claim.spec.volumeName ?? '') === '') waiting.push(claim);
     else return blocked('pod has unbound immediate PersistentVolumeClaims');

@@ -12,10 +12,10 @@ import {
   matchingVolume,
   persistentVolumes,
   quantityUnits,
-  requirementsOf,
+  compileLabelSelector,
   selectedNodeAnnotation,
   selectorMatcher,
-  storageClassOf,
+  storageClassNameOf,
   storageClasses,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -126,7 +126,7 @@ function offersFor(claim: PersistentVolumeClaim, pending: readonly VolumeChoice[
 }
 
 function provisioningOf(claim: PersistentVolumeClaim, caches: Caches): Offers['rejectNew'] {
-  const storageClass = caches.cache(storageClasses).get(storageClassOf(claim));
+  const storageClass = caches.cache(storageClasses).get(storageClassNameOf(claim));
   if (!storageClass) return () => noVolume;
   const hasSpace = spaceFor(claim, storageClass, caches);
   return (node) => {
@@ -177,6 +177,6 @@ function spaceFor(
       const largest = maximumVolumeSize ?? capacity;
       return storageClassName === metadata.name && largest !== undefined && quantityUnits(largest) >= wanted;
     })
-    .map(({ nodeTopology }) => requirementsOf(nodeTopology));
+    .map(({ nodeTopology }) => compileLabelSelector(nodeTopology));
   return (node) => topologies.some((topology) => matchesLabels(topology, node.metadata.labels));
 }

@@ -17,8 +17,8 @@ import { keyOf } from '@flotilla/api-client';
 import { OperatingError, sleep } from '@flotilla/base';
 import type { Placement, Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
-import { claimsOf } from '../../volumes/pod-claims.ts';
-import { type ClaimState, claimStateOf } from './claim-state.ts';
+import { listPodClaims } from '../../volumes/pod-claims.ts';
+import { type ClaimState, computeClaimState } from './claim-state.ts';
 import { type VolumeChoice, type VolumeChooser, reaches, volumeChooser } from './node-volumes.ts';
 
 export interface VolumeBindingArgs {
@@ -59,8 +59,8 @@ export function volumeBinding(
     events: { nodeAdded: () => true, nodeLabelsChanged: () => true, storageChanged: () => true },
     preFilter(pod, nodes) {
       table = nodes;
-      if (claimsOf(pod).length === 0) return { outcome: 'skip' };
-      const state = claimStateOf(pod, context);
+      if (listPodClaims(pod).length === 0) return { outcome: 'skip' };
+      const state = computeClaimState(pod, context);
       if (state.outcome === 'blocked') {
         return { outcome: 'reject', rejection: { reasons: [state.reason], resolvable: false } };
       }
@@ -71,9 +71,9 @@ export function volumeBinding(
       return 'reasons' in found ? found : undefined;
     },
     reserve({ pod, node }) {
-      const row = claimsOf(pod).length === 0 ? undefined : table?.rowOf(node);
+      const row = listPodClaims(pod).length === 0 ? undefined : table?.rowOf(node);
       if (row === undefined || !table) return undefined;
-      const state = claimStateOf(pod, context);
+      const state = computeClaimState(pod, context);
       if (state.outcome === 'blocked') return { reasons: [state.reason], resolvable: false };
       const found = chooserFor(state)(table.node(row));
       if ('reasons' in found) return found;

@@ -7,7 +7,7 @@ import { nameKey } from '@flotilla/api-client';
 import type { Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
 import { oncePerSpec } from '../../nodes/lean-pod.ts';
-import { claimsOf } from '../../volumes/pod-claims.ts';
+import { listPodClaims } from '../../volumes/pod-claims.ts';
 
 const diskTaken: Rejection = {
   reasons: ['node(s) had no available disk'],
@@ -70,7 +70,7 @@ interface State {
 export function volumeRestrictions({ cache }: Pick<PluginContext, 'cache'>): Plugin<State> {
   /** The keys of the pod's claims that only one pod may have. */
   const soleClaims = (pod: Pod): readonly string[] =>
-    claimsOf(pod)
+    listPodClaims(pod)
       .map(({ name }) => nameKey({ namespace: pod.metadata.namespace, name }))
       .filter((key) => cache(persistentVolumeClaims).get(key)?.spec.accessModes?.includes('ReadWriteOncePod'));
 

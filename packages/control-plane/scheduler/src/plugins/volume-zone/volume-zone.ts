@@ -3,7 +3,7 @@ import { type Pod, type StringMap, persistentVolumeClaims, persistentVolumes } f
 import { nameKey } from '@flotilla/api-client';
 import type { Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
-import { claimsOf } from '../../volumes/pod-claims.ts';
+import { listPodClaims } from '../../volumes/pod-claims.ts';
 
 const rejection: Rejection = {
   reasons: ['node(s) had no available volume zone'],
@@ -37,7 +37,7 @@ function zonesOf(labels: StringMap | undefined): readonly Zones[] {
 
 export function volumeZone({ cache }: Pick<PluginContext, 'cache'>): Plugin<readonly Zones[]> {
   const zonesOfPod = (pod: Pod): readonly Zones[] =>
-    claimsOf(pod).flatMap(({ name }) => {
+    listPodClaims(pod).flatMap(({ name }) => {
       const claim = cache(persistentVolumeClaims).get(nameKey({ namespace: pod.metadata.namespace, name }));
       return zonesOf(cache(persistentVolumes).get(claim?.spec.volumeName ?? '')?.metadata.labels);
     });

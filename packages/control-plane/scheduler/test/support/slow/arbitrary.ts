@@ -22,7 +22,7 @@ const volumeZones = fc.constantFrom(
   { [zoneLabel]: 'z2', [oldZoneLabel]: 'z1' },
 );
 
-export const nodeOf = (name: string): fc.Arbitrary<Node> =>
+export const arbitraryNode = (name: string): fc.Arbitrary<Node> =>
   fc
     .record({
       cpu: fc.constantFrom('1', '2', '4'),

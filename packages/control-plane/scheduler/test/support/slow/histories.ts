@@ -5,7 +5,7 @@ import { seededRandomness } from '@flotilla/base';
 import { NodeTable } from '@flotilla/scheduler';
 import fc from 'fast-check';
 import { cyclesOver, standardProfile } from '../cycles.ts';
-import { nodeOf, podDraft, podFrom } from './arbitrary.ts';
+import { arbitraryNode, podDraft, podFrom } from './arbitrary.ts';
 import { type Placed, SlowModel } from './model.ts';
 import { storage } from './storage.ts';
 
@@ -29,7 +29,10 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ op: fc.constant('end' as const), which: fc.nat() }) },
   {
     weight: 1,
-    arbitrary: fc.record({ op: fc.constant('node' as const), node: fc.constantFrom(...nodeNames).chain(nodeOf) }),
+    arbitrary: fc.record({
+      op: fc.constant('node' as const),
+      node: fc.constantFrom(...nodeNames).chain(arbitraryNode),
+    }),
   },
   { weight: 1, arbitrary: fc.record({ op: fc.constant('lose' as const), name: fc.constantFrom(...nodeNames) }) },
 );
@@ -38,7 +41,7 @@ const step = fc.oneof(
 export const history = (steps: number) =>
   fc.record({
     seed: fc.nat(),
-    nodes: fc.tuple(...nodeNames.slice(0, 4).map(nodeOf)),
+    nodes: fc.tuple(...nodeNames.slice(0, 4).map(arbitraryNode)),
     steps: fc.array(step, { minLength: 1, maxLength: steps, size: 'max' }),
   });
 export type History = ReturnType<typeof history> extends fc.Arbitrary<infer T> ? T : never;

@@ -3,14 +3,14 @@ import { join } from 'node:path';
 import type { Container, Pod, Probes } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '@flotilla/cri';
-import { containersOf, expand } from '../../pod/pod-spec.ts';
+import { allContainers, expand } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
-import { type NodeDns, dnsConfigOf } from './dns-config.ts';
-import { linuxResources, oomScoreOf, podLinuxResources } from './linux-resources.ts';
+import { type NodeDns, buildDnsConfig } from './dns-config.ts';
+import { linuxResources, computeOomScoreAdjustment, podLinuxResources } from './linux-resources.ts';
 import { createdFromAnnotation } from '../../pod/pod-view.ts';
-import { securityContextOf } from './security-context.ts';
-import { containerNameLabel, identityOf, podLabels } from '../../pod/pod-identity.ts';
-import { type MountSources, mountsOf } from '../../volume/mounts.ts';
+import { buildSecurityContext } from './security-context.ts';
+import { containerNameLabel, podIdentityOf, podLabels } from '../../pod/pod-identity.ts';
+import { type MountSources, buildContainerMounts } from '../../volume/mounts.ts';
 
 export interface SandboxInput {
   readonly pod: Pod;
@@ -21,16 +21,16 @@ export interface SandboxInput {
 }
 
 export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns }: SandboxInput): PodSandboxConfig {
-  const identity = identityOf(pod);
+  const identity = podIdentityOf(pod);
   const { hostNetwork, hostPID, hostIPC, shareProcessNamespace, securityContext } = pod.spec;
   const sysctls = (securityContext?.sysctls ?? []).map(({ name, value }) => [name, value] as const);
   return {
     metadata: { ...identity, attempt },
     hostname,
     log_directory: logDirectory,
-    ...(dns && { dns_config: dnsConfigOf(pod, dns) }),
+    ...(dns && { dns_config: buildDnsConfig(pod, dns) }),
     port_mappings: pod.spec.containers.flatMap(portMappings),
-    has_several_containers: containersOf(pod).length > 1,
+    has_several_containers: allContainers(pod).length > 1,
     labels: { ...pod.metadata.labels, ...podLabels(identity) },
     annotations: pod.metadata.annotations ?? {},
     linux: {
@@ -40,7 +40,7 @@ export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns }: San
           pid: hostPID === true ? 'NODE' : shareProcessNamespace === true ? 'POD' : 'CONTAINER',
           ipc: hostIPC === true ? 'NODE' : 'POD',
         },
-        privileged: containersOf(pod).some((container) => container.securityContext?.privileged === true),
+        privileged: allContainers(pod).some((container) => container.securityContext?.privileged === true),
       },
       sysctls: Object.fromEntries(sysctls),
       resources: podLinuxResources(pod),
@@ -87,8 +87,8 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     args: expandAll(container.args),
     working_dir: container.workingDir ?? '',
     envs: [...variables].map(([key, value]) => ({ key, value })),
-    mounts: [...mountsOf(container, input), ...ownMounts],
-    labels: { ...podLabels(identityOf(pod)), [containerNameLabel]: container.name },
+    mounts: [...buildContainerMounts(container, input), ...ownMounts],
+    labels: { ...podLabels(podIdentityOf(pod)), [containerNameLabel]: container.name },
     annotations: createdFromAnnotation(container, input.imageProbes),
     log_path: join(container.name, `${attempt}.log`),
     stdin: container.stdin === true,
@@ -96,12 +96,12 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     tty: container.tty === true,
     linux: {
       security_context: {
-        ...securityContextOf(pod, container, input),
+        ...buildSecurityContext(pod, container, input),
         ...(namespaces && { namespace_options: namespaces }),
       },
       resources: {
         ...linuxResources(container.resources ?? {}),
-        oom_score_adj: oomScoreOf(pod, container, input.machineMemoryBytes),
+        oom_score_adj: computeOomScoreAdjustment(pod, container, input.machineMemoryBytes),
       },
     },
   };

@@ -14,7 +14,7 @@ export interface NodeDns {
 
 const clusterOptions = ['ndots:5'];
 
-export function dnsConfigOf(pod: Pod, { clusterDns, clusterDomain, node }: NodeDns): DNSConfig {
+export function buildDnsConfig(pod: Pod, { clusterDns, clusterDomain, node }: NodeDns): DNSConfig {
   const { metadata, spec } = pod;
   const { dnsPolicy = 'ClusterFirst', dnsConfig = {}, hostNetwork = false } = spec;
   const usesClusterDns = dnsPolicy === 'ClusterFirstWithHostNet' || (dnsPolicy === 'ClusterFirst' && !hostNetwork);

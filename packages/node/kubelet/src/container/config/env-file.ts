@@ -8,7 +8,7 @@
  */
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import type { EnvVarSource } from '@flotilla/api';
-import { OperatingError, messageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import type { VolumePaths } from '../../volume/pod-volumes.ts';
 import { withResolved } from '../../volume/sub-path.ts';
 
@@ -29,7 +29,7 @@ export function variableFromFile(
   try {
     value = withResolved(volume, path, ({ pinned }) => pinned && valueIn(readRegularFile(pinned), key));
   } catch (error) {
-    const message = `couldn't parse env file "${path}": ${messageOf(error)}`;
+    const message = `couldn't parse env file "${path}": ${errorMessageOf(error)}`;
     throw new OperatingError('CONTAINER_CONFIG', message, { cause: error });
   }
   if (value !== undefined || optional) return value;

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import type { Container, HostAlias, Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Mount } from '@flotilla/cri';
-import { identityOf } from '../../pod/pod-identity.ts';
+import { podIdentityOf } from '../../pod/pod-identity.ts';
 
 const hostsPath = '/etc/hosts';
 /** The limit of a DNS label. */
@@ -28,7 +28,7 @@ export interface NodeNames {
 /** @throws OperatingError `SANDBOX_CONFIG` if the FQDN is too long for a hostname */
 export function podNames(pod: Pod, { nodeHostname, clusterDomain }: NodeNames): PodNames {
   const { hostNetwork, hostname, hostnameOverride, subdomain = '', setHostnameAsFQDN } = pod.spec;
-  const { name, namespace } = identityOf(pod);
+  const { name, namespace } = podIdentityOf(pod);
   if (hostNetwork === true) return { hostname: nodeHostname, aliases: [] };
   if (hostnameOverride !== undefined) return { hostname: hostnameOverride, aliases: [hostnameOverride] };
   const short = hostname || name.slice(0, labelMaxLength).replace(/[-.]+$/, '');
@@ -52,7 +52,7 @@ export interface HostsFile {
 /** Writes the file that all containers of the pod share. Skipped if the container mounts its own. */
 export function hostsMount({ volumeMounts = [] }: Container, file: HostsFile): readonly Mount[] {
   if (volumeMounts.some(({ mountPath }) => mountPath === hostsPath)) return [];
-  const path = join(file.podsDirectory, identityOf(file.pod).uid, 'etc-hosts');
+  const path = join(file.podsDirectory, podIdentityOf(file.pod).uid, 'etc-hosts');
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, hostsText(file), { mode: 0o644 });
   return [{ container_path: hostsPath, host_path: path, readonly: false }];

@@ -49,7 +49,7 @@ const guaranteed = -997;
 const bestEffort = 1000;
 
 /** The `oom_score_adj` by QoS class. The more memory a Burstable container requests, the later it is OOM-killed. */
-export function oomScoreOf({ spec }: Pod, container: Container, machineMemoryBytes: number): number {
+export function computeOomScoreAdjustment({ spec }: Pod, container: Container, machineMemoryBytes: number): number {
   const qos = qosClassOf(spec);
   if (qos === 'Guaranteed' || spec.priorityClassName === 'system-node-critical') return guaranteed;
   if (qos === 'BestEffort') return bestEffort;

@@ -7,7 +7,7 @@ import type { ApiClient } from '@flotilla/api-client';
 import type { ContainerConfig, Image, NodeRuntime, PodSandboxConfig } from '@flotilla/cri';
 import type { NodeDescription } from '../../node/node-description.ts';
 import { readConfigObject } from '../../pod/config-objects.ts';
-import { imageProbesOf, isFirst, withoutStaleImageVolumes } from '../../pod/docker-annotations.ts';
+import { probesFromImageHealthcheck, isFirst, withoutStaleImageVolumes } from '../../pod/docker-annotations.ts';
 import { podLogDirectory } from '../../pod/pod-identity.ts';
 import type { SandboxView } from '../../pod/pod-view.ts';
 import { terminationMount } from '../../pod/termination-message.ts';
@@ -98,7 +98,7 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       const ofPod = request.sandboxConfig.linux?.security_context?.namespace_options;
       const namespaces = targetId === undefined ? undefined : { ...ofPod, pid: 'TARGET' as const, target_id: targetId };
       const input = { pod, container, attempt, imageRef, variables, volumes, volumeImages, ownMounts, namespaces };
-      const imageProbes = imageProbesOf(pod, container, image);
+      const imageProbes = probesFromImageHealthcheck(pod, container, image);
       const config = prepare({ ...input, imageProbes, machineMemoryBytes: node.memoryBytes, seccompDefault }, image);
       const keptLayer =
         image && isFirst(pod, container) ? await options.keptLayers?.acquire(pod, image.id, signal) : undefined;

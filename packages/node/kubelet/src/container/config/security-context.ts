@@ -2,18 +2,18 @@
 import type { AppArmorProfile, Container, Pod, SeccompProfile } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig, Image, SecurityProfile } from '@flotilla/cri';
-import { namedUserOf } from '../../pod/docker-annotations.ts';
+import { annotatedUserName } from '../../pod/docker-annotations.ts';
 
 type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['security_context']>;
 
-export function securityContextOf(
+export function buildSecurityContext(
   pod: Pod,
   container: Container,
   { seccompDefault }: { readonly seccompDefault: boolean },
 ): SecurityContext {
   const ofPod = pod.spec.securityContext ?? {};
   const own = container.securityContext ?? {};
-  const username = namedUserOf(pod, container);
+  const username = annotatedUserName(pod, container);
   const user = own.runAsUser ?? ofPod.runAsUser;
   const group = own.runAsGroup ?? ofPod.runAsGroup;
   const seccomp = profileOf(

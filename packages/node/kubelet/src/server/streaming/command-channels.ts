@@ -2,7 +2,7 @@
 import type { Readable, Writable } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
 import type { Status } from '@flotilla/api';
-import { messageOf, type Clock } from '@flotilla/base';
+import { errorMessageOf, type Clock } from '@flotilla/base';
 import type { ConnectedProgram, TerminalSize } from '@flotilla/cri';
 
 export interface CommandChannels {
@@ -105,6 +105,6 @@ function statusOfExit(exitCode: number): Status {
 }
 
 function statusOfFailure(error: unknown): Status {
-  const message = `error executing command in container: ${messageOf(error)}`;
+  const message = `error executing command in container: ${errorMessageOf(error)}`;
   return { ...success, status: 'Failure', message, reason: 'InternalError', code: 500 } as Status;
 }

@@ -5,7 +5,7 @@
 import { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { WebSocket } from 'ws';
-import { messageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
 import type { SpdySession, SpdyStream } from '@flotilla/cri';
 
 /** Connects to a port of the pod. */
@@ -40,7 +40,7 @@ async function forward(stream: Duplex, port: number, dial: DialPort): Promise<vo
 }
 
 function problemText(port: number, problem: unknown): string {
-  return `an error occurred forwarding ${port}: ${messageOf(problem)}`;
+  return `an error occurred forwarding ${port}: ${errorMessageOf(problem)}`;
 }
 
 /** Ports of the query, in order: the data of port i comes on channel 2i, its errors on 2i + 1; each begins with the port. */

@@ -4,7 +4,7 @@ import { posix } from 'node:path';
 import { markHandled, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { type UserNamespace, toolEnvironment } from '@flotilla/linux';
-import { opaqueMarker, partsOf, whiteout } from '../../layers/entries.ts';
+import { opaqueMarker, splitEntryPath, whiteout } from '../../layers/entries.ts';
 import { type TarHeader, blockBytes, formatHeader, newHeader, padding, readTar, tarTypes } from '../../layers/tar.ts';
 import { invalid } from '../dockerfile/words.ts';
 import { deviceField } from './archives.ts';
@@ -87,8 +87,8 @@ async function* translateChanges(chunks: AsyncIterator<Buffer>, options: ChangeO
 }
 
 function translateHeader(header: TarHeader, { lower, users, owner }: ChangeOptions): TarHeader {
-  const path = partsOf(header.path).join('/');
-  const link = header.type === tarTypes.hardLink ? partsOf(header.link).join('/') : header.link;
+  const path = splitEntryPath(header.path).join('/');
+  const link = header.type === tarTypes.hardLink ? splitEntryPath(header.link).join('/') : header.link;
   const records = new Map([...header.records].filter(([key]) => !key.startsWith(overlayRecords)));
   if (!users.hasOtherUsers) {
     const { uid, gid } = nodeAt(lower, path) ?? owner;

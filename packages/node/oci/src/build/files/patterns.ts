@@ -1,6 +1,6 @@
 /** Wildcards in the sources of COPY and in `.dockerignore`: those of Go's `filepath.Match`, and `**` for any directories. */
 import { posix } from 'node:path';
-import { partsOf } from '../../layers/entries.ts';
+import { splitEntryPath } from '../../layers/entries.ts';
 import { invalid, wildcardRegExp } from '../dockerfile/words.ts';
 import { type FileNode, fromLatin1, resolve, toLatin1, walk } from './tree.ts';
 
@@ -25,7 +25,7 @@ export function hasWildcards(pattern: string): boolean {
 
 /** The paths that exist and match, sorted. As in BuildKit, they lead through symlinks only before the first wildcard. */
 export function glob(root: FileNode, pattern: string): readonly string[] {
-  const parts = partsOf(posix.join('/', pattern));
+  const parts = splitEntryPath(posix.join('/', pattern));
   const first = parts.findIndex(hasWildcards);
   const start = toLatin1(parts.splice(0, first === -1 ? parts.length : first).join('/'));
   let found = new Map([[start, resolve(root, start).node]]);
@@ -55,7 +55,7 @@ export function parseIgnoreRules(lines: readonly string[]): IgnoreRules {
     .filter((line) => !line.startsWith('#') && line.trim() !== '')
     .map((line) => {
       const isException = line.trim().startsWith('!');
-      const parts = partsOf(posix.normalize(line.trim().replace(/^!\s*/, '')));
+      const parts = splitEntryPath(posix.normalize(line.trim().replace(/^!\s*/, '')));
       return { isException, parts, matcher: compile(parts.join('/')) };
     });
   const deciding = (path: string): number => rules.findLastIndex(({ matcher }) => matcher.test(fromLatin1(path)));
@@ -69,7 +69,7 @@ export function parseIgnoreRules(lines: readonly string[]): IgnoreRules {
 }
 
 function leadsBelow(pattern: readonly string[], directory: string): boolean {
-  const leading = pattern.slice(0, partsOf(directory).length).join('/');
+  const leading = pattern.slice(0, splitEntryPath(directory).length).join('/');
   // What follows a `**` may match at any depth.
   return compile(leading.replace(/(?<=\*\*).+/s, '')).test(fromLatin1(directory));
 }

@@ -5,7 +5,7 @@
  * Names and paths are latin1 strings, as in `layers/tar.ts`. Resolved paths have no leading or trailing slash.
  */
 import { posix } from 'node:path';
-import { maxSymlinks, partsOf, whiteout } from '../../layers/entries.ts';
+import { maxSymlinks, splitEntryPath, whiteout } from '../../layers/entries.ts';
 import { type FileMetadata, tarTypes } from '../../layers/tar.ts';
 import { invalid } from '../dockerfile/words.ts';
 
@@ -53,7 +53,7 @@ export interface Resolved {
 
 /** Follows all symlinks as if `root` were `/`. @throws OperatingError `INSTRUCTION_FAILED` */
 export function resolve(root: FileNode, path: string): Resolved {
-  const pending = partsOf(path).reverse();
+  const pending = splitEntryPath(path).reverse();
   const trail: { readonly name: string; readonly node: FileNode | undefined }[] = [];
   const current = (): FileNode | undefined => (trail.length === 0 ? root : trail.at(-1)?.node);
   let followed = 0;
@@ -64,7 +64,7 @@ export function resolve(root: FileNode, path: string): Resolved {
     else if ((followed += 1) > maxSymlinks) throw invalid(`too many levels of symbolic links in ${fromLatin1(path)}`);
     else {
       if (node.link.startsWith('/')) trail.length = 0;
-      pending.push(...partsOf(node.link).reverse());
+      pending.push(...splitEntryPath(node.link).reverse());
     }
   }
   return { path: trail.map(({ name }) => name).join('/'), node: current() };
@@ -72,12 +72,12 @@ export function resolve(root: FileNode, path: string): Resolved {
 
 /** Follows no symlink. */
 export function nodeAt(root: FileNode, path: string): FileNode | undefined {
-  return partsOf(path).reduce<FileNode | undefined>((node, name) => node?.children?.().get(name), root);
+  return splitEntryPath(path).reduce<FileNode | undefined>((node, name) => node?.children?.().get(name), root);
 }
 
 /** Puts a node at a path, in place of whatever is in its way. A directory gets no children but those of the one that it replaces. */
 export function put(root: FileNode, path: string, node: FileNode): void {
-  const parts = partsOf(path);
+  const parts = splitEntryPath(path);
   let siblings = root.children?.();
   for (const [index, name] of parts.entries()) {
     const old = siblings?.get(name);
@@ -103,6 +103,6 @@ export function* walk(
 }
 
 /** A file's part of a cache key. As in Docker, its mtime does not count. */
-export function identityOf({ type, mode, uid, gid, link, records, device, content }: FileNode): unknown {
+export function fileCacheIdentity({ type, mode, uid, gid, link, records, device, content }: FileNode): unknown {
   return [type, mode, uid, gid, link, records, device, content?.digest()];
 }

@@ -1,7 +1,7 @@
 /** Downloads and archives, which ADD has beyond COPY. */
 import { once } from 'node:events';
 import { join, posix } from 'node:path';
-import { markHandled, messageOf } from '@flotilla/base';
+import { markHandled, errorMessageOf } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { missingPackages, toolEnvironment } from '@flotilla/linux';
 import { firstBytes } from '../../layers/streams.ts';
@@ -40,7 +40,7 @@ export async function openArchive(content: Content, { cache }: Build): Promise<F
   try {
     for await (const entry of listArchive(archive)) entries.push(entry);
   } catch (error) {
-    if (entries.length > 0) throw invalid(`the archive is damaged: ${messageOf(error)}`, error);
+    if (entries.length > 0) throw invalid(`the archive is damaged: ${errorMessageOf(error)}`, error);
   }
   if (entries.length === 0) return undefined;
   const root = newDirectory();

@@ -3,7 +3,7 @@ import { durationMs } from '@flotilla/base';
 import { parseSignal } from '@flotilla/linux';
 import { type Instruction, parseInstructions, parseJsonForm, withHeredocs } from '../dockerfile/parser.ts';
 import { invalid, splitWords } from '../dockerfile/words.ts';
-import { type RunConfig, environmentOf, splitAssignment } from '../stage/stage.ts';
+import { type RunConfig, parseImageEnvironment, splitAssignment } from '../stage/stage.ts';
 import { type Scope, parseCount } from './scope.ts';
 
 /** Keyword → a function that returns the changed fields of the config. */
@@ -19,16 +19,16 @@ export const configInstructions: Readonly<Record<string, (scope: Scope) => RunCo
   },
   CMD({ stage, instruction }) {
     stage.hasOwnCommand = true;
-    return { Cmd: commandOf(instruction.text, stage.config) };
+    return { Cmd: toCommandArguments(instruction.text, stage.config) };
   },
   ENTRYPOINT: ({ stage, instruction }) => ({
-    Entrypoint: commandOf(instruction.text, stage.config),
+    Entrypoint: toCommandArguments(instruction.text, stage.config),
     ...(!stage.hasOwnCommand && { Cmd: undefined }),
   }),
   ENV(scope) {
     const [{ stage }, assigned] = [scope, new Map(pairsOf(scope))];
     stage.args = new Map([...stage.args].filter(([name]) => !assigned.has(name)));
-    const variables = new Map([...environmentOf(stage.config), ...assigned]);
+    const variables = new Map([...parseImageEnvironment(stage.config), ...assigned]);
     return { Env: [...variables].map(([name, value]) => `${name}=${value}`) };
   },
   EXPOSE({ stage, instruction, expand }) {
@@ -57,32 +57,32 @@ export const configInstructions: Readonly<Record<string, (scope: Scope) => RunCo
     return { StopSignal: signal };
   },
   USER({ instruction, expand }) {
-    if (wordsOf(instruction).length > 1) throw invalid('USER takes one argument');
+    if (instructionWords(instruction).length > 1) throw invalid('USER takes one argument');
     return { User: expand(instruction.text) };
   },
   VOLUME({ stage, instruction, expand }) {
-    const paths = wordsOf(instruction).map(expand);
+    const paths = instructionWords(instruction).map(expand);
     if (paths.includes('')) throw invalid('VOLUME needs a path');
     return { Volumes: { ...stage.config.Volumes, ...setOf(paths) } };
   },
 };
 
 /** The unexpanded words of either form. */
-export function wordsOf({ text, escape }: Instruction): readonly string[] {
+export function instructionWords({ text, escape }: Instruction): readonly string[] {
   return parseJsonForm(text) ?? splitWords(text, escape);
 }
 
-export function commandOf(text: string, config: RunConfig): readonly string[] {
-  return parseJsonForm(text) ?? [...shellOf(config), text];
+export function toCommandArguments(text: string, config: RunConfig): readonly string[] {
+  return parseJsonForm(text) ?? [...configuredShell(config), text];
 }
 
-export function shellOf({ Shell = ['/bin/sh', '-c'] }: RunConfig): readonly string[] {
+export function configuredShell({ Shell = ['/bin/sh', '-c'] }: RunConfig): readonly string[] {
   return Shell;
 }
 
 /** The names of an ARG instruction, with their defaults. */
 export function declaredArgs(instruction: Instruction, expand: Scope['expand']) {
-  return wordsOf(instruction)
+  return instructionWords(instruction)
     .map(splitAssignment)
     .map(([name, value]) => [name, value === undefined ? undefined : expand(value)] as const);
 }

@@ -1,8 +1,8 @@
 /** COPY, ADD and WORKDIR. They write their layers from trees (`files/tree.ts`), and need no sandbox. */
 import { posix } from 'node:path';
 import { resolveUser } from '../../format/image-user.ts';
-import { digestOf } from '../../format/manifest.ts';
-import { partsOf } from '../../layers/entries.ts';
+import { sha256Digest } from '../../format/manifest.ts';
+import { splitEntryPath } from '../../layers/entries.ts';
 import { tarTypes } from '../../layers/tar.ts';
 import type { Heredoc } from '../dockerfile/parser.ts';
 import { expandWord, invalid } from '../dockerfile/words.ts';
@@ -12,7 +12,7 @@ import {
   type FileNode,
   checkName,
   fromLatin1,
-  identityOf,
+  fileCacheIdentity,
   newDirectory,
   nodeAt,
   put,
@@ -20,9 +20,9 @@ import {
   toLatin1,
   walk,
 } from '../files/tree.ts';
-import { accountsOf, filesOf, variablesOf } from '../stage/stage.ts';
+import { readAccounts, loadStageFiles, stageVariables } from '../stage/stage.ts';
 import { downloadFile, openArchive } from './add.ts';
-import { wordsOf } from './config.ts';
+import { instructionWords } from './config.ts';
 import { type LayerStep, type Scope, parseBoolean, parseModeChange } from './scope.ts';
 
 interface Source {
@@ -37,7 +37,7 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
   const { instruction, stage, flags, expand } = scope;
   // A marker may have spaces, which the words must not be split at.
   const text = instruction.heredocs.reduce((rest, { marker }) => rest.replace(marker, '<<'), instruction.text);
-  const words = wordsOf({ ...instruction, text });
+  const words = instructionWords({ ...instruction, text });
   if (words.length < 2 || words.at(-1) === '<<')
     throw invalid(`${instruction.keyword} needs a source and a destination`);
   const written = expand(words.at(-1) ?? '');
@@ -61,8 +61,8 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
     const secretIds = sources.some(({ unpacks }) => unpacks) ? [...scope.build.secrets.keys()] : [];
     yield ['COPY', destination, isDirectory, chown, flags('chmod'), flags('exclude'), secretIds];
     for (const { name, node, unpacks } of sources) {
-      yield [name, unpacks, identityOf(unlessSecret(name, node))];
-      for (const [path, below] of walk(node, ignores)) yield [path, identityOf(unlessSecret(path, below))];
+      yield [name, unpacks, fileCacheIdentity(unlessSecret(name, node))];
+      for (const [path, below] of walk(node, ignores)) yield [path, fileCacheIdentity(unlessSecret(path, below))];
     }
   }
 
@@ -104,7 +104,7 @@ export function planWorkdir(scope: Scope): LayerStep {
   return {
     inputs: [['WORKDIR', path, user]],
     async *make() {
-      if (resolve(await filesOf(stage, scope.build.cache), toLatin1(path)).node?.children) return;
+      if (resolve(await loadStageFiles(stage, scope.build.cache), toLatin1(path)).node?.children) return;
       const layer = await openLayer(scope, user);
       layer.makeDirectory(toLatin1(path));
       yield* layer.write();
@@ -114,7 +114,7 @@ export function planWorkdir(scope: Scope): LayerStep {
 
 /** Returns a function that passes on every file but one with the content of a secret. */
 function secretGuard({ build }: Scope): (path: string, node: FileNode) => FileNode {
-  const ids = new Map([...build.secrets].map(([id, bytes]) => [digestOf(bytes), id]));
+  const ids = new Map([...build.secrets].map(([id, bytes]) => [sha256Digest(bytes), id]));
   return (path, node) => {
     const id = node.content?.size ? ids.get(node.content.digest()) : undefined;
     if (id === undefined) return node;
@@ -127,9 +127,9 @@ function booleanFlag({ flags }: Scope, name: string): boolean | undefined {
 }
 
 function heredocSource({ name, content: text, expands }: Heredoc, { stage, build }: Scope): Source {
-  const expansion = { variables: variablesOf(stage), escape: '\\', isHeredoc: true };
+  const expansion = { variables: stageVariables(stage), escape: '\\', isHeredoc: true };
   const bytes = Buffer.from(expands ? expandWord(text, expansion) : text);
-  const content = { size: bytes.length, digest: () => digestOf(bytes), source: () => [bytes] };
+  const content = { size: bytes.length, digest: () => sha256Digest(bytes), source: () => [bytes] };
   const mtime = Math.floor(build.clock.wallMs() / 1000);
   const node = { type: tarTypes.file, mode: 0o644, uid: 0, gid: 0, mtime, content };
   return { name: toLatin1(name), node, unpacks: false };
@@ -150,18 +150,18 @@ async function findSources(pattern: string, scope: Scope): Promise<readonly Sour
   const paths = glob(root, pattern);
   if (paths.length === 0 && !hasWildcards(pattern)) throw notFound(pattern, from);
   // With `--parents`, the part of a path before `/./` is dropped.
-  const dropped = partsOf(pattern.slice(0, Math.max(0, pattern.indexOf('/./')))).length;
+  const dropped = splitEntryPath(pattern.slice(0, Math.max(0, pattern.indexOf('/./')))).length;
   return paths.flatMap((path) => {
     const { node } = resolve(root, path);
     const ownName = node?.children ? '' : posix.basename(path);
-    const name = booleanFlag(scope, 'parents') === true ? partsOf(path).slice(dropped).join('/') : ownName;
+    const name = booleanFlag(scope, 'parents') === true ? splitEntryPath(path).slice(dropped).join('/') : ownName;
     return node ? [{ name, node, unpacks: unpacks ?? isAdd }] : [];
   });
 }
 
 /** The files of a stage or an image. Default: the build context. */
 export async function sourceTree(from: string | undefined, { build, stageNamed }: Scope): Promise<FileNode> {
-  return from === undefined ? build.context : filesOf(await stageNamed(from), build.cache);
+  return from === undefined ? build.context : loadStageFiles(await stageNamed(from), build.cache);
 }
 
 export function notFound(path: string, from: string | undefined): Error {
@@ -171,7 +171,7 @@ export function notFound(path: string, from: string | undefined): Error {
 
 /** Collects a layer's entries. They go into the stage's tree at once, so that later ones are resolved through earlier ones. */
 async function openLayer({ stage, build }: Scope, chown: string | undefined) {
-  const root = await filesOf(stage, build.cache);
+  const root = await loadStageFiles(stage, build.cache);
   const owner = await ownerOf(chown ?? '', root);
   const mtime = Math.floor(build.clock.wallMs() / 1000);
   const entries = new Map<string, FileNode>();
@@ -190,7 +190,7 @@ async function openLayer({ stage, build }: Scope, chown: string | undefined) {
     const { path: resolved } = resolve(root, given);
     if (entries.get(resolved)?.children) return resolved;
     let path = '';
-    for (const name of partsOf(resolved)) {
+    for (const name of splitEntryPath(resolved)) {
       path = posix.join(path, name);
       const fresh = newDirectory({ ...owner, mtime });
       const node = nodeAt(root, path) ?? (path === resolved ? adapt(fresh) : fresh);
@@ -216,6 +216,6 @@ async function openLayer({ stage, build }: Scope, chown: string | undefined) {
 async function ownerOf(user: string, root: FileNode): Promise<{ readonly uid: number; readonly gid: number }> {
   const [numbers, uid = '0', gid = uid] = /^(?:(\d+)(?::(\d+))?)?$/.exec(user) ?? [];
   if (numbers !== undefined) return { uid: Number(uid), gid: Number(gid) };
-  const found = resolveUser({ image: user, uid: undefined, gid: undefined }, await accountsOf(root));
+  const found = resolveUser({ image: user, uid: undefined, gid: undefined }, await readAccounts(root));
   return { uid: found.uid, gid: found.gid };
 }

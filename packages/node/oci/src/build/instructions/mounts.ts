@@ -1,14 +1,14 @@
 /** The mounts of `RUN --mount`. */
 import { existsSync, mkdirSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { type EndStep, codeOf, sleep } from '@flotilla/base';
+import { type EndStep, errorCodeOf, sleep } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { type UserNamespace, lockDirectory, toolEnvironment } from '@flotilla/linux';
 import { untar } from '../../layers/unpacking.ts';
 import { invalid } from '../dockerfile/words.ts';
 import { writeEntries } from '../files/archives.ts';
-import { identityOf, resolve, toLatin1, walk } from '../files/tree.ts';
-import { keyOf } from '../stage/cache.ts';
+import { fileCacheIdentity, resolve, toLatin1, walk } from '../files/tree.ts';
+import { hashCacheKey } from '../stage/cache.ts';
 import { splitAssignment } from '../stage/stage.ts';
 import { notFound, sourceTree } from './copy.ts';
 import { type Build, type Scope, parseBoolean, parseCount, parseMode } from './scope.ts';
@@ -80,7 +80,7 @@ async function planBind(options: Options, scope: Scope): Promise<PlannedMount> {
   if (!node) throw notFound(source, from);
   const entries = [['source', node] as const, ...walk(node, undefined, 'source')].filter(([, one]) => !one.device);
   return {
-    input: keyOf(entries.map(([path, one]) => [path, identityOf(one)])),
+    input: hashCacheKey(entries.map(([path, one]) => [path, fileCacheIdentity(one)])),
     async open(users) {
       const directory = scope.build.cache.newScratch();
       const { failure } = await untar(writeEntries(entries), { target: directory, users });
@@ -142,7 +142,7 @@ export async function lockMount(directory: string, { clock, signal }: Build): Pr
     try {
       return lockDirectory(directory).release;
     } catch (error) {
-      if (codeOf(error) !== 'DATA_DIR_IN_USE') throw error;
+      if (errorCodeOf(error) !== 'DATA_DIR_IN_USE') throw error;
     }
     await sleep(clock, lockPollMs, signal);
     signal.throwIfAborted();

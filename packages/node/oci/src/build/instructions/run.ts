@@ -7,8 +7,8 @@ import { withHeredocs } from '../dockerfile/parser.ts';
 import { invalid } from '../dockerfile/words.ts';
 import { readChanges } from '../files/changes.ts';
 import { resolve, toLatin1 } from '../files/tree.ts';
-import { describeStage, filesOf, variablesOf } from '../stage/stage.ts';
-import { commandOf, shellOf } from './config.ts';
+import { describeStage, loadStageFiles, stageVariables } from '../stage/stage.ts';
+import { toCommandArguments, configuredShell } from './config.ts';
 import { type PlannedMount, lockMount, planMount } from './mounts.ts';
 import type { LayerStep, Scope } from './scope.ts';
 import { type StepMount, runnerMountPoints } from './step-runner.ts';
@@ -35,7 +35,7 @@ export async function planRun(scope: Scope): Promise<LayerStep> {
   const { User: user, WorkingDir: directory } = stage.config;
   return {
     inputs: [
-      ['RUN', argv, withHeredocs(instruction), [...variablesOf(stage)], user, directory, hasNetwork],
+      ['RUN', argv, withHeredocs(instruction), [...stageVariables(stage)], user, directory, hasNetwork],
       [flags('mount'), mounts.map(({ input }) => input)],
       // A layer that was made with one id has other owners.
       process.platform === 'linux' && newUserNamespaceArgs(),
@@ -54,8 +54,9 @@ function parseCommand({ instruction, stage }: Scope): {
   readonly script?: StepMount;
 } {
   const [heredoc] = instruction.heredocs;
-  if (heredoc?.marker !== instruction.text) return { argv: commandOf(withHeredocs(instruction), stage.config) };
-  if (!heredoc.content.startsWith('#!')) return { argv: [...shellOf(stage.config), heredoc.content] };
+  if (heredoc?.marker !== instruction.text)
+    return { argv: toCommandArguments(withHeredocs(instruction), stage.config) };
+  if (!heredoc.content.startsWith('#!')) return { argv: [...configuredShell(stage.config), heredoc.content] };
   const target = `/dev/pipes/${heredoc.name}`;
   const bytes = Buffer.from(heredoc.content);
   return { argv: [target], script: { type: 'file', target, bytes, mode: 0o755, uid: 0, gid: 0 } };
@@ -73,14 +74,14 @@ async function execute(
   const { users } = runner;
   const { image } = describeStage(stage, build.platform);
   cache.hold({ layers: image.chains });
-  const [{ layers, canOverlay }, lower] = await Promise.all([unpacker.unpack(image), filesOf(stage, cache)]);
+  const [{ layers, canOverlay }, lower] = await Promise.all([unpacker.unpack(image), loadStageFiles(stage, cache)]);
   if (!canOverlay) throw invalid('RUN needs overlayfs, which the file system of the image store does not support');
   const accounts = { passwd: readImageFile(layers, '/etc/passwd'), group: readImageFile(layers, '/etc/group') };
   const user = resolveUser({ image: image.config.user, uid: undefined, gid: undefined }, accounts);
   const environment = new Map([
     ['HOME', user.home],
     ...[...build.givenArgs].filter(([name]) => isProxyArg(name)),
-    ...variablesOf(stage),
+    ...stageVariables(stage),
     ...planned.flatMap((mount) => mount.environment ?? []),
   ]);
   const unlocks: EndStep[] = [];

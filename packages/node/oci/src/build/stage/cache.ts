@@ -13,7 +13,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { createWriteStream, mkdirSync, readdirSync, realpathSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { codeOf, isRecord } from '@flotilla/base';
+import { errorCodeOf, isRecord } from '@flotilla/base';
 import { identifyChild, readJson, removeTree } from '@flotilla/linux';
 import { type Descriptor, layerTypes } from '../../format/manifest.ts';
 import { commitDraft, draftPath, hasWriter, isLivingDraft, writeDurably } from '../../store/drafts.ts';
@@ -52,7 +52,7 @@ const formatVersion = 2;
 const parts = ['steps', 'listings', 'mounts'];
 const maxUnusedMs = 30 * 24 * 3_600_000;
 
-export function keyOf(inputs: Iterable<unknown>): string {
+export function hashCacheKey(inputs: Iterable<unknown>): string {
   const hash = createHash('sha256').update(String(formatVersion));
   for (const input of inputs) hash.update(`\n${JSON.stringify(input)}`);
   return hash.digest('hex');
@@ -97,7 +97,7 @@ export function openBuildCache(store: ImageStore): BuildCache {
       return { mediaType: layerTypes.plain, digest, size, diffId: digest };
     },
     async listingOf({ digest }) {
-      const [archive, path] = [store.blobPath(digest), join(directory, 'listings', `${keyOf([digest])}.json`)];
+      const [archive, path] = [store.blobPath(digest), join(directory, 'listings', `${hashCacheKey([digest])}.json`)];
       const known = readJson(markUsed(path), (value): value is ListedEntry[] => Array.isArray(value));
       if (known) return { archive, entries: known };
       const entries = [];
@@ -105,7 +105,7 @@ export function openBuildCache(store: ImageStore): BuildCache {
       await writeDurably(path, JSON.stringify(entries));
       return { archive, entries };
     },
-    mountDirectory: (id) => markUsed(join(directory, 'mounts', keyOf([id]))),
+    mountDirectory: (id) => markUsed(join(directory, 'mounts', hashCacheKey([id]))),
     async close() {
       for (const release of releases) release();
       await removeTree(scratch);
@@ -136,7 +136,7 @@ function markUsed(path: string): string {
   try {
     utimesSync(path, new Date(), new Date());
   } catch (error) {
-    if (codeOf(error) !== 'ENOENT') throw error;
+    if (errorCodeOf(error) !== 'ENOENT') throw error;
   }
   return path;
 }

@@ -8,12 +8,12 @@ import type { Accounts } from '../../format/image-user.ts';
 import {
   type Platform,
   configTypes,
-  digestOf,
+  sha256Digest,
   manifestTypes,
   parseDocument,
   parseManifest,
 } from '../../format/manifest.ts';
-import { layerTypeOf } from '../../layers/streams.ts';
+import { detectLayerMediaType } from '../../layers/streams.ts';
 import { type ImageStore, type StoredImage, storedImage } from '../../store/image-store.ts';
 import type { BuildCache, Layer } from './cache.ts';
 import { invalid } from '../dockerfile/words.ts';
@@ -56,7 +56,7 @@ const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 /** @param base what the stage inherits. Default: nothing, as with `FROM scratch`. */
 export function newStage(base: Partial<Stage> = {}): Stage {
   const { layers = [], config = {}, history = [], author, created, args = new Map() } = base;
-  const hasPath = environmentOf(config).has('PATH');
+  const hasPath = parseImageEnvironment(config).has('PATH');
   return {
     layers,
     config: hasPath ? config : { ...config, Env: [`PATH=${defaultPath}`, ...(config.Env ?? [])] },
@@ -77,7 +77,12 @@ export function stageOfImage(store: ImageStore, { manifest, config: parsed }: St
   if (typeof architecture === 'string' && architecture !== '' && !runnable.includes(architecture))
     throw invalid(`the image is for ${architecture}, but this machine builds for ${platform.architecture}`);
   const layers = manifest.layers.map(({ digest, size }, index) => {
-    return { mediaType: layerTypeOf(store.blobPath(digest)), digest, size, diffId: parsed.diffIds[index] ?? '' };
+    return {
+      mediaType: detectLayerMediaType(store.blobPath(digest)),
+      digest,
+      size,
+      diffId: parsed.diffIds[index] ?? '',
+    };
   });
   // Go writes null for what is not set.
   const fields = Object.entries(isRecord(config) ? config : {}).filter(([, value]) => value !== null);
@@ -90,7 +95,7 @@ export function stageOfImage(store: ImageStore, { manifest, config: parsed }: St
   });
 }
 
-export function environmentOf({ Env = [] }: RunConfig): Map<string, string> {
+export function parseImageEnvironment({ Env = [] }: RunConfig): Map<string, string> {
   return new Map(Env.map(splitAssignment).map(([name, value = '']) => [name, value]));
 }
 
@@ -101,11 +106,11 @@ export function splitAssignment(text: string): readonly [name: string, value: st
 }
 
 /** As in BuildKit, the later of an ENV and an ARG wins: ENV removes the argument. */
-export function variablesOf({ args, config }: Stage): Map<string, string> {
-  return new Map([...environmentOf(config), ...args]);
+export function stageVariables({ args, config }: Stage): Map<string, string> {
+  return new Map([...parseImageEnvironment(config), ...args]);
 }
 
-export async function filesOf({ files, layers }: Stage, cache: BuildCache): Promise<FileNode> {
+export async function loadStageFiles({ files, layers }: Stage, cache: BuildCache): Promise<FileNode> {
   for (const layer of layers.slice(files.layerCount)) applyListing(files.root, await cache.listingOf(layer));
   files.layerCount = layers.length;
   return files.root;
@@ -113,7 +118,7 @@ export async function filesOf({ files, layers }: Stage, cache: BuildCache): Prom
 
 const accountsMaxBytes = 16 << 20;
 
-export async function accountsOf(root: FileNode): Promise<Accounts> {
+export async function readAccounts(root: FileNode): Promise<Accounts> {
   const read = async (path: string): Promise<string> => {
     const content = resolve(root, path).node?.content;
     return content && content.size <= accountsMaxBytes ? text(readContent(content)) : '';
@@ -128,7 +133,7 @@ export function describeStage({ layers, config, history, author, created }: Stag
   const manifest = {
     schemaVersion: 2,
     mediaType: manifestTypes[0],
-    config: { mediaType: configTypes[0], digest: digestOf(configBytes), size: configBytes.length },
+    config: { mediaType: configTypes[0], digest: sha256Digest(configBytes), size: configBytes.length },
     layers: layers.map(({ mediaType, digest, size }) => ({ mediaType, digest, size })),
   };
   const manifestBytes = Buffer.from(JSON.stringify(manifest));

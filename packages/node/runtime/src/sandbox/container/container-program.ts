@@ -7,11 +7,11 @@ import type { Command, ContainerContext, Program } from '../../process/isolation
 import { terminalType } from '../../process/terminal.ts';
 import { waiter } from '../../process/waiter.ts';
 import { type Step, initArguments } from '../init/init.ts';
-import { type Users, dropPrivileges, firstSteps, pretendOtherUsers, userOf } from '../init/process-steps.ts';
+import { type Users, dropPrivileges, firstSteps, pretendOtherUsers, containerUserOf } from '../init/process-steps.ts';
 import { hasHostIpc, sharesIpc } from '../pod/pod-ipc.ts';
 import { hasHostPid } from '../pod/pod-processes.ts';
 import { type RootOptions, followsMachine, prepareRoot, sharesWithMachine } from './container-root.ts';
-import { imageOf } from './image-root.ts';
+import { readKeptImage } from './image-root.ts';
 import { openTerminal } from './kernel-mounts.ts';
 import { type RootContext, defaultPath, standardPath } from './machine-root.ts';
 
@@ -41,7 +41,7 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
   const { enter, sharedPids } = options;
   const { config, pod } = context;
   const { tty = false } = config;
-  const { uid, gid } = userOf(config);
+  const { uid, gid } = containerUserOf(config);
   const joinsPids = sharedPids !== undefined;
   const sharesProcesses = joinsPids || hasHostPid(pod.config);
   const root = prepareRoot(context, { ...options, joinsPids });
@@ -130,7 +130,7 @@ export function programForExec(context: ContainerContext, { argv, tty }: Command
 
 /** With only one uid mapped, another user needs a user namespace of its own. */
 function hasOwnUserNamespace(config: ContainerConfig, { hasOtherUsers }: Users): boolean {
-  const { uid, gid } = userOf(config);
+  const { uid, gid } = containerUserOf(config);
   return !hasOtherUsers && (uid !== 0 || gid !== 0);
 }
 
@@ -140,7 +140,7 @@ function execute(context: ContainerContext, argv: readonly string[]): Step {
 
 function searchPathOf(context: ContainerContext): string {
   const own = context.config.envs.findLast(({ key }) => key === 'PATH');
-  return own?.value ?? (imageOf(context) ? standardPath : defaultPath);
+  return own?.value ?? (readKeptImage(context) ? standardPath : defaultPath);
 }
 
 /**
@@ -159,7 +159,7 @@ function variablesOf(context: ContainerContext, tty: boolean): string[] {
     [markerVariable, marker],
     ['PATH', searchPathOf(context)],
     ...(tty || config.tty === true ? [['TERM', terminalType] as const] : []),
-    ['HOME', userOf(config).uid === 0 ? '/root' : '/'],
+    ['HOME', containerUserOf(config).uid === 0 ? '/root' : '/'],
     ['HOSTNAME', pod.config.hostname],
     ...config.envs.map(({ key, value }) => [key, value] as const),
     [markerVariable, marker],

@@ -3,12 +3,12 @@ import { chmodSync, existsSync, mkdirSync, realpathSync, writeFileSync } from 'n
 import { join } from 'node:path';
 import { OperatingError, formatResolverFile } from '@flotilla/base';
 import type { Mount } from '@flotilla/cri';
-import { mountOf } from '@flotilla/linux';
+import { findContainingMount } from '@flotilla/linux';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
 import type { Users } from '../init/process-steps.ts';
 import { mountCgroups } from './cgroup-files.ts';
-import { imageOf, mountImage } from './image-root.ts';
+import { readKeptImage, mountImage } from './image-root.ts';
 import { mountImageVolume } from './image-volumes.ts';
 import { mountConsole, mountDev, mountProcAndSys } from './kernel-mounts.ts';
 import { pathsWithin } from './machine-files.ts';
@@ -44,7 +44,7 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
   mkdirSync(directory, { mode: 0o700 });
   for (const name of ['root', 'stage']) mkdirSync(join(directory, name));
   writeFileSync(join(directory, 'stage-file'), '');
-  const image = imageOf(context);
+  const image = readKeptImage(context);
   const volumes = config.mounts.flatMap((mount) => [mountVolume(mount), ...maskState(mount, context)]);
   return {
     begin: [
@@ -113,7 +113,7 @@ function mountVolume(mount: Mount): Step {
   const { host_path: hostPath, container_path: containerPath } = mount;
   const source = sourceOf(mount);
   if (sharesWithMachine(mount)) {
-    if (mountOf(source)?.isShared === true)
+    if (findContainingMount(source)?.isShared === true)
       return ['mount_shared', source, containerPath, volumeOptions(source, mount)];
     const message = `${hostPath} is not on a shared mount: run "mount --make-rshared /" on the machine before Flotilla starts`;
     throw new OperatingError('INVALID_CONTAINER', message);

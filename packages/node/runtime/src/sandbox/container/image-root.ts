@@ -18,7 +18,7 @@ export function keepImage(directory: string, { layers, canOverlay, volumes }: Ke
 }
 
 /** Undefined for a container that runs host programs. */
-export function imageOf({ directory }: Pick<ContainerContext, 'directory'>): KeptImage | undefined {
+export function readKeptImage({ directory }: Pick<ContainerContext, 'directory'>): KeptImage | undefined {
   return readJson(
     imagePath(directory),
     (value): value is KeptImage => isRecord(value) && Array.isArray(value['layers']),
@@ -60,7 +60,7 @@ export function mountImage(
 }
 
 /** The upper directory of a container's overlay. */
-export function upperOf(containerDirectory: string): string {
+export function overlayUpperDirectory(containerDirectory: string): string {
   return join(containerDirectory, 'sandbox/upper');
 }
 

@@ -8,7 +8,7 @@ import { assert } from '@flotilla/base';
 import type { ContainerConfig, Mount } from '@flotilla/cri';
 import type { Images } from '@flotilla/oci';
 import type { Step } from '../init/init.ts';
-import { imageOf, keepImage, mountImage } from './image-root.ts';
+import { readKeptImage, keepImage, mountImage } from './image-root.ts';
 
 /**
  * Sets the `host_path` at which each image volume will be mounted.
@@ -37,7 +37,7 @@ export async function prepareImageVolumes(
 export function mountImageVolume({ image, host_path: path, image_sub_path: subPath = '' }: Mount): Step[] {
   if (!image) return [];
   const directory = dirname(path);
-  const kept = imageOf({ directory });
+  const kept = readKeptImage({ directory });
   assert(kept !== undefined, 'a volume is prepared when its container is made');
   return [mountImage(directory, kept), ['narrow_root', subPath]];
 }

@@ -4,8 +4,8 @@ import type { ContainerConfig } from '@flotilla/cri';
 import { maskedPaths, readOnlyPaths } from '../../masked-paths.ts';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
-import { type Users, userOf } from '../init/process-steps.ts';
-import { hasHostIpc, sharedMemoryOf, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
+import { type Users, containerUserOf } from '../init/process-steps.ts';
+import { hasHostIpc, sharedMemoryPath, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
 
 const devices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'].map((name) => `/dev/${name}`);
 const links = {
@@ -43,14 +43,14 @@ function mountIpc({ id, config }: ContainerContext['pod']): Step[] {
   return [
     ['mount_new', 'mqueue', '/dev/mqueue', 'mqueue', kernelOptions],
     sharesIpc(config)
-      ? ['mount_bind', sharedMemoryOf(id), '/dev/shm', '']
+      ? ['mount_bind', sharedMemoryPath(id), '/dev/shm', '']
       : ['mount_new', 'shm', '/dev/shm', 'tmpfs', sharedMemoryOptions],
   ];
 }
 
 /** @param root the path of the container's root when the step runs */
 export function openTerminal(root: string, config: ContainerConfig, { hasOtherUsers }: Users): Step {
-  return ['open_terminal', `${root}/dev/pts`, hasOtherUsers ? userOf(config).uid : ''];
+  return ['open_terminal', `${root}/dev/pts`, hasOtherUsers ? containerUserOf(config).uid : ''];
 }
 
 /** The first terminal of a new devpts is the container's. */

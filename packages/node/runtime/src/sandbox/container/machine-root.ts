@@ -17,7 +17,7 @@ import { dirname, join, normalize } from 'node:path';
 import type { ContainerConfig, Mount } from '@flotilla/cri';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
-import { userOf } from '../init/process-steps.ts';
+import { containerUserOf } from '../init/process-steps.ts';
 import { mask } from './kernel-mounts.ts';
 
 /** The directory in which containers find the running Node binary, unless it is on their PATH anyway. */
@@ -107,7 +107,7 @@ function isLink(path: string): boolean {
 }
 
 function writeAccounts(root: string, config: ContainerConfig): void {
-  const { uid, gid } = userOf(config);
+  const { uid, gid } = containerUserOf(config);
   const users = ['root:x:0:0:root:/root:/bin/sh', 'nobody:x:65534:65534:nobody:/:/bin/sh'];
   const groups = ['root:x:0:', 'tty:x:5:', 'nogroup:x:65534:'];
   if (uid !== 0 && uid !== 65_534) users.push(`user:x:${uid}:${gid}::/:/bin/sh`);

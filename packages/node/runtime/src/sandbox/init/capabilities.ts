@@ -17,7 +17,7 @@ const defaults =
  * Returns names such as `NET_ADMIN`.
  * @throws OperatingError `INVALID_CONTAINER`
  */
-export function capabilitiesOf({ linux }: ContainerConfig): readonly string[] {
+export function effectiveCapabilities({ linux }: ContainerConfig): readonly string[] {
   const { privileged = false, capabilities } = linux?.security_context ?? {};
   if (privileged) return all;
   const added = (capabilities?.add_capabilities ?? []).map(plainName);

@@ -5,7 +5,7 @@
  */
 import { constants } from 'node:fs';
 import { readScript } from '@flotilla/base/child-process';
-import { type Syscall, nativeAbi, numberOf } from './syscalls.ts';
+import { type Syscall, nativeAbi, syscallNumber } from './syscalls.ts';
 
 export type Step = readonly [subroutine: string, ...args: readonly (string | number | bigint)[]];
 
@@ -51,7 +51,7 @@ export function initArguments(steps: readonly Step[]): string[] {
     uses('continue_on_terminal') ? scripts.terminal : '',
     scripts.process,
   ].join('');
-  const numbers = syscalls.flatMap((name) => [name, numberOf(name, nativeAbi()) ?? -1]);
+  const numbers = syscalls.flatMap((name) => [name, syscallNumber(name, nativeAbi()) ?? -1]);
   const all: readonly Step[] = [['define_constants', 'O_NOFOLLOW', constants.O_NOFOLLOW, ...numbers], ...steps];
   return ['-e', script, '--', ...all.flatMap(([name, ...args]) => [name, args.length, ...args].map(String))];
 }

@@ -1,6 +1,6 @@
 /** The steps that give a process the user, the privileges and the program of a container. */
 import type { ContainerConfig } from '@flotilla/cri';
-import { capabilitiesOf, capabilityMask } from './capabilities.ts';
+import { effectiveCapabilities, capabilityMask } from './capabilities.ts';
 import type { Step } from './init.ts';
 import { canLoadFilter, defaultFilter, ownerFilter } from './seccomp.ts';
 
@@ -15,7 +15,7 @@ interface User {
   readonly groups: readonly number[];
 }
 
-export function userOf({ linux }: ContainerConfig): User {
+export function containerUserOf({ linux }: ContainerConfig): User {
   const { run_as_user: user, run_as_group: group, supplemental_groups: groups = [] } = linux?.security_context ?? {};
   const gid = group?.value ?? 0;
   // As in containerd, the primary group is also a supplementary one (CVE-2023-25173).
@@ -30,9 +30,9 @@ export function firstSteps({ linux }: ContainerConfig): Step[] {
 /** @throws OperatingError `INVALID_CONTAINER` */
 export function dropPrivileges(config: ContainerConfig, { hasOtherUsers }: Users): Step[] {
   const { privileged = false, seccomp, no_new_privs: noNewPrivileges = false } = config.linux?.security_context ?? {};
-  const capabilities = capabilitiesOf(config);
+  const capabilities = effectiveCapabilities(config);
   const mask = capabilityMask(capabilities);
-  const { uid, gid, groups } = userOf(config);
+  const { uid, gid, groups } = containerUserOf(config);
   // The kubelet starts no container that asks for a filter which the sandbox can't load (`missing-fields.ts`).
   const isFiltered = !privileged && seccomp?.profile_type !== 'Unconfined' && canLoadFilter();
   return [

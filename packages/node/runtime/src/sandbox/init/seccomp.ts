@@ -6,7 +6,7 @@
  */
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
-import { type Abi, type Syscall, abisOfMachine, nativeAbi, numberOf } from './syscalls.ts';
+import { type Abi, type Syscall, abisOfMachine, nativeAbi, syscallNumber } from './syscalls.ts';
 
 const alwaysDenied: readonly Syscall[] = [
   'add_key',
@@ -115,7 +115,7 @@ const ownerSyscalls: readonly Syscall[] = [
  */
 export function ownerFilter(): Buffer {
   const abi = nativeAbi();
-  const numbers = ownerSyscalls.flatMap((name) => numberOf(name, abi) ?? []);
+  const numbers = ownerSyscalls.flatMap((name) => syscallNumber(name, abi) ?? []);
   const succeed = { code: codes.return, operand: 0x5_0000 };
   const rules = [load(offsets.syscall), ...ifAnyOf(numbers, [succeed]), allow];
   return assemble([load(offsets.architecture), ...ifAnyOf([abi.auditArchitecture], rules), allow]);
@@ -135,7 +135,7 @@ function assemble(program: readonly Instruction[]): Buffer {
 function rulesFor(abi: Abi, capabilities: readonly string[]): Instruction[] {
   const on = (names: readonly Syscall[], body: readonly Instruction[]): Instruction[] =>
     ifAnyOf(
-      names.flatMap((name) => numberOf(name, abi) ?? []),
+      names.flatMap((name) => syscallNumber(name, abi) ?? []),
       body,
     );
   const allowed = new Set(capabilities.flatMap((name) => allowedBy[name] ?? []));

@@ -31,7 +31,7 @@ export function nativeAbi(): Abi {
 }
 
 /** Undefined if the ABI has no such call. */
-export function numberOf(syscall: Syscall, { name }: Abi): number | undefined {
+export function syscallNumber(syscall: Syscall, { name }: Abi): number | undefined {
   return numbers[syscall][columns.indexOf(name)];
 }
 

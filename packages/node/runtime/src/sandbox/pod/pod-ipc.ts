@@ -28,11 +28,11 @@ export function hasHostIpc({ linux }: PodSandboxConfig): boolean {
 }
 
 export function openPodIpc(namespaces: ClusterNamespaces, id: string): Promise<void> {
-  return namespaces.run(openScript, [sharedMemoryOf(id), namespaceOf(id)]);
+  return namespaces.run(openScript, [sharedMemoryPath(id), namespaceOf(id)]);
 }
 
 export function closePodIpc(namespaces: ClusterNamespaces, id: string): Promise<void> {
-  return namespaces.run(closeScript, [sharedMemoryOf(id), namespaceOf(id)]);
+  return namespaces.run(closeScript, [sharedMemoryPath(id), namespaceOf(id)]);
 }
 
 /** The `nsenter` argument that enters the namespace. */
@@ -45,7 +45,7 @@ export function hasPodIpc(namespaces: ClusterNamespaces, id: string): boolean {
 }
 
 /** The path of the pod's `/dev/shm` inside the cluster namespaces. */
-export function sharedMemoryOf(id: string): string {
+export function sharedMemoryPath(id: string): string {
   return `/run/ipc/${id}.shm`;
 }
 

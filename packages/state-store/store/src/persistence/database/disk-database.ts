@@ -27,7 +27,7 @@ import {
   ownRows,
   placeKey,
   placeRows,
-  placedRowOf,
+  decodePlacedRow,
 } from './value-place.ts';
 import { readValues, readWindow } from './value-reader.ts';
 
@@ -81,7 +81,7 @@ async function findLiveValues(level: LevelDatabase, files: ValueFiles): Promise<
 }
 
 async function* placedRows(snapshot: LevelSnapshot): AsyncGenerator<readonly PlacedRow[], void> {
-  for await (const rows of snapshot.rows(placeRows)) yield rows.map(placedRowOf);
+  for await (const rows of snapshot.rows(placeRows)) yield rows.map(decodePlacedRow);
 }
 
 interface Parts {

@@ -3,7 +3,7 @@
  * failed write: its log may end in half a record, which hides all later records, and it remembers a failed compaction
  * until it is closed.
  */
-import { OperatingError, codeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
 
 const codes = new Set(['ENOSPC', 'EDQUOT', 'STATE_DISK_FULL', 'STATE_SPENT']);
 
@@ -35,5 +35,5 @@ export function spent(where: string, cause: unknown): OperatingError {
 
 /** Whether a write of the state failed because the disk is full. */
 export function isDiskFull(error: unknown): boolean {
-  return codes.has(codeOf(error) ?? '');
+  return codes.has(errorCodeOf(error) ?? '');
 }

@@ -1,6 +1,6 @@
 /** LevelDB, as far as the state database needs it: rows by key, batches, snapshots. */
 import { Level } from 'level';
-import { OperatingError, assert, codeOf, messageOf, syncDirectory } from '@flotilla/base';
+import { OperatingError, assert, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
 import { checkTables } from '../leveldb-files/check-tables.ts';
 import { diskFull, spent, isDiskFullMessage } from './disk-full.ts';
 import { stateDamaged, stateLocked } from '../format/rows.ts';
@@ -74,7 +74,7 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
       try {
         await level.batch(changes.map(operationOf), { sync: sync && syncs });
       } catch (error) {
-        throw (failure = isDiskFullMessage(messageOf(error)) ? spent(directory, error) : error) as Error;
+        throw (failure = isDiskFullMessage(errorMessageOf(error)) ? spent(directory, error) : error) as Error;
       }
     },
     snapshot: () => snapshotOf(level, directory),
@@ -135,12 +135,12 @@ function readOrReject<T>(directory: string, read: () => T): T {
 
 /** Turns LevelDB's own messages about damage into our error. */
 function readFailure(directory: string, error: unknown): OperatingError {
-  return stateDamaged(`${directory} cannot be read (${messageOf(error)})`, error);
+  return stateDamaged(`${directory} cannot be read (${errorMessageOf(error)})`, error);
 }
 
 function openFailure(directory: string, error: unknown): OperatingError {
   const cause = error instanceof Error ? error.cause : undefined;
-  if (codeOf(cause) === 'LEVEL_LOCKED') return stateLocked(directory, cause);
-  if (isDiskFullMessage(messageOf(cause))) return diskFull(directory, error);
-  return stateDamaged(`${directory} cannot be opened (${messageOf(cause ?? error)})`, error);
+  if (errorCodeOf(cause) === 'LEVEL_LOCKED') return stateLocked(directory, cause);
+  if (isDiskFullMessage(errorMessageOf(cause))) return diskFull(directory, error);
+  return stateDamaged(`${directory} cannot be opened (${errorMessageOf(cause ?? error)})`, error);
 }

@@ -9,7 +9,7 @@
 import { closeSync, openSync, readSync, readdirSync } from 'node:fs';
 import { type FileHandle, mkdir, open, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { codeOf, messageOf, syncDirectory } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
 import { stateDamaged } from '../format/rows.ts';
 import type { SyncOptions } from './state-database.ts';
 import type { ValuePlace } from './value-place.ts';
@@ -153,9 +153,9 @@ export class ValueFiles {
 
   /** Returns the error to throw when a file cannot be read. */
   readFailure(number: number, error: unknown): unknown {
-    if (codeOf(error) === 'STATE_DAMAGED') return error;
-    if (codeOf(error) === 'ENOENT') return stateDamaged(`${this.pathOf(number)} is missing`, error);
-    return stateDamaged(`${this.pathOf(number)} cannot be read (${messageOf(error)})`, error);
+    if (errorCodeOf(error) === 'STATE_DAMAGED') return error;
+    if (errorCodeOf(error) === 'ENOENT') return stateDamaged(`${this.pathOf(number)} is missing`, error);
+    return stateDamaged(`${this.pathOf(number)} cannot be read (${errorMessageOf(error)})`, error);
   }
 
   async #begin(): Promise<CurrentFile> {
@@ -201,7 +201,7 @@ function namesIn(folder: string): readonly string[] {
   try {
     return readdirSync(folder);
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return [];
+    if (errorCodeOf(error) === 'ENOENT') return [];
     throw error;
   }
 }

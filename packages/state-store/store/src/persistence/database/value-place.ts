@@ -19,7 +19,7 @@ export interface ValuePlace {
   readonly length: number;
 }
 
-export function endOf({ offset, length }: ValuePlace): number {
+export function valueEndOffset({ offset, length }: ValuePlace): number {
   return offset + length;
 }
 
@@ -61,6 +61,6 @@ export function decodePlace(value: Uint8Array): ValuePlace {
 }
 
 /** @throws OperatingError `STATE_DAMAGED` */
-export function placedRowOf({ key, value }: Row): PlacedRow {
+export function decodePlacedRow({ key, value }: Row): PlacedRow {
   return { key: key.subarray(1), place: decodePlace(value) };
 }

@@ -5,7 +5,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import type { Row } from './state-database.ts';
 import type { ValueFiles } from './value-files.ts';
-import { type PlacedRow, type ValuePlace, endOf } from './value-place.ts';
+import { type PlacedRow, type ValuePlace, valueEndOffset } from './value-place.ts';
 
 /** Maximum bytes of values in a window, unless a single value is longer. */
 const windowBytes = 4 * 1024 * 1024;
@@ -113,9 +113,9 @@ function* piecesOf(rows: readonly PlacedRow[]): Generator<Piece> {
   let taken: PlacedRow[] = [];
   let span: ValuePlace | undefined;
   for (const row of rows) {
-    const isNear = span && row.place.offset - endOf(span) <= gapBytes;
-    if (span && isNear === true && endOf(row.place) - span.offset <= pieceBytes) {
-      span = { ...span, length: endOf(row.place) - span.offset };
+    const isNear = span && row.place.offset - valueEndOffset(span) <= gapBytes;
+    if (span && isNear === true && valueEndOffset(row.place) - span.offset <= pieceBytes) {
+      span = { ...span, length: valueEndOffset(row.place) - span.offset };
       taken.push(row);
       continue;
     }

@@ -103,7 +103,7 @@ export type RowName =
   | { readonly type: 'user' | 'role' | 'auth' | 'config' }
   | { readonly type: 'unknown' };
 
-export function nameOf(key: Uint8Array): RowName {
+export function parseRowName(key: Uint8Array): RowName {
   if (key[0] === prefixes.page && key.length === 13) {
     return { type: 'page', page: { main: readUint64(key, 1), sub: readUint32(key, 9) } };
   }

@@ -10,7 +10,7 @@ import { readFileSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { codeOf } from '@flotilla/base';
+import { errorCodeOf } from '@flotilla/base';
 import { stateDamaged, stateLocked } from '../format/rows.ts';
 import { type LevelFile, loadCodecs } from './level-file.ts';
 import { liveTables } from './manifest.ts';
@@ -57,7 +57,7 @@ function readCurrent(directory: string): string | undefined {
   try {
     return readFileSync(path, 'latin1');
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (errorCodeOf(error) === 'ENOENT') return undefined;
     throw unreadable(path, error);
   }
 }
@@ -80,7 +80,7 @@ async function sizeOf(path: string): Promise<number | undefined> {
   try {
     return (await stat(path)).size;
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (errorCodeOf(error) === 'ENOENT') return undefined;
     throw error;
   }
 }

@@ -1,7 +1,7 @@
 /** Reads whole tables. The next table is read while the caller works on the current one. */
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
-import { codeOf, messageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { noBytes } from '../../encoding/bytes.ts';
 import { stateDamaged } from '../format/rows.ts';
 import type { LiveTable } from './manifest.ts';
@@ -75,7 +75,7 @@ async function fill(bytes: Buffer, file: FileHandle, path: string): Promise<void
 
 /** Returns the error to throw when a file cannot be read. */
 export function unreadable(path: string, error: unknown): unknown {
-  if (codeOf(error) === 'STATE_DAMAGED') return error;
-  if (codeOf(error) === 'ENOENT') return stateDamaged(`${path} is missing`, error);
-  return stateDamaged(`${path} cannot be read (${messageOf(error)})`, error);
+  if (errorCodeOf(error) === 'STATE_DAMAGED') return error;
+  if (errorCodeOf(error) === 'ENOENT') return stateDamaged(`${path} is missing`, error);
+  return stateDamaged(`${path} cannot be read (${errorMessageOf(error)})`, error);
 }

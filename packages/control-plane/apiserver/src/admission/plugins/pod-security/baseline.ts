@@ -8,12 +8,12 @@ import {
   type Check,
   type Find,
   type PodLike,
-  containersOf,
+  allContainers,
   counted,
   distinct,
   namesWhere,
   quotedList,
-  settersOf,
+  describeSetters,
 } from './check.ts';
 
 const harmlessCapabilities = new Set([
@@ -43,14 +43,14 @@ const appArmor: Find = (pod) => {
     .map(([key, profile]) => `${key}=${JSON.stringify(profile)}`)
     .toSorted();
   const setters = [
-    settersOf(
+    describeSetters(
       isBad(ofPod),
       namesWhere(pod, (container) => isBad(typeOf(container))),
     ),
     annotations.length === 0 ? undefined : `annotation${annotations.length === 1 ? '' : 's'}`,
   ].filter((setter) => setter !== undefined);
   if (setters.length === 0) return undefined;
-  const values = [...distinct([ofPod, ...containersOf(pod.spec).map(typeOf)].filter(isBad)), ...annotations];
+  const values = [...distinct([ofPod, ...allContainers(pod.spec).map(typeOf)].filter(isBad)), ...annotations];
   return {
     reason: `forbidden AppArmor profile${values.length === 1 ? '' : 's'}`,
     detail: `${setters.join(' and ')} must not set AppArmor profile type to ${quotedList(values)}`,
@@ -62,7 +62,7 @@ const capabilities: Find = (pod) => {
     (securityContext?.capabilities?.add ?? []).filter((name) => !harmlessCapabilities.has(name));
   const bad = namesWhere(pod, (container) => added(container).length > 0);
   if (bad.length === 0) return undefined;
-  const names = quotedList(distinct(containersOf(pod.spec).flatMap(added)));
+  const names = quotedList(distinct(allContainers(pod.spec).flatMap(added)));
   return {
     reason: 'non-default capabilities',
     detail: `${counted('container', bad)} must not include ${names} in securityContext.capabilities.add`,
@@ -87,7 +87,7 @@ const hostPorts: Find = (pod) => {
     );
   const bad = namesWhere(pod, (container) => portsOf(container).length > 0);
   if (bad.length === 0) return undefined;
-  const ports = distinct(containersOf(pod.spec).flatMap(portsOf));
+  const ports = distinct(allContainers(pod.spec).flatMap(portsOf));
   const uses = `${bad.length === 1 ? 'uses' : 'use'} hostPort${ports.length === 1 ? '' : 's'}`;
   return { reason: 'hostPort', detail: `${counted('container', bad)} ${uses} ${ports.join(', ')}` };
 };
@@ -107,7 +107,7 @@ const probedHosts: Find = (pod) => {
   };
   const bad = namesWhere(pod, (container) => hostsOf(container).length > 0);
   if (bad.length === 0) return undefined;
-  const hosts = counted('probe or lifecycle host', distinct(containersOf(pod.spec).flatMap(hostsOf)));
+  const hosts = counted('probe or lifecycle host', distinct(allContainers(pod.spec).flatMap(hostsOf)));
   const uses = bad.length === 1 ? 'uses' : 'use';
   return { reason: 'probe or lifecycle host', detail: `${counted('container', bad)} ${uses} ${hosts}` };
 };
@@ -123,7 +123,7 @@ const procMount: Find = (pod) => {
   const bad = namesWhere(pod, (container) => mountOf(container) !== 'Default');
   if (bad.length === 0) return undefined;
   const types = distinct(
-    containersOf(pod.spec)
+    allContainers(pod.spec)
       .map(mountOf)
       .filter((type) => type !== 'Default'),
   );
@@ -138,8 +138,8 @@ function seLinux(allowedTypes: readonly string[]): Find {
     type Options = NonNullable<PodSpec['securityContext']>['seLinuxOptions'];
     const isBad = (options: Options): boolean =>
       !allowedTypes.includes(options?.type ?? '') || Boolean(options?.user) || Boolean(options?.role);
-    const all = [pod.spec, ...containersOf(pod.spec)].map(({ securityContext }) => securityContext?.seLinuxOptions);
-    const setters = settersOf(
+    const all = [pod.spec, ...allContainers(pod.spec)].map(({ securityContext }) => securityContext?.seLinuxOptions);
+    const setters = describeSetters(
       isBad(all[0]),
       namesWhere(pod, ({ securityContext }) => isBad(securityContext?.seLinuxOptions)),
     );
@@ -160,7 +160,7 @@ function seLinux(allowedTypes: readonly string[]): Find {
 const seccompAnnotations: Find = ({ metadata, spec }) => {
   const keys = [
     'seccomp.security.alpha.kubernetes.io/pod',
-    ...containersOf(spec).map(({ name }) => `container.seccomp.security.alpha.kubernetes.io/${name}`),
+    ...allContainers(spec).map(({ name }) => `container.seccomp.security.alpha.kubernetes.io/${name}`),
   ];
   const isBad = (profile: string): boolean =>
     profile !== 'runtime/default' && profile !== 'docker/default' && !profile.startsWith('localhost/');
@@ -181,12 +181,12 @@ export const seccomp: Find = (pod: PodLike) => {
   const typeOf = ({ securityContext }: PodSpec | AnyContainer): string | undefined =>
     securityContext?.seccompProfile?.type;
   const isBad = (type: string | undefined): type is string => type !== undefined && !isSafeSeccomp(type);
-  const setters = settersOf(
+  const setters = describeSetters(
     isBad(typeOf(pod.spec)),
     namesWhere(pod, (container) => isBad(typeOf(container))),
   );
   if (setters === undefined) return undefined;
-  const types = distinct([pod.spec, ...containersOf(pod.spec)].map(typeOf).filter(isBad));
+  const types = distinct([pod.spec, ...allContainers(pod.spec)].map(typeOf).filter(isBad));
   return {
     reason: 'seccompProfile',
     detail: `${setters} must not set securityContext.seccompProfile.type to ${quotedList(types)}`,
@@ -222,7 +222,7 @@ function unsafeSysctls(...safe: readonly (readonly string[])[]): Find {
 const hostProcess: Find = (pod) => {
   const isSet = ({ securityContext }: PodSpec | AnyContainer): boolean =>
     securityContext?.windowsOptions?.hostProcess === true;
-  const setters = settersOf(isSet(pod.spec), namesWhere(pod, isSet));
+  const setters = describeSetters(isSet(pod.spec), namesWhere(pod, isSet));
   if (setters === undefined) return undefined;
   return { reason: 'hostProcess', detail: `${setters} must not set securityContext.windowsOptions.hostProcess=true` };
 };

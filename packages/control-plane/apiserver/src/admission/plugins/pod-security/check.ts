@@ -24,13 +24,13 @@ export interface Check {
 
 export type AnyContainer = Container | EphemeralContainer;
 
-export function containersOf({ initContainers = [], containers, ephemeralContainers = [] }: PodSpec): AnyContainer[] {
+export function allContainers({ initContainers = [], containers, ephemeralContainers = [] }: PodSpec): AnyContainer[] {
   return [...initContainers, ...containers, ...ephemeralContainers];
 }
 
 /** The names of the containers for which `isSo` returns true. */
 export function namesWhere({ spec }: PodLike, isSo: (container: AnyContainer) => boolean): readonly string[] {
-  return containersOf(spec)
+  return allContainers(spec)
     .filter(isSo)
     .map(({ name }) => name);
 }
@@ -50,7 +50,7 @@ export function distinct(values: readonly string[]): readonly string[] {
 }
 
 /** The places where a field was set: `pod and container "a"`; undefined when it was not set. */
-export function settersOf(ofPod: boolean, containers: readonly string[]): string | undefined {
+export function describeSetters(ofPod: boolean, containers: readonly string[]): string | undefined {
   const setters = [...(ofPod ? ['pod'] : []), ...(containers.length > 0 ? [counted('container', containers)] : [])];
   return setters.length === 0 ? undefined : setters.join(' and ');
 }

@@ -22,8 +22,16 @@ import {
   qualifiedName,
   rejection,
 } from '../../plugin.ts';
-import { type AnyContainer, type PodLike, containersOf } from './check.ts';
-import { type Policy, type Standard, isStricter, labelPrefix, policyOf, standardText, violations } from './policy.ts';
+import { type AnyContainer, type PodLike, allContainers } from './check.ts';
+import {
+  type Policy,
+  type Standard,
+  isStricter,
+  labelPrefix,
+  readPolicyLabels,
+  standardText,
+  violations,
+} from './policy.ts';
 import type { Exemptions, PodSecuritySettings } from './settings.ts';
 
 /** Resource → its pod template, for objects that make pods. */
@@ -59,7 +67,7 @@ export function podSecurity(settings: PodSecuritySettings): AdmissionPlugin {
       const isPod = name === 'pods';
       if (subresource !== '' && !(isPod && subresource === 'ephemeralcontainers')) return;
       const { metadata } = await existingNamespace(cluster, namespace);
-      const { policy } = policyOf(metadata.labels, defaults);
+      const { policy } = readPolicyLabels(metadata.labels, defaults);
       const standards = isPod ? Object.values(policy) : [policy.audit, policy.warn];
       if (standards.every(({ level }) => level === 'privileged')) return;
       if (isPod && current && !isSignificant(object as Pod, current as Pod)) return;
@@ -111,7 +119,7 @@ function judge(attributes: AdmissionAttributes, policy: Policy, pod: PodLike, is
 /** Whether an update changes anything that the rules check: only images, seccomp annotations and new ephemeral containers can. */
 function isSignificant(pod: Pod, old: Pod): boolean {
   const view = ({ metadata, spec }: Pod): unknown => [
-    containersOf(spec).map(({ name, image }: AnyContainer) => [name, image]),
+    allContainers(spec).map(({ name, image }: AnyContainer) => [name, image]),
     Object.entries(metadata.annotations ?? {}).filter(([key]) => key.includes('seccomp.security.alpha.kubernetes.io/')),
   ];
   return !deepEqual(view(pod), view(old));
@@ -126,8 +134,11 @@ async function checkNamespace(
   const { object, current, subresource, warn } = attributes;
   if (subresource !== '') return;
   const { name, labels } = object.metadata;
-  const { policy, errors } = policyOf(labels, defaults);
-  const { policy: old, errors: oldErrors } = policyOf((current as Namespace | undefined)?.metadata.labels, defaults);
+  const { policy, errors } = readPolicyLabels(labels, defaults);
+  const { policy: old, errors: oldErrors } = readPolicyLabels(
+    (current as Namespace | undefined)?.metadata.labels,
+    defaults,
+  );
   if (errors.length > 0 && (!current || oldErrors.length === 0)) throw invalidObject(namespaces, name, errors);
   const { enforce } = policy;
   const isSame = deepEqual(enforce, old.enforce);

@@ -29,7 +29,10 @@ export interface ReadPolicy {
   readonly errors: readonly FieldError[];
 }
 
-export function policyOf(labels: Readonly<Record<string, string>> = {}, defaults: Policy = openPolicy): ReadPolicy {
+export function readPolicyLabels(
+  labels: Readonly<Record<string, string>> = {},
+  defaults: Policy = openPolicy,
+): ReadPolicy {
   const errors: FieldError[] = [];
   const labelled = (key: string, isValid: (value: string) => boolean, expected: string): string | undefined => {
     const value = labels[labelPrefix + key];

@@ -5,12 +5,12 @@ import {
   type AnyContainer,
   type Check,
   type Find,
-  containersOf,
+  allContainers,
   counted,
   distinct,
   namesWhere,
   quotedList,
-  settersOf,
+  describeSetters,
   unlessWindows,
 } from './check.ts';
 
@@ -28,7 +28,7 @@ const capabilities: Find = (pod) => {
   const added = ({ securityContext }: AnyContainer): readonly string[] =>
     (securityContext?.capabilities?.add ?? []).filter((name) => name !== 'NET_BIND_SERVICE');
   const adding = namesWhere(pod, (container) => added(container).length > 0);
-  const names = quotedList(distinct(containersOf(pod.spec).flatMap(added)));
+  const names = quotedList(distinct(allContainers(pod.spec).flatMap(added)));
   const faults = [
     ...(keeping.length > 0
       ? [`${counted('container', keeping)} must set securityContext.capabilities.drop=["ALL"]`]
@@ -73,7 +73,7 @@ const volumes: Find = ({ spec }) => {
 const nonRoot: Find = (pod) => {
   const said = ({ securityContext }: PodSpec | AnyContainer): boolean | undefined => securityContext?.runAsNonRoot;
   const reason = 'runAsNonRoot != true';
-  const setters = settersOf(
+  const setters = describeSetters(
     said(pod.spec) === false,
     namesWhere(pod, (container) => said(container) === false),
   );
@@ -85,7 +85,7 @@ const nonRoot: Find = (pod) => {
 
 const rootUser: Find = (pod) => {
   const isRoot = ({ securityContext }: PodSpec | AnyContainer): boolean => securityContext?.runAsUser === 0;
-  const setters = settersOf(isRoot(pod.spec), namesWhere(pod, isRoot));
+  const setters = describeSetters(isRoot(pod.spec), namesWhere(pod, isRoot));
   return setters === undefined ? undefined : { reason: 'runAsUser=0', detail: `${setters} must not set runAsUser=0` };
 };
 

@@ -4,15 +4,15 @@ import {
   type KubeObject,
   type Resource,
   type ResourceQuota,
-  amountsOf,
+  parseAmounts,
   compareQuantities,
   countsTowards,
-  differenceOf,
+  subtractAmounts,
   isInScope,
   missingForQuota,
   quotaUsage,
-  resourceListOf,
-  sumOf,
+  toResourceList,
+  addAmounts,
 } from '@flotilla/api';
 
 export interface ObjectChange {
@@ -25,13 +25,13 @@ export interface ObjectChange {
 }
 
 /** The amounts by which the usage rises, or falls if they are negative; empty when the quota does not change. */
-export function chargeOf(quota: ResourceQuota, { resource, before, after, nowMs }: ObjectChange): Amounts {
+export function computeQuotaCharge(quota: ResourceQuota, { resource, before, after, nowMs }: ObjectChange): Amounts {
   const { hard = {} } = quota.status ?? {};
   const share = (object: KubeObject | undefined): Amounts => {
     if (!object || !isInScope(quota, resource, object)) return new Map();
     return new Map([...quotaUsage(resource, object, nowMs)].filter(([name]) => Object.hasOwn(hard, name)));
   };
-  return differenceOf(share(after), share(before));
+  return subtractAmounts(share(after), share(before));
 }
 
 /** Why a quota can't count a new object; undefined when it can. */
@@ -52,15 +52,15 @@ export function obstacle(quota: ResourceQuota, { resource, before, after }: Obje
 /** The quota with the new usage, or the reason why that is too much. */
 export function charged(quota: ResourceQuota, charge: Amounts): ResourceQuota | string {
   const { status } = quota;
-  const [hard, used] = [amountsOf(status?.hard), amountsOf(status?.used)];
-  const next = sumOf(used, charge);
+  const [hard, used] = [parseAmounts(status?.hard), parseAmounts(status?.used)];
+  const next = addAmounts(used, charge);
   const exceeded = [...charge].flatMap(([name, { nanos }]) => {
     const [sum, limit] = [next.get(name), hard.get(name)];
     return nanos > 0n && sum && limit && compareQuantities(sum, limit) > 0 ? [name] : [];
   });
-  if (exceeded.length === 0) return { ...quota, status: { ...status, used: resourceListOf(next) } };
+  if (exceeded.length === 0) return { ...quota, status: { ...status, used: toResourceList(next) } };
   const shown = (amounts: Amounts): string => {
-    const list = resourceListOf(new Map([...amounts].filter(([name]) => exceeded.includes(name))));
+    const list = toResourceList(new Map([...amounts].filter(([name]) => exceeded.includes(name))));
     return Object.entries(list)
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, amount]) => `${name}=${amount}`)

@@ -19,7 +19,7 @@ import {
   type Reservation,
   rejection,
 } from '../../plugin.ts';
-import { type ObjectChange, chargeOf, charged, obstacle } from './charge.ts';
+import { type ObjectChange, computeQuotaCharge, charged, obstacle } from './charge.ts';
 import { type LimitedResource, missingQuota } from './limited-resources.ts';
 
 interface Stored {
@@ -57,7 +57,7 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
     leave: () => void,
   ): Promise<Reservation | undefined> => {
     const next = (await quotasOf(attributes, cluster)).flatMap(({ quota, revision }) => {
-      const charge = chargeOf(quota, change);
+      const charge = computeQuotaCharge(quota, change);
       if (charge.size === 0) return [];
       const result = charged(quota, charge);
       if (typeof result === 'string') throw rejection(attributes, result);
@@ -93,7 +93,7 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
         const problem = obstacle(quota, change);
         if (problem !== undefined) throw rejection(attributes, problem);
       }
-      const isConcerned = ({ quota }: Stored): boolean => chargeOf(quota, change).size > 0;
+      const isConcerned = ({ quota }: Stored): boolean => computeQuotaCharge(quota, change).size > 0;
       if (!quotas.some(isConcerned)) return undefined;
 
       const leave = await locks.enter(namespace);
