@@ -73,7 +73,7 @@ function bar({ requested, allocatable }: NodeUsage['cpu']): string {
 function verdicts({ pods, evictions, more, compaction, failures }: Simulation): string {
   const waiting = pods.filter(({ outcome }) => outcome !== 'fits').length;
   const further =
-    more === undefined ? '' : `, and ${more}${more === mostFurtherPods ? ' or more' : ''} more like the last one`;
+    more === undefined ? '' : `, and ${more === mostFurtherPods ? 'at least ' : ''}${more} more like the last one`;
   return [
     ...(pods.length === 0
       ? []

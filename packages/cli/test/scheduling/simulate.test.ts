@@ -319,7 +319,7 @@ t.test('the result is printed as tables or as a picture, followed by the verdict
     usage,
   };
   const verdicts = [
-    'All 1 fit, and 10000 or more more like the last one.',
+    'All 1 fit, and at least 10000 more like the last one.',
     '1 pod would be evicted.',
     'The work needs 1 node (1 to 3 in 2 trials), and has 2. Its requests add up to 2 nodes.',
     'Not counted: 2 pods that no node can hold, such as big.',
