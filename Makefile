@@ -11,7 +11,7 @@ TSC := node_modules/.bin/tsc -b
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
 
-PACKAGES := $(patsubst %/package.json,%,$(wildcard packages/*/package.json packages/*/*/package.json))
+PACKAGES := $(patsubst %/src,%,$(wildcard packages/*/src packages/*/*/src))
 MANIFESTS := package.json package-lock.json $(PACKAGES:=/package.json)
 # The packages that generated files wait for. `make up` in a fresh clone installs fewer.
 INSTALLED := node_modules/.installed
