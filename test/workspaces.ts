@@ -1,4 +1,4 @@
-/** Where the packages of the repository are. The root's package.json lists them, each below the folder of its group. */
+/** The directories of the repository's packages. The root's package.json lists them, each below the folder of its group. */
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 

@@ -5,7 +5,7 @@
  */
 import { fileURLToPath } from 'node:url';
 import { withScope } from '#e2e/support/scope.js';
-import type { Benchmark } from '../benchmark.ts';
+import type { Benchmark, Row } from '../benchmark.ts';
 import { Samples } from '../samples.ts';
 import { type Figure, type Workload, controlPlaneRollout, kubeletBurst, puts } from './workloads.ts';
 
@@ -38,15 +38,16 @@ export const benchmark: Benchmark = {
   runs: 3,
   async run({ runs, say }) {
     const samples = new Samples();
+    const record = (experiment: string, side: Row['side'], figures: readonly Figure[]): void => {
+      for (const { name, unit, value } of figures) samples.add({ name: `${experiment}: ${name}`, side, unit }, value);
+    };
     for (const [title, { workload, flags }] of Object.entries(experiments)) {
       const chosen = flags.filter((flag) => isChosen('WORKLOADS', title) && isChosen('FLAGS', flag));
       for (let run = 0; run < runs && chosen.length > 0; run++) {
         const [withAll = [], ...without] = await Promise.all(['', ...chosen].map((flag) => runWithout(flag, workload)));
         for (const [index, flag] of chosen.entries()) {
-          const sides = { flotilla: withAll, 'without the flag': without[index] ?? [] };
-          for (const side of ['flotilla', 'without the flag'] as const)
-            for (const { name, unit, value } of sides[side])
-              samples.add({ name: `${title}, ${flag}: ${name}`, side, unit }, value);
+          record(`${title}, ${flag}`, 'flotilla', withAll);
+          record(`${title}, ${flag}`, 'without the flag', without[index] ?? []);
         }
         say(`${title}: run ${run + 1}`);
       }

@@ -58,8 +58,7 @@ async function runTrial(workDirectory: string, sample: readonly Mutant[]): Promi
   copyRepository(copy);
   compileInto(copy, files);
   const inCopy = { cwd: copy, stdio: 'inherit' } as const;
-  if (testFiles.some(needsBundle))
-    execFileSync(process.execPath, ['packages/cli/scripts/bundle.js', '--for-up'], inCopy);
+  if (testFiles.some(needsBundle)) execFileSync(process.execPath, ['packages/cli/scripts/bundle.js'], inCopy);
   const trial = [process.execPath, 'dist-test/mutation/trial.js', controlDirectory];
   return spawnSync(join(root, 'test/mutation/isolate.sh'), [workDirectory, ...trial], inCopy).status ?? 1;
 }

@@ -28,7 +28,7 @@ import type { ProgramContext } from './terminal/context.ts';
 import { addTokenCommands } from './token/commands.ts';
 import { addVolumeCommands } from './volume/commands.ts';
 
-/** Where commander would end the process, the program throws a `CommanderError` with the exit code. */
+/** The program throws a `CommanderError` with the exit code where commander would end the process. */
 export function createProgram(context: ProgramContext): Command {
   const manifest = JSON.parse(readFileSync(packageFiles.manifest, 'utf8')) as { readonly version: string };
   const version = `flotilla ${manifest.version} (Node ${process.version})`;

@@ -1,4 +1,4 @@
-/** What a real API server makes of the add-on's definition and of its two admission policies. */
+/** These tests check what a real API server makes of the add-on's definition and of its two admission policies. */
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';

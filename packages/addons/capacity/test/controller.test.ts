@@ -1,4 +1,4 @@
-/** What the controller writes and reports, and how it meets the API server's refusals. `capacity.test.ts` has the features as a whole. */
+/** These tests check what the controller writes and reports, and how it meets the API server's refusals. `capacity.test.ts` has the features as a whole. */
 import t from 'tap';
 import {
   conflict,

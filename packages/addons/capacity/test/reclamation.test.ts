@@ -1,4 +1,4 @@
-/** What a node offers to batch pods, and which of them it evicts. The node has 1,000 of each resource. */
+/** These tests check what a node offers to batch pods, and which of them it evicts. The node has 1,000 of each resource. */
 import t from 'tap';
 import { type BatchPod, type NodeState, type PerResource, planNode } from '@flotilla/capacity';
 import { minuteMs, rounded } from './objects.ts';

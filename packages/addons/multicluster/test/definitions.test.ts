@@ -1,4 +1,4 @@
-/** What the API server accepts, fills in and shows for the add-on's kinds. */
+/** These tests check what the API server accepts, fills in and shows for the add-on's kinds. */
 import { type CustomResourceDefinition, type KubeObject, customResourceDefinitions } from '@flotilla/api';
 import { type ResourceType, createMemoryServer } from '@flotilla/api-client';
 import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';

@@ -1,4 +1,4 @@
-/** What all clusters share: the spec, the planner, the component manager, the state directory and the PKI. README.md lists the other entry points. */
+/** The parts that all clusters share: the spec, the planner, the component manager, the state directory and the PKI. README.md lists the other entry points. */
 export {
   type Assembly,
   type AssemblyOptions,

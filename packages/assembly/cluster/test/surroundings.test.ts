@@ -1,4 +1,4 @@
-/** What a cluster learns from other programs, and how it starts them: routes, elections, and a daemon in other namespaces. */
+/** These tests check what a cluster learns from other programs, and how it starts them: routes, elections, and a daemon in other namespaces. */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';

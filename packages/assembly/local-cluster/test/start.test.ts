@@ -1,4 +1,4 @@
-/** What a start settles before and after it launches components: ports, ranges, members, the runtime, and readiness. */
+/** These tests check what a start settles before and after it launches components: ports, ranges, members, the runtime, and readiness. */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { once } from 'node:events';
 import { cpSync, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';

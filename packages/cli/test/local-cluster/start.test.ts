@@ -1,4 +1,4 @@
-/** What `flotilla up` does before a cluster runs: it settles the project, repeats the last start, and starts a background process or a service. */
+/** These tests check what `flotilla up` does before a cluster runs: it settles the project, repeats the last start, and starts a background process or a service. */
 import { failure, output, rows } from '../support/flotilla.ts';
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { dirname } from 'node:path';

@@ -100,8 +100,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
       const backend = table.find(destination);
       return backend && targetsOf(backend);
     },
-    clock,
-    logger,
+    ...common,
   });
 
   let following: Promise<void> | undefined;

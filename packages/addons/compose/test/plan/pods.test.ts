@@ -1,4 +1,4 @@
-/** What each field of a task becomes in the pods, and which changes replace them. */
+/** These tests check what each field of a task becomes in the pods, and which changes replace them. */
 import t from 'tap';
 import type { StackServiceSpec, Task } from '@flotilla/compose';
 import { buildPodTemplate, hashReplicaRevision } from '../../dist/plan/pod-template.js';

@@ -330,7 +330,7 @@ await t.test(
   },
 );
 
-/** What a slot has: the old Job with its pod, only that pod, the new Job with a pod or a status, or both Jobs. */
+/** The objects of a slot: the old Job with its pod, only that pod, the new Job with a pod or a status, or both Jobs. */
 type Slot =
   | 'old'
   | 'old pod'

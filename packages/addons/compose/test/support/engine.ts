@@ -54,7 +54,7 @@ export async function startEngine(t: Test, serveLog: RequestListener = (_, respo
   }
   const cluster = {
     clock: clusterClock,
-    /** What the controller adds to the status of a new spec; undefined if no controller runs. */
+    /** The fields that the controller adds to the status of a new spec; undefined if no controller runs. */
     verdict: {} as StackServiceStatus | undefined,
     /** Runs before each call of the API server. */
     intercept: (_call: MemoryCall): unknown => undefined,

@@ -1,4 +1,4 @@
-/** What the spec of a Swarm service becomes, and which of its fields are refused or ignored. */
+/** These tests check what the spec of a Swarm service becomes, and which of its fields are refused or ignored. */
 import t from 'tap';
 import type { ServiceSpec } from '../../dist/swarm/engine-api.js';
 import { toStackServiceSpec, unsupportedIn, withDefaults } from '../../dist/swarm/service-spec.js';

@@ -1,4 +1,4 @@
-/** Who may do what in a parent: the add-on's roles, and its admission policies on a real API server. */
+/** These tests check who may do what in a parent: the add-on's roles, and its admission policies on a real API server. */
 import { existsSync } from 'node:fs';
 import type { rbacV1 } from '@flotilla/api';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';

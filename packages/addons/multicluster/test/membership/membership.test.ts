@@ -1,4 +1,4 @@
-/** What the commands do: invite, join, leave and remove. The parent is an in-memory API server behind HTTPS. */
+/** These tests check what the commands do: invite, join, leave and remove. The parent is an in-memory API server behind HTTPS. */
 import { X509Certificate } from 'node:crypto';
 import {
   type ApiError,

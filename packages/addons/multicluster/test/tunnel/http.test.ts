@@ -1,4 +1,4 @@
-/** What crosses the border between two clusters when a request is forwarded. */
+/** These tests check what crosses the border between two clusters when a request is forwarded. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { createServer as createTcpServer } from 'node:net';

@@ -79,6 +79,7 @@ export interface SupervisedProcessOptions {
 /** A process that ran this long has its backoff reset. */
 const steadyMs = 10_000;
 
+// oxlint-disable-next-line max-lines-per-function -- one state machine: start, watch, restart and stop
 export function startSupervisedProcess(options: SupervisedProcessOptions): SupervisedProcess {
   const { spec, clock, onEvent } = options;
   const backoff = createBackoff({ initialMs: 100, maxMs: 10_000 }, options.randomness);

@@ -47,7 +47,7 @@ export function entry<C extends AnyComponent, Spec extends ClusterSpec = Cluster
   return checked;
 }
 
-/** What a kind of cluster adds to a planned instance. Options replace the planned ones of the same name; dependencies are added. */
+/** The settings that a kind of cluster adds to a planned instance. Options replace the planned ones of the same name; dependencies are added. */
 export type Addition<Options> = Pick<Planned<Options>, 'waitsFor' | 'uses' | 'enter'> & {
   readonly options?: Partial<Options>;
 };

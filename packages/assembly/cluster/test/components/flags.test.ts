@@ -1,4 +1,4 @@
-/** What the daemons make of their flags and config files, before they connect to anything. */
+/** These tests check what the daemons make of their flags and config files, before they connect to anything. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { silentLogger } from '@flotilla/base';

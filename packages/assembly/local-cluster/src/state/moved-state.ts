@@ -1,4 +1,4 @@
-/** What a local cluster does when its state directory is moved or copied. */
+/** Handles a local cluster whose state directory is moved or copied. */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';

@@ -1,4 +1,4 @@
-/** What `flotilla status` finds wrong. */
+/** These tests check what `flotilla status` finds wrong. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

@@ -5,7 +5,7 @@ import { defaultLevels, defaultSchemas, isMandatory } from './defaults.ts';
 import { PriorityLevel } from './priority-level.ts';
 
 export interface LevelSet {
-  /** By name. */
+  /** The priority levels, by name. */
   readonly levels: ReadonlyMap<string, PriorityLevel>;
   readonly classify: Classify;
   /** Replaces the configuration, but keeps the mandatory objects. Call `letIn` afterwards. */

@@ -168,7 +168,7 @@ interface WantedPods {
   readonly informer: Informer<Pod>;
   /** Undefined until the manifests are read. */
   readonly statics: () => readonly Pod[] | undefined;
-  /** By the pod's uid. */
+  /** The key is the pod's uid. */
   readonly workers: ReadonlyMap<string, unknown>;
 }
 

@@ -1,4 +1,4 @@
-/** What the instructions other than RUN make of an image, and what a build prints. */
+/** These tests check what the instructions other than RUN make of an image, and what a build prints. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, statSync, utimesSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** What the kubelet gets for containerd's answers and errors. */
+/** These tests check what the kubelet gets for containerd's answers and errors. */
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';

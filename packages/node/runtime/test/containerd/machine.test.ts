@@ -1,4 +1,4 @@
-/** What the containerd runtime does on the machine itself: imports with `ctr`, cgroups and `subPath` mounts. */
+/** These tests check what the containerd runtime does on the machine itself: imports with `ctr`, cgroups and `subPath` mounts. */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-/** What the process runtime decides before it starts a process: addresses, directories, variables, users and records. */
+/** These tests check what the process runtime decides before it starts a process: addresses, directories, variables, users and records. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, readlinkSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -246,10 +246,10 @@ t.test("a container's variables and arguments are kept in memory only, and only 
     ...more,
   });
   const plain = record('a', { config: containerConfig(['true']) });
-  const inMemory = () => [...(openMemoryDirectory(directory)?.entries() ?? [])].sort();
+  const inMemory = () => [...(openMemoryDirectory(directory)?.entries() ?? [])].sort(([a], [b]) => a.localeCompare(b));
   for (const one of [plain, record('b'), record('c'), record('d')]) store.write(one);
   t.notMatch(readFileSync(join(directory, 'b/record.json'), 'utf8'), 'secret');
-  const [[, file = ''] = []] = inMemory();
+  const file = inMemory()[0]?.[1] ?? '';
   const phase = {
     state: 'exited',
     startedAtMs: 1,

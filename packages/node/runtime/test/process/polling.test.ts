@@ -1,4 +1,4 @@
-/** What the runtime finds by reading /proc: usage, exceeded limits, and programs that listen on all addresses. */
+/** These tests check what the runtime finds by reading /proc: usage, exceeded limits, and programs that listen on all addresses. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

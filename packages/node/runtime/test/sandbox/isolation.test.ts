@@ -1,4 +1,4 @@
-/** What the sandbox does for a pod, with links, images and namespaces that only record their calls. */
+/** These tests check what the sandbox does for a pod, with links, images and namespaces that only record their calls. */
 import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

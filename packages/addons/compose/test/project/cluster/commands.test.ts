@@ -1,4 +1,4 @@
-/** What `up`, `stop`, `restart`, `down` and `volumes` write to a cluster. The tests play the controller and the kubelet. */
+/** These tests check what `up`, `stop`, `restart`, `down` and `volumes` write to a cluster. The tests play the controller and the kubelet. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

@@ -1,4 +1,4 @@
-/** What `up` reports of a service, when it stops waiting, and with which exit code. */
+/** These tests check what `up` reports of a service, when it stops waiting, and with which exit code. */
 import t from 'tap';
 import type { PodStatus } from '@flotilla/api';
 import type { StackServiceStatus, UpdateStatus } from '@flotilla/compose';

@@ -1,4 +1,4 @@
-/** What each key of a service becomes in its StackService, and which keys are reported as having no effect. */
+/** These tests check what each key of a service becomes in its StackService, and which keys are reported as having no effect. */
 import t from 'tap';
 import { buildWarnings } from '@flotilla/compose/project';
 import {

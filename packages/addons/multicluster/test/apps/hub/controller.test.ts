@@ -1,4 +1,4 @@
-/** What the parent's controller writes into the children's namespaces. No agent runs: the test reports for them. */
+/** These tests check what the parent's controller writes into the children's namespaces. No agent runs: the test reports for them. */
 import { type KubeObject, applyPatchType, events, leaderFenced, secrets, serviceUnavailable } from '@flotilla/api';
 import {
   type ObjectName,

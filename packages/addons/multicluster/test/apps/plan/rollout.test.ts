@@ -1,4 +1,4 @@
-/** What each cluster is sent, which clusters wait for their turn, and the status that sums it up. */
+/** These tests check what each cluster is sent, which clusters wait for their turn, and the status that sums it up. */
 import t from 'tap';
 import type { BaseSpec, Subscription, SubscriptionSpec } from '../../../dist/apps/kinds/objects.js';
 import { type SitePlan, heldBack, lastRolloutStep, planSite } from '../../../dist/apps/plan/rollout.js';
