@@ -6,7 +6,8 @@ import type { KeyPair } from '@flotilla/base/certificate';
 
 export function writePair(file: string, { certificate, key }: KeyPair): void {
   mkdirSync(dirname(file), { recursive: true });
-  writeFileAtomically(file, certificate + key);
+  // The temporary file holds a private key. With a fixed name, the next write removes the one that a killed process has left.
+  writeFileAtomically(file, certificate + key, { temporary: `${file}.tmp` });
 }
 
 /** Undefined where there is no such file. Both parts are the whole file: readers of PEM take the block that they need. */
