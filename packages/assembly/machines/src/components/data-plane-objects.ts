@@ -11,7 +11,7 @@ interface Port {
   readonly targetPort: number;
 }
 
-/** The controller records in ConfigMaps of this namespace which namespace used a machine first. */
+/** The controller records in ConfigMaps of this namespace which namespace used a host first. */
 const ingressRole = { namespace: 'kube-system', name: ingressUser };
 
 export const ingressObjects: readonly WantedObject[] = [
