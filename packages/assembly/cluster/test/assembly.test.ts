@@ -182,7 +182,7 @@ void t.test('flags override planned options, except that a repeatable flag adds 
   for (const [options, problem] of [
     [{ toString: 1 }, 'unknown option "toString"'],
     [{ text: 1 }, '"text" must be a string'],
-    [{ count: 0.5 }, '"count" must be a integer'],
+    [{ count: 0.5 }, '"count" must be an integer'],
     [{ last: ['a', 1] }, '"last" must be a list'],
     [{ last: 'a' }, '"last" must be a list'],
   ] as const)

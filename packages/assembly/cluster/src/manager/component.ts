@@ -186,7 +186,10 @@ export function daemonOptions<Table extends OptionTable>(
     const option = Object.hasOwn(table, name) ? table[name] : undefined;
     if (!option) throw new OperatingError('INVALID_OPTIONS', `unknown option "${name}"`);
     if (value === undefined) continue;
-    if (!hasKind(value, option.kind)) throw new OperatingError('INVALID_OPTIONS', `"${name}" must be a ${option.kind}`);
+    if (!hasKind(value, option.kind)) {
+      const article = option.kind === 'integer' ? 'an' : 'a';
+      throw new OperatingError('INVALID_OPTIONS', `"${name}" must be ${article} ${option.kind}`);
+    }
     if (!isGiven(name)) values[name] = value;
     else if (option.kind === 'list' && (option.uses ?? 'last') !== 'last') values[name] = [value, values[name]].flat();
   }
