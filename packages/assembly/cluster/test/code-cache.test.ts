@@ -5,7 +5,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { createDirectory, override } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
+import { runScript, saveCodeCache } from '../dist/code-cache.js';
 
 const run = promisify(execFile);
 const codeCache = fileURLToPath(new URL('../dist/code-cache.js', import.meta.url));
@@ -116,23 +118,39 @@ t.test('so is a file in its place', async (t) => {
   t.equal(await readFile(place.directory, 'utf8'), 'not a directory');
 });
 
-const bundle = fileURLToPath(new URL('../../../cli/dist/bundle/', import.meta.url));
-
-t.test('each command keeps code of its own', async (t) => {
-  const { directory, kept } = await makePlace(t);
-  const env = { ...process.env, TMPDIR: dirname(directory) };
-  for (const word of ['version', 'help']) await run(process.execPath, [join(bundle, 'start.cjs'), word], { env });
-  t.strictSame((await kept()).map((name) => name.replace(/-.*/, '')).sort(), ['help', 'version']);
+t.test('errors name the file of the script, and its `require` starts there', async (t) => {
+  const base = createDirectory(t, {
+    'neighbour.cjs': 'module.exports = "found"',
+    'script.cjs': '(function (require) { throw new Error(require("./neighbour.cjs")); })',
+  });
+  override(t, process.env, 'TMPDIR', base);
+  t.throws(() => runScript(join(base, 'script.cjs')), { message: 'found', stack: /script\.cjs:1:/ });
 });
 
-t.test('the scripts of the bundle', async (t) => {
-  const scripts = (await readdir(bundle)).filter((name) => /((?<!^log)-process|-script|^program)[.]cjs$/.test(name));
-  t.ok(scripts.includes('program.cjs') && scripts.includes('agent-process.cjs'), 'the pattern finds the scripts');
-  for (const name of scripts) {
-    const text = await readFile(join(bundle, name), 'latin1');
-    t.notOk(/\bimport\(/.test(text), `${name} does not import dynamically: with kept code it could not`);
-    t.notOk(/[\u0080-\u00ff]/.test(text), `${name} is ASCII: a pattern with µ in it would be read wrongly`);
+t.test('only a script whose first line is a digest is kept, under the name of its use', async (t) => {
+  const base = createDirectory(t);
+  override(t, process.env, 'TMPDIR', base);
+  const digest = 'd'.repeat(32);
+  for (const [use, firstLine] of [
+    ['whole', `//${digest}`],
+    ['short', `//${digest.slice(1)}`],
+    ['indented', ` //${digest}`],
+    ['continued', `//${digest} and more`],
+  ]) {
+    await writeFile(join(base, 'script.cjs'), `${firstLine}\n(function (require, filename, keepCode) { keepCode(); })`);
+    runScript(join(base, 'script.cjs'), use);
   }
-  const dns = await readFile(join(bundle, 'dns-process.cjs'), 'latin1');
-  t.notOk(dns.includes('CustomResourceDefinition"'), 'a component has only the kinds that it uses');
+  const kept = await readdir(join(base, `flotilla-code-${uid}`));
+  t.strictSame(
+    kept.map((name) => name.split('-').slice(0, 2)),
+    [['whole', digest]],
+  );
+});
+
+t.test('a program saves its code only where it runs as a script of the bundle', async (t) => {
+  t.doesNotThrow(saveCodeCache);
+  let saves = 0;
+  override(t, globalThis, 'keepCode', () => saves++);
+  saveCodeCache();
+  t.equal(saves, 1);
 });

@@ -1,0 +1,108 @@
+/** The certificates and the runtime that a kubelet's flags choose. Nothing here connects to an API server. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { silentLogger } from '@flotilla/base';
+import { makeCertificate } from '@flotilla/base/certificate';
+import { Metrics } from '@flotilla/base/metrics';
+import { createDirectory, describeFailure, onLinux } from '@flotilla/linux/test/support/bench';
+import t, { type Test } from 'tap';
+import { openNodeClient } from '../../dist/components/node/kubelet-client.js';
+import { openRuntime, recordRuntimeChoice, reopenRuntime } from '../../dist/components/node/kubelet-runtime.js';
+import { chooseRuntime, kubelet } from '../../dist/components/node/kubelet.js';
+import { daemonOptions } from '../../dist/manager/component.js';
+import { selfSignedCertificate } from '../../dist/pki/self-signed.js';
+
+const parseFlags = (line: string) => daemonOptions(kubelet, { argv: line.split(' ').filter(Boolean) }, {});
+const facts = { nodeName: 'n', metrics: new Metrics(), logger: silentLogger };
+const kubeconfig = JSON.stringify({
+  apiVersion: 'v1',
+  kind: 'Config',
+  'current-context': 'c',
+  contexts: [{ name: 'c', context: { cluster: 'c', user: 'u' } }],
+  clusters: [{ name: 'c', cluster: { server: 'http://127.0.0.1:1' } }],
+  users: [{ name: 'u', user: { token: 't' } }],
+});
+
+/** Opens the client of a node that keeps a serving certificate which the cluster's CA has not issued. */
+async function openClient(t: Test, line: string) {
+  const pair = await makeCertificate({
+    subject: { commonName: 'system:node:n', organization: 'system:nodes' },
+    purpose: { type: 'self-signed-server', hosts: ['n', '10.0.0.5'] },
+    notBefore: new Date('2020-01-01'),
+    notAfter: new Date('2049-01-01'),
+  });
+  const root = createDirectory(t, { kubeconfig, 'pki/kubelet-server-current.pem': `${pair.certificate}\n${pair.key}` });
+  const flags = parseFlags(`--kubeconfig=${root}/kubeconfig --root-dir=${root} --node-ip=10.0.0.5 ${line}`);
+  const node = await openNodeClient(flags, { ...facts, authorities: (await selfSignedCertificate()).certificate });
+  node.client.close();
+  return { ...node, root, pair };
+}
+
+void t.test('a kubelet requests only the certificates that its flags tell it to rotate', async (t) => {
+  for (const [line, clientFile, servingFile] of [
+    ['', undefined, undefined],
+    ['--rotate-certificates', './pki/kubelet-client-current.pem', undefined],
+    ['--bootstrap-kubeconfig=/unused --cert-dir=/c', '/c/kubelet-client-current.pem', undefined],
+    ['--rotate-server-certificates --cert-dir=/c', undefined, '/c/kubelet-server-current.pem'],
+  ] as const) {
+    const { ownCertificates, keptServing, root } = await openClient(t, line);
+    const files = [ownCertificates.client, ownCertificates.serving].map((one) =>
+      one?.certificate.file.replace(root, '.'),
+    );
+    t.strictSame([...files, keptServing], [clientFile, servingFile, undefined], `flags: ${line}`);
+  }
+});
+
+void t.test('a kept serving certificate of any issuer is used, unless the flags give another', async (t) => {
+  const { keptServing, pair, ownCertificates } = await openClient(t, '--rotate-server-certificates');
+  t.match(keptServing, { cert: pair.certificate.trim(), key: pair.key.trim() });
+  t.ok(ownCertificates.serving?.kept);
+  t.equal((await openClient(t, '--rotate-server-certificates --tls-cert-file=/given')).keptServing, undefined);
+});
+
+void t.test('a kept serving certificate must name all addresses of the node', async (t) => {
+  const { keptServing, ownCertificates } = await openClient(
+    t,
+    '--rotate-server-certificates --node-ip=10.0.0.5,fd00::5',
+  );
+  t.strictSame([keptServing, ownCertificates.serving?.certificate.hosts], [undefined, ['n', '10.0.0.5', 'fd00::5']]);
+});
+
+const choose = (line: string) =>
+  chooseRuntime(parseFlags(line), { ...facts, network: { usesMachine: false, cni: undefined }, allocated: undefined });
+
+void t.test('the options that decide which pods a runtime adopts are recorded, and no others', onLinux, async (t) => {
+  const root = createDirectory(t);
+  recordRuntimeChoice(
+    choose(
+      `--root-dir=${root} --runtime=sandbox --node-ip=10.0.0.5 --cluster-id=c --container-runtime-endpoint=unix:///s --sandbox-namespaces=${process.pid}`,
+    ),
+  );
+  t.strictSame(JSON.parse(readFileSync(join(root, 'runtime-options.json'), 'utf8')), {
+    name: 'sandbox',
+    endpoint: 'unix:///s',
+    rootDirectory: root,
+    clusterId: 'c',
+    nodeName: 'n',
+    nodeAddress: '10.0.0.5',
+    podCidr: '10.244.0.0/24',
+    network: { usesMachine: false },
+    endsWhenKilled: false,
+    leavesService: true,
+    namespacesPid: process.pid,
+    privatePaths: [root],
+    statePaths: [],
+  });
+  t.equal(
+    await describeFailure(reopenRuntime(root, silentLogger)),
+    `NAMESPACES_FOREIGN: this process is not in the network namespace of node n (cluster namespaces of process ${process.pid})`,
+  );
+});
+
+void t.test('containerd is looked for at the endpoint of the flags', onLinux, async (t) => {
+  const root = createDirectory(t);
+  const choice = choose(
+    `--root-dir=${root} --runtime=containerd --container-runtime-endpoint=unix://${root}/none.sock`,
+  );
+  t.match(await describeFailure(openRuntime(choice)), `${root}/none.sock`);
+});
