@@ -8,6 +8,8 @@ import { setTimeout } from 'node:timers/promises';
 import { type LogFields, type Logger, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { Test } from 'tap';
 
+export const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
+
 /** Path → content. A path that ends with a slash is a directory. */
 export type FileTable = Readonly<Record<string, string | Buffer>>;
 
