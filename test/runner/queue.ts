@@ -29,10 +29,14 @@ const isTimingSensitive = ({ file }: Job): boolean => /^test\/(e2e|chaos)\//.tes
  */
 const needsTwoCores = ({ file }: Job): boolean => file.startsWith('test/chaos/cluster/');
 
+/** This file has five machines too. It tolerates one light neighbor, but beside three others an eviction once took minutes. */
+const needsMostOfTwoCores = ({ file }: Job): boolean => file === 'test/e2e/machines/cluster.test.ts';
+
 /** The lower bound covers detached processes, whose CPU time is not measured. */
 function cpuShare(job: Job): number {
   const { cpuSeconds, wallSeconds } = job.usual;
-  return needsTwoCores(job) ? 2 : Math.min(1, Math.max(0.25, cpuSeconds / wallSeconds || 1));
+  if (needsTwoCores(job)) return 2;
+  return needsMostOfTwoCores(job) ? 1.5 : Math.min(1, Math.max(0.25, cpuSeconds / wallSeconds || 1));
 }
 
 /** Returns the first of `waiting` that may start now. */
