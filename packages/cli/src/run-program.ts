@@ -1,4 +1,5 @@
 /** Runs a command that people typed: gives it the terminal, ends it on a signal, and turns errors into one sentence. */
+import { once } from 'node:events';
 import { OperatingError, errorCodeOf, systemClock } from '@flotilla/base';
 import { CommanderError } from 'commander';
 import { isForKubectl, kubectlHint, kubectlOnlyVerbs, withKubectlSyntax } from './kubectl-hint.ts';
@@ -23,7 +24,7 @@ const counterparts = new Map([
 ]);
 
 /** Runs the command with this process's streams, environment and signals. @returns the exit code */
-export function runProgram(argv: readonly string[]): Promise<number> {
+export async function runProgram(argv: readonly string[]): Promise<number> {
   const { onSignal, isStoppingPods, ...interrupts } = createInterrupts({
     clock: systemClock,
     exit: () => process.exit(130),
@@ -33,7 +34,15 @@ export function runProgram(argv: readonly string[]): Promise<number> {
     process.stderr.write(`flotilla: ${failureText(error)}\n`);
     process.exit(1);
   });
-  return runCommand(argv.slice(2), { screen: ownScreen(isStoppingPods), env: process.env, ...interrupts });
+  const code = await runCommand(argv.slice(2), { screen: ownScreen(isStoppingPods), env: process.env, ...interrupts });
+  if (interrupts.signal.aborted) return code;
+  // The process exits next, which would drop the output that a slow reader has not taken yet, such as the end of an archive.
+  const flushed = Promise.all([process.stdout, process.stderr].map(untilFlushed)).then(() => code);
+  return Promise.race([flushed, once(interrupts.signal, 'abort').then(() => 130)]);
+}
+
+function untilFlushed(stream: NodeJS.WriteStream): Promise<void> {
+  return new Promise((resolve) => (stream.writableLength === 0 ? resolve() : stream.write('', () => resolve())));
 }
 
 /** Writes errors to standard error. @param args the words after `flotilla`. @returns the exit code */

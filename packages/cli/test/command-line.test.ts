@@ -60,6 +60,13 @@ void t.test('components and their tools are reached without the other commands',
   t.end();
 });
 
+void t.test('a slow reader gets all of the output', (t) => {
+  // The pipe is full before the command writes, and its reader begins two seconds later.
+  const script = `{ head -c 65536 /dev/zero; flotilla version; } | { sleep 2; tail -c +65537; }`;
+  t.equal(bash(script), bash('flotilla version'));
+  t.end();
+});
+
 void t.test('a reader that leaves early is no error', (t) => {
   t.equal(bash('flotilla example | true; echo "exit ${PIPESTATUS[0]}"'), 'exit 0\n');
   t.end();
