@@ -1,4 +1,4 @@
-/** What the flags of the controller manager and of simulated nodes, and the end of an add-on, do to the objects of an in-memory cluster. */
+/** These tests check what the flags of the controller manager and of simulated nodes, and the end of an add-on, do to the objects of an in-memory cluster. */
 import { join } from 'node:path';
 import { addonSettings, configMaps, leases, nodes, services } from '@flotilla/api';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
