@@ -5,6 +5,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { buildDebianRoot } from './debian-root.ts';
 import {
   type GoProgram,
   type Library,
@@ -53,8 +54,13 @@ function installPythonPackages(manifest: string, directory: string): void {
   run('python3', ['-m', 'pip', 'install', ...quietly, '--target', directory, '--requirement', manifest]);
 }
 
+function createDebianRoot(manifest: string, directory: string): void {
+  buildDebianRoot(join(toolSources, manifest), directory);
+}
+
 const install: Readonly<Record<Library, (manifest: string, directory: string, finalPath: string) => void>> = {
   buildah: createEnvironment,
+  'debian-booted': createDebianRoot,
   'docker-compose': createEnvironment,
   kubernetes: createEnvironment,
   'add-ons': createEnvironment,
@@ -79,6 +85,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
 function installerOf(tool: Tool): readonly [program: string, source: string] {
   if (isLibrary(tool) && install[tool] === createEnvironment)
     return ['micromamba', 'see https://mamba.readthedocs.io, under Installation'];
+  if (tool.startsWith('debian-')) return ['mmdebstrap', 'on Debian: apt install mmdebstrap'];
   if (tool.startsWith('python-')) return ['pip3', 'on Debian: apt install python3-pip'];
   if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
   return isLibrary(tool) ? ['npm', 'it comes with Node'] : ['go', 'see https://go.dev/doc/install'];
@@ -88,6 +95,10 @@ function installerOf(tool: Tool): readonly [program: string, source: string] {
 function build(tool: Tool): void {
   const path = programPath(tool);
   if (existsSync(path)) return;
+  if (tool.startsWith('debian-') && (process.getuid?.() !== 0 || !existsSync('/etc/debian_version'))) {
+    console.log(`${tool} is left out: only root on Debian can build it, and the tests that boot it are skipped`);
+    return;
+  }
   const [installer, source] = installerOf(tool);
   if (spawnSync(installer, ['--help']).error) {
     console.error(`${tool} needs ${installer}, which is not on the PATH. Install it (${source}) and try again.`);

@@ -27,6 +27,7 @@ export type GoProgram = keyof typeof goPackages;
 /** Library → the file beside this one that pins its version. Each is installed as a folder. */
 export const libraryManifests = {
   buildah: 'buildah/environment.yml',
+  'debian-booted': 'debian/booted.json',
   'docker-compose': 'docker-compose/environment.yml',
   'guestbook-packages': '../../examples/compose/web/package.json',
   kubernetes: 'kubernetes/environment.yml',
@@ -48,9 +49,10 @@ export type Library = keyof typeof libraryManifests;
 export type Tool = GoProgram | Library;
 export const tools = [...Object.keys(goPackages), ...Object.keys(libraryManifests)] as readonly Tool[];
 
-/** The tools of `make tools` and CI, which are only downloaded. */
+/** The tools of `make tools` and CI, which need no compiler. */
 export const prebuiltTools: readonly Tool[] = [
   'buildah',
+  'debian-booted',
   'docker-cli',
   'docker-compose',
   'grpcurl',
@@ -80,11 +82,15 @@ function sourcesOf(tool: Tool): readonly string[] {
 /** Python's libraries have parts that only the version of Python can load for which they were installed. */
 const pythonVersion = (): string => spawnSync('python3', ['--version'], { encoding: 'utf8' }).stdout ?? '';
 
+/** A Debian root has the release of the machine that built it. */
+const systemRelease = (): string => (existsSync('/etc/os-release') ? readFileSync('/etc/os-release', 'utf8') : '');
+
 /** The path of the program or the library, once it is built. */
 export function programPath(tool: Tool): string {
   const hash = createHash('sha256');
   for (const name of sourcesOf(tool)) hash.update(`${name}\0`).update(readFileSync(join(toolSources, name)));
   if (tool.startsWith('python-')) hash.update(pythonVersion());
+  if (tool.startsWith('debian-')) hash.update(systemRelease());
   return join(programsDirectory, `${tool}-${hash.digest('hex').slice(0, 16)}`);
 }
 
