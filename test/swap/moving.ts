@@ -31,7 +31,8 @@ const etcdctl = [
 const newDataDirectory = '--data-dir=/var/lib/moved';
 
 async function restoreSnapshot({ plane: { host } }: MixedCluster): Promise<void> {
-  const flags = staticContainer(host, 'etcd').command?.slice(1) ?? [];
+  const [, ...stock] = staticContainer(host, 'etcd').command ?? [];
+  const flags = stock.filter((flag) => !flag.startsWith('--data-dir='));
   await host.sh(`${etcdctl.join(' ')} snapshot save /var/lib/etcd.db`);
   await host.sh('flotilla brain restore /var/lib/etcd.db "$@"', ...flags, newDataDirectory);
 }

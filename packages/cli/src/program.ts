@@ -21,6 +21,7 @@ import { addUpCommand } from './local-cluster/up-command.ts';
 import { addMachineCommands } from './machine/commands.ts';
 import { addNodeCommands } from './node/commands.ts';
 import { addObjectCommands } from './objects/commands.ts';
+import { refuseConflictingFlags } from './repeated-flags.ts';
 import { addSchedulingCommands } from './scheduling/commands.ts';
 import { addStatusCommand } from './status/commands.ts';
 import { addDockerEnvCommand } from './swarm/commands.ts';
@@ -80,5 +81,6 @@ export function createProgram(context: ProgramContext): Command {
     .command('version')
     .description('print the version')
     .action(() => say(version));
+  refuseConflictingFlags(program);
   return program;
 }

@@ -2,7 +2,7 @@
 import { failure, flotilla, output } from './support/flotilla.ts';
 import { readFileSync } from 'node:fs';
 import { daemons } from '@flotilla/cluster/daemon';
-import type { Command } from 'commander';
+import { type Command, CommanderError } from 'commander';
 import t from 'tap';
 import { addCluster, addMachine } from './support/clusters.ts';
 import { emptyHome, write } from './support/home.ts';
@@ -265,4 +265,35 @@ void t.test('commands, flags, their choices and the names of clusters are comple
   t.equal(await output('__complete -- versi'), 'version\tprint the version\n');
   t.match(await output('__complete'), /^up\t/);
   for (const shell of ['bash', 'zsh', 'fish']) t.match(await output(`completion ${shell}`), ' __complete -- ');
+});
+
+void t.test('no flag of any command discards the value that it was given before', async (t) => {
+  const unparsed = commandsBelow(createProgram({ screen: {}, env: {} } as never));
+  const dropping = unparsed.flatMap(([name, command]) =>
+    command.options.flatMap((option) => {
+      if (!option.required) return [];
+      const [first = '1', second = option.argChoices ? first : '3'] = option.argChoices ?? [];
+      const parse = (value: string) => command.parseOptions([`--${option.name()}`, value]);
+      command.configureOutput({ writeErr: () => undefined });
+      try {
+        [first, second].forEach(parse);
+      } catch (error) {
+        if (error instanceof CommanderError) return [];
+        throw error;
+      }
+      const kept: unknown = command.getOptionValue(option.attributeName());
+      return first === second || (Array.isArray(kept) && kept.length === 2) ? [] : [`${name} ${option.flags}`];
+    }),
+  );
+  t.strictSame(dropping, []);
+  const twice = (flag: string) => `option '${flag}' takes one value, but is given twice with different values`;
+  for (const [line, message] of Object.entries({
+    'get pods -n a --namespace=b': twice('--namespace'),
+    'simulate -f a -f b': twice('--filename'),
+    'down --cluster a --name b': "option '--cluster' cannot be used with option '--name'",
+    'compose -p a -p b ps': twice('--project-name'),
+    'compose up --build --no-build': "option '--build' cannot be used with option '--no-build'",
+  }))
+    t.equal(await failure(line), `error: ${message}\n(use --help for usage)`, line);
+  t.equal(await output('list -o json --output=json'), await output('list -o json'));
 });

@@ -163,13 +163,13 @@ void t.test('an add-on runs only while it is enabled, is retried, and is not wai
   t.equal(attempts, 3);
 });
 
-void t.test('flags override planned options, except that a repeatable flag adds to them', async (t) => {
+void t.test('flags override planned options, except that some lists add to them', async (t) => {
   const option = { placeholder: '', help: '' };
   const flags = {
     text: { kind: 'string', default: 'usual', ...option },
     count: { kind: 'integer', ...option },
     last: { kind: 'list', ...option },
-    all: { kind: 'list', uses: 'all', ...option },
+    all: { kind: 'list', addsToPlan: true, ...option },
   };
   const parse = (options: object | undefined, ...argv: string[]) =>
     daemonOptions<OptionTable>({ flags: flags as never, envPrefix: 'X_' }, { options, argv }, { X_TEXT: 'env' });

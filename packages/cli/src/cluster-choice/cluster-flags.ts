@@ -27,9 +27,9 @@ export function withChoice(command: Command): Command {
 
 /** For the commands that go with `up --name`. */
 export function withNamedChoice(command: Command): Command {
-  return withChoice(command)
-    .option('--name <name>', 'the same as --cluster')
-    .on('option:name', (name: string) => command.setOptionValue('cluster', name));
+  const alias = new Option('--name <name>', 'the same as --cluster');
+  alias.attributeName = () => 'cluster';
+  return withChoice(command).addOption(alias);
 }
 
 /** For the commands that also take the cluster's name as their argument. */

@@ -100,9 +100,9 @@ export async function printKubeconfig({ client, access, say }: Session, name: st
 export async function change(
   { client, say }: Session,
   verb: 'apply' | 'delete',
-  { filename, namespace }: { readonly filename: string; readonly namespace: string },
+  { filename, namespace }: { readonly filename: readonly string[]; readonly namespace: string },
 ): Promise<void> {
-  const objects = readManifests(filename).map(({ object }) => object);
+  const objects = filename.flatMap((file) => readManifests(file)).map(({ object }) => object);
   await addon.checkParent(client);
   await (verb === 'apply' ? applyToClusters : deleteFromClusters)(client, objects, { namespace, report: say });
 }

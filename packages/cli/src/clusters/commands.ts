@@ -62,9 +62,13 @@ export function addClustersCommands(program: Command, { screen, env, signal }: P
   ] as const;
   for (const [verb, description] of manifestVerbs) {
     command(verb, description)
-      .requiredOption('-f, --filename <file>', 'manifest file or directory; - for standard input')
+      .requiredOption(
+        '-f, --filename <file>',
+        'manifest file or directory; - for standard input; may be repeated',
+        gather,
+      )
       .option('-n, --namespace <name>', 'namespace of the objects that name none', 'default')
-      .action((flags: KubeFlags & { filename: string }) =>
+      .action((flags: KubeFlags & { filename: readonly string[] }) =>
         run(flags, ({ change }, session) => change(session, verb, flags)),
       );
   }

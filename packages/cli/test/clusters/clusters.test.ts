@@ -168,6 +168,13 @@ void t.test('the parent lists, visits and removes its children', async (t) => {
   for (const words of ['remove shop-7', `apply -f ${file}`, `delete -f ${file}`])
     t.match(await failure(`clusters ${words}`), 'add-on is disabled', words);
   for (const path of [hub, `${hub}/`]) routes.set(path, {});
+  const template = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
+  const templates = '/apis/shadow/v1alpha1/namespaces/default/configmaps';
+  for (const name of ['a', 'b']) routes.set(`${templates}/${name}`, template(name));
+  t.match(
+    await output(`clusters delete -f ${file} -f ${write('b.json', template('b'))}`),
+    /\/b deleted\n.*\/a deleted\n$/,
+  );
   t.equal(
     await output('clusters remove shop-7'),
     'cluster shop-7 is removed, and its credential is revoked. It keeps running what it has.\n',

@@ -7,8 +7,8 @@ const table = {
   'election-timeout': { kind: 'integer', default: 1000, min: 10, max: 50_000, help: 'milliseconds' },
   'strict-reconfig-check': { kind: 'boolean', default: true, help: 'refuse risky changes' },
   'listen-client-urls': { kind: 'list', default: ['http://localhost:2379'], help: 'where clients connect' },
-  issuer: { kind: 'list', uses: 'all', default: ['own'], help: 'who signs tokens' },
-  claim: { kind: 'list', uses: 'whole', default: [], help: 'what tokens say' },
+  issuer: { kind: 'list', default: ['own'], help: 'who signs tokens' },
+  claim: { kind: 'list', keepsCommas: true, default: [], help: 'what tokens say' },
 } as const satisfies OptionTable;
 
 const parse = (argv: string[], env: Record<string, string> = {}) =>
@@ -31,7 +31,7 @@ t.test('flags take every usual form', (t) => {
   t.end();
 });
 
-t.test('a list that is given several times is the last one, or all of them', (t) => {
+t.test('the lists of a repeated flag are concatenated', (t) => {
   const argv = [
     '--listen-client-urls=a',
     '--listen-client-urls=b,c',
@@ -41,9 +41,22 @@ t.test('a list that is given several times is the last one, or all of them', (t)
     '--claim=b,c',
   ];
   const values = parse(argv, { ETCD_ISSUER: 'from-env' });
-  t.same(values['listen-client-urls'], ['b', 'c']);
+  t.same(values['listen-client-urls'], ['a', 'b', 'c']);
   t.same(values.issuer, ['a', 'b', 'c']);
   t.same(values.claim, ['a', 'b,c']);
+  t.end();
+});
+
+t.test('any other flag may be repeated only with the same value', (t) => {
+  for (const [flag, first, second] of [
+    ['--name', 'a', 'b'],
+    ['--election-timeout', '100', '200'],
+    ['--strict-reconfig-check', 'true', 'false'],
+  ]) {
+    const message = `${flag} takes one value, but is given twice with different values`;
+    t.throws(() => parse([`${flag}=${first}`, `${flag}=${second}`]), { code: 'INVALID_OPTIONS', message });
+    t.strictSame(parse([`${flag}=${first}`, `${flag}=${first}`]), parse([`${flag}=${first}`]));
+  }
   t.end();
 });
 

@@ -34,7 +34,7 @@ export interface Daemon<Table extends OptionTable = OptionTable> {
   readonly envPrefix?: string;
   /** @throws OperatingError whose message says what to do */
   start(options: OptionValues<Table>, context: ComponentContext): Promise<StartedDaemon>;
-  /** Returns the flags that a config file stands for. The command line overrides them. */
+  /** Returns the flags that a config file stands for, as `--name=value`. A later one overrides an earlier one, and the command line overrides all. */
   configFlags?(options: OptionValues<Table>, context: ComponentContext): Promise<readonly string[]>;
   /** Tunes V8. Called once the daemon serves, and only if it has a process of its own. */
   readonly tuneProcess?: () => void;
@@ -146,7 +146,7 @@ export function adminApi({ shared }: ComponentContext): ApiClient {
 export interface ComponentInput {
   /** From a plan. With them, environment variables are not read: one that is meant for somebody's etcd must not reach our members. */
   readonly options?: object | undefined;
-  /** Flags. They override `options`, except that a repeatable flag adds to its list. */
+  /** Flags. They override `options`, except that a flag with `addsToPlan` adds to its list. */
   readonly argv: readonly string[];
 }
 
@@ -169,9 +169,17 @@ export async function startDaemon(
 ): Promise<StartedDaemon> {
   const given = daemonOptions(daemon, input, context.env);
   if (!daemon.configFlags) return await daemon.start(given, context);
-  const argv = [...(await daemon.configFlags(given, context)), ...input.argv];
+  const configured = await daemon.configFlags(given, context);
+  const isOverridden = (flag: string, index: number): boolean =>
+    hasFlag([...configured.slice(index + 1), ...input.argv], flagNameOf(flag));
+  const argv = [...configured.filter((flag, index) => !isOverridden(flag, index)), ...input.argv];
   return await daemon.start(daemonOptions(daemon, { ...input, argv }, context.env), context);
 }
+
+const flagNameOf = (word: string): string => word.replace(/^--?|=.*/gs, '');
+
+const hasFlag = (argv: readonly string[], name: string): boolean =>
+  argv.some((word) => word.startsWith('-') && flagNameOf(word) === name);
 
 /** Combines defaults, planned options and flags. @throws OperatingError `INVALID_OPTIONS` */
 export function daemonOptions<Table extends OptionTable>(
@@ -181,7 +189,6 @@ export function daemonOptions<Table extends OptionTable>(
 ): OptionValues<Table> {
   if (!options) return parseOptions(table, { argv, env, ...(envPrefix !== undefined && { envPrefix }) });
   const values: Record<string, unknown> = parseOptions(table, { argv, env: {} });
-  const isGiven = (name: string): boolean => argv.some((word) => word.replace(/^--?|=.*/gs, '') === name);
   for (const [name, value] of Object.entries(options) as [string, unknown][]) {
     const option = Object.hasOwn(table, name) ? table[name] : undefined;
     if (!option) throw new OperatingError('INVALID_OPTIONS', `unknown option "${name}"`);
@@ -190,8 +197,8 @@ export function daemonOptions<Table extends OptionTable>(
       const article = option.kind === 'integer' ? 'an' : 'a';
       throw new OperatingError('INVALID_OPTIONS', `"${name}" must be ${article} ${option.kind}`);
     }
-    if (!isGiven(name)) values[name] = value;
-    else if (option.kind === 'list' && (option.uses ?? 'last') !== 'last') values[name] = [value, values[name]].flat();
+    if (!hasFlag(argv, name)) values[name] = value;
+    else if (option.kind === 'list' && option.addsToPlan) values[name] = [value, values[name]].flat();
   }
   return values as OptionValues<Table>;
 }

@@ -24,7 +24,7 @@ const kubeconfig = JSON.stringify({
 });
 
 /** Opens the client of a node that keeps a serving certificate which the cluster's CA has not issued. */
-async function openClient(t: Test, line: string) {
+async function openClient(t: Test, line: string, nodeIp = '10.0.0.5') {
   const pair = await makeCertificate({
     subject: { commonName: 'system:node:n', organization: 'system:nodes' },
     purpose: { type: 'self-signed-server', hosts: ['n', '10.0.0.5'] },
@@ -32,7 +32,7 @@ async function openClient(t: Test, line: string) {
     notAfter: new Date('2049-01-01'),
   });
   const root = createDirectory(t, { kubeconfig, 'pki/kubelet-server-current.pem': `${pair.certificate}\n${pair.key}` });
-  const flags = parseFlags(`--kubeconfig=${root}/kubeconfig --root-dir=${root} --node-ip=10.0.0.5 ${line}`);
+  const flags = parseFlags(`--kubeconfig=${root}/kubeconfig --root-dir=${root} --node-ip=${nodeIp} ${line}`);
   const node = await openNodeClient(flags, { ...facts, authorities: (await selfSignedCertificate()).certificate });
   node.client.close();
   return { ...node, root, pair };
@@ -61,10 +61,7 @@ void t.test('a kept serving certificate of any issuer is used, unless the flags 
 });
 
 void t.test('a kept serving certificate must name all addresses of the node', async (t) => {
-  const { keptServing, ownCertificates } = await openClient(
-    t,
-    '--rotate-server-certificates --node-ip=10.0.0.5,fd00::5',
-  );
+  const { keptServing, ownCertificates } = await openClient(t, '--rotate-server-certificates', '10.0.0.5,fd00::5');
   t.strictSame([keptServing, ownCertificates.serving?.certificate.hosts], [undefined, ['n', '10.0.0.5', 'fd00::5']]);
 });
 

@@ -30,14 +30,13 @@ export interface BooleanOption extends OptionBase {
   readonly default?: boolean;
 }
 
-/** A comma-separated list. */
+/** A comma-separated list. If the flag is repeated, the lists are concatenated. */
 export interface ListOption extends OptionBase {
   readonly kind: 'list';
-  /**
-   * How a repeated flag is treated. `last`: the last list wins. `all`: the lists are concatenated. `whole`: each
-   * occurrence is one entry and is not split at commas. Default: `last`.
-   */
-  readonly uses?: 'last' | 'all' | 'whole';
+  /** Each occurrence of the flag is one entry, and is not split at commas. */
+  readonly keepsCommas?: boolean;
+  /** The flag adds to the list that a cluster's plan gives the component. Default: it replaces that list. */
+  readonly addsToPlan?: boolean;
   readonly default?: readonly string[];
 }
 
@@ -74,6 +73,7 @@ export function environmentName(prefix: string, name: string): string {
 
 /**
  * Parses flags (`--name value`, `--name=value`, `--flag`, `--flag=false`, one dash as well) and environment.
+ * Only the flag of a list may be repeated with different values.
  * @throws OperatingError code `INVALID_OPTIONS`, listing every problem.
  */
 export function parseOptions<T extends OptionTable>(table: T, input: ParseInput): OptionValues<T> {
@@ -97,11 +97,11 @@ export function parseOptions<T extends OptionTable>(table: T, input: ParseInput)
   return values as OptionValues<T>;
 }
 
-/** The raw values of each flag, in command-line order. */
+/** The distinct raw values of each flag, in command-line order. */
 function readFlags(table: OptionTable, argv: readonly string[], problems: string[]): Map<string, readonly string[]> {
   const given = new Map<string, readonly string[]>();
   const give = (name: string, text: string): void => {
-    given.set(name, [...(given.get(name) ?? []), text]);
+    given.set(name, [...new Set(given.get(name)).add(text)]);
   };
   for (let i = 0; i < argv.length; i++) {
     const argument = argv[i] ?? '';
@@ -126,7 +126,9 @@ function readFlags(table: OptionTable, argv: readonly string[], problems: string
 }
 
 function parseValue(name: string, option: Option, texts: readonly string[], problems: string[]): unknown {
-  const text = texts.at(-1) ?? '';
+  const [text = ''] = texts;
+  if (texts.length > 1 && option.kind !== 'list')
+    problems.push(`--${name} takes one value, but is given twice with different values`);
   switch (option.kind) {
     case 'string': {
       const problem = option.check?.(text);
@@ -145,8 +147,7 @@ function parseValue(name: string, option: Option, texts: readonly string[], prob
       if (text !== 'true' && text !== 'false') problems.push(`--${name}: "${text}" is neither true nor false`);
       return text === 'true';
     case 'list':
-      if (option.uses === 'whole') return texts;
-      return option.uses === 'all' ? texts.flatMap(entriesOf) : entriesOf(text);
+      return option.keepsCommas ? texts : texts.flatMap(entriesOf);
   }
 }
 

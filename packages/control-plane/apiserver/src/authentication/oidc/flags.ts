@@ -40,7 +40,8 @@ export const oidcOptionTable = {
   'oidc-required-claim': {
     kind: 'list',
     default: [],
-    uses: 'whole',
+    keepsCommas: true,
+    addsToPlan: true,
     placeholder: 'KEY=VALUE',
     help: 'Claim and value that ID tokens must have; may be repeated',
   },

@@ -7,7 +7,7 @@ export const serviceAccountOptionTable = {
   'service-account-issuer': {
     kind: 'list',
     default: [],
-    uses: 'all',
+    addsToPlan: true,
     placeholder: 'URL,…',
     help: 'Issuer of ServiceAccount tokens; if repeated, the first issues tokens and all are accepted',
   },
@@ -19,7 +19,7 @@ export const serviceAccountOptionTable = {
   'service-account-key-file': {
     kind: 'list',
     default: [],
-    uses: 'all',
+    addsToPlan: true,
     placeholder: 'FILE,…',
     help: 'Public or private keys that verify ServiceAccount tokens. Default: the signing key',
   },

@@ -1,0 +1,34 @@
+/** Commander keeps only the last value of a flag that is given twice. Here such a flag is honored twice or refused. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Command } from 'commander';
+
+/**
+ * Makes a command and all its subcommands fail if a flag would discard what an earlier flag has set, as in `-n a -n b` or
+ * `--build --no-build`. A flag whose parser gathers the values in an array may be repeated. Call it after all flags are added.
+ */
+export function refuseConflictingFlags(command: Command): void {
+  const earlier = new Map<string, { readonly flag: string; readonly value: unknown }>();
+  for (const option of command.options) {
+    const attribute = option.attributeName();
+    const flag = `--${option.name()}`;
+    // Commander's own listener comes first, and has stored the value.
+    command.on(`option:${option.name()}`, () => {
+      const value: unknown = command.getOptionValue(attribute);
+      const before = earlier.get(attribute);
+      if (before && !keepsEarlierValue(value, before.value)) {
+        command.error(
+          before.flag === flag
+            ? `error: option '${flag}' takes one value, but is given twice with different values`
+            : `error: option '${before.flag}' cannot be used with option '${flag}'`,
+        );
+      }
+      earlier.set(attribute, { flag, value });
+    });
+  }
+  command.commands.forEach(refuseConflictingFlags);
+}
+
+function keepsEarlierValue(value: unknown, earlier: unknown): boolean {
+  const kept = Array.isArray(value) && Array.isArray(earlier) ? value.slice(0, earlier.length) : value;
+  return isDeepStrictEqual(kept, earlier);
+}
