@@ -63,10 +63,16 @@ t.test('an address that two pods claim has the rules of the one that stays', asy
 const patience = { minMs: 50, maxMs: 60_000 };
 let firstPatienceMs = patience.minMs;
 
+/** The first try often meets the rules of the scene before, which says nothing about the machine's speed. So the second waits no longer. */
+function* timeoutsToTry(): Generator<number> {
+  yield firstPatienceMs;
+  for (let patienceMs = firstPatienceMs; patienceMs <= patience.maxMs; patienceMs *= 2) yield patienceMs;
+}
+
 /** Sends all packets until each one fares as the model says. @returns the packets that still don't in the last try */
 async function wrongPackets(actors: ReadonlyMap<string, Actor>, drawn: Scene): Promise<readonly string[]> {
   let wrong: readonly string[] = [];
-  for (let patienceMs = firstPatienceMs; patienceMs <= patience.maxMs; patienceMs *= 2) {
+  for (const patienceMs of timeoutsToTry()) {
     const asking = enumeratePackets(drawn).map(async (packet) => {
       const host = packet.to.addresses[packet.family];
       const place = { transport: packet.protocol, host, port: packet.port };
