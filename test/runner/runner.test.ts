@@ -57,12 +57,12 @@ t.test('the chaos test of five machines starts first, and has a machine of two c
   t.same(started, [chaos, longer]);
 });
 
-t.test('a time-out is a multiple of the usual time, at least a minute, and longer on a slow machine', async (t) => {
+t.test('a time-out is a multiple of the usual time, at least five minutes, and longer on a slow machine', async (t) => {
   const table = new Map([job('quick', 2), job('slow', 100)].map(({ file, usual }) => [file, usual]));
   const usual = (file: string) => usualTimes(file, table, 'small');
   t.same(
     ['quick', 'slow', 'new'].map((file) => usual(file).timeoutSeconds),
-    [60, 400, 300],
+    [300, 400, 300],
   );
   const slowdown = new Slowdown();
   slowdown.observe(usual('new'), job('new', 200).usual);

@@ -19,31 +19,25 @@ export type Command = readonly [program: string, ...args: string[]];
  */
 const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS', 'NODE_COMPILE_CACHE'].flatMap((name) => ['-u', name]);
 
-/** The costliest tests of whole clusters. A young cluster needs a quarter less CPU time on Node 24 than on Node 20, which lacks Maglev. */
-const costlyClusters = [
-  /^test\/swap\//,
-  /^test\/e2e\/(compose|machines|workloads)\//,
-  /^test\/e2e\/(process-cluster|sandbox-cluster|networking\/dual-stack|multicluster\/fleet)\./,
-  /^test\/e2e\/failover\/(chaos|apiserver-killed|leaders-killed)\./,
-  /^test\/e2e\/lifecycle\/(second-day|killed-up|graceful-stop|user-service)\./,
-  /^test\/e2e\/security\/(hostile-pods|tenants)\./,
-];
-
-/** These tests mostly compute, and Node 24 does that faster. */
-const computingFolders = [
+/** These tests run clusters or mostly compute. They need a seventh to a quarter less CPU time on Node 24 than on Node 20, which lacks Maglev. */
+const cheaperOnNode24 = [
   /^packages\/state-store\/(brain|raft|simulator|store)\//,
   /^packages\/control-plane\/(api|apiserver|cel|controllers|dashboard|scheduler)\//,
   /^packages\/addons\//,
-  /^test\/(corruption|conformance\/etcd)\//,
+  /^test\/(chaos|components|conformance|corruption|csi|differential|e2e|interop|swap)\//,
 ];
+
+/**
+ * These files stay on the installed Node. The first ones follow a user's path through a whole cluster, which must work there too. The
+ * regular expressions of the last one take three times as long on Node 24.
+ */
+const keptOnInstalledNode = /\/(newcomer|readme|default-cluster|oldest-node|laptop|hostile-custom-objects)\./;
 
 /** All other tests run on the installed Node, with the same packages inside. */
 function nodeFor(source: string): string {
   const node24 = join(root, '.node/24/bin/node');
-  // Its patterns take three times as long there.
-  const isSlower = source.includes('hostile-custom-objects');
-  const isFaster = !isSlower && [...computingFolders, ...costlyClusters].some((pattern) => pattern.test(source));
-  return isFaster && existsSync(node24) ? node24 : process.execPath;
+  const isCheaper = cheaperOnNode24.some((pattern) => pattern.test(source)) && !keptOnInstalledNode.test(source);
+  return isCheaper && existsSync(node24) ? node24 : process.execPath;
 }
 
 /** Returns the path of the compiled test in the repository. */

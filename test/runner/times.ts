@@ -20,7 +20,8 @@ export interface UsualTimes extends Times {
 }
 
 const timeoutFactor = 4;
-const minTimeoutSeconds = 60;
+/** A time-out only ends a file that hangs. Beside three other files, one that usually takes 20 s has needed more than 90 s. */
+const minTimeoutSeconds = 300;
 
 const tablePath = (size: string): string => join(root, `test/runner/times/${size}.tsv`);
 const measuredPath = (size: string): string => join(root, `dist-test/times-${size}.tsv`);
