@@ -36,5 +36,4 @@ export type {
   LeaseTimeToLive,
 } from './lease-shapes.ts';
 export { type Cluster, type Maintenance, type Member, type MemberStatus } from './maintenance-shapes.ts';
-export { ordersProgress } from './progress-support.ts';
 export type { Watch, WatchBatch, WatchEvent, WatchOptions } from './watch-shapes.ts';

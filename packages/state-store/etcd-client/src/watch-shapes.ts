@@ -41,7 +41,7 @@ export type WatchBatch =
 export interface Watch extends AsyncIterable<WatchBatch> {
   /**
    * Requests a `progress` batch. A server that is still catching up drops the request, and a lost connection loses it:
-   * retry. Only meaningful on a server for which `ordersProgress` is true.
+   * retry. Before 3.4.31 and 3.5.13, etcd may report progress ahead of events that it sends later.
    */
   requestProgress(): void;
 }

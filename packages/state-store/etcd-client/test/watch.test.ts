@@ -3,7 +3,6 @@ import {
   type WatchBatch,
   type WatchEvent,
   createEtcdClient,
-  ordersProgress,
   prefixRange,
 } from '@flotilla/etcd-client';
 import t from 'tap';
@@ -194,10 +193,3 @@ async function writeSome(client: EtcdClient): Promise<void> {
     );
   }
 }
-
-void t.test('which servers order progress with events', (t) => {
-  for (const version of ['3.4.31', '3.5.13', '3.6.0', '3.7.1', '4.0.0'])
-    t.equal(ordersProgress(version), true, version);
-  for (const version of ['3.4.23', '3.5.12', '3.3.99', '2.3.8', '']) t.equal(ordersProgress(version), false, version);
-  t.end();
-});
