@@ -4,7 +4,7 @@
  * headers.
  */
 import { type DeleteOptions, type KubeObject, objectJson } from '@flotilla/api';
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringOrEmpty } from '@flotilla/base';
 import { createCallScope } from './call-scope.ts';
 import { responseToApiError, asItIs, asObject, badResponse, parseJson } from './json.ts';
 import {
@@ -145,10 +145,6 @@ function listOf(value: unknown): ObjectList {
     ...(typeof meta['remainingItemCount'] === 'number' && { remainingItemCount: meta['remainingItemCount'] }),
     items: Array.isArray(items) ? items.map(typed) : [],
   };
-}
-
-function stringOrEmpty(value: unknown): string {
-  return typeof value === 'string' ? value : '';
 }
 
 function eventOf(value: unknown): WatchEvent {

@@ -8,7 +8,7 @@ import {
   internalError,
   statusCodes,
 } from '@flotilla/api';
-import { isRecord, errorMessageOf } from '@flotilla/base';
+import { isRecord, errorMessageOf, stringOrEmpty } from '@flotilla/base';
 import type { ClusterDial } from '../../egress/dial.ts';
 import { postJson, type WebhookNetwork } from '../../egress/post-json.ts';
 import { admissionRequest } from '../matching/request.ts';
@@ -29,7 +29,6 @@ export interface Answer {
 type Json = Readonly<Record<string, unknown>>;
 
 const isText = (value: unknown): value is string => typeof value === 'string';
-const stringOrEmpty = (value: unknown): string => (isText(value) ? value : '');
 
 /** Only v1 answers must state their kind, version and uid. @throws Error */
 function checkLabelled(review: Json, response: Json, uid: string): void {
