@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down runnable build bundle generated check chosen-tests test watch coverage mutation test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down runnable build bundle command generated check chosen-tests test watch coverage mutation test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -53,6 +53,11 @@ build: bundle ## compile everything
 bundle: generated
 	$(TSC) packages/cli
 	@[ -z "$$($(call newer,LICENSES.txt))" ] || { set -x; node packages/cli/scripts/bundle.js; }
+
+# The smaller bundle of `make up`: one script for all daemons, and no type declarations.
+command: generated
+	$(TSC) packages/cli
+	@[ -z "$$($(call newer,start.cjs))" ] || { set -x; node packages/cli/scripts/bundle.js --for-up; }
 
 generated: node_modules/.installed proto $(API)/gen/fields.js
 

@@ -3,7 +3,7 @@
  * Their packages are compiled and type-checked. The command is bundled only if one of the files runs it.
  */
 import { spawnSync } from 'node:child_process';
-import { needsBundle } from './needs-bundle.ts';
+import { needsBundle, needsWholeBundle } from './needs-bundle.ts';
 import { allTestFiles, root, selectFiles } from './suites.ts';
 
 const files = selectFiles(allTestFiles(), {
@@ -17,5 +17,5 @@ function run(program: string, ...args: readonly string[]): void {
   if (status !== 0) process.exit(status ?? 1);
 }
 
-if (files.some(needsBundle)) run('make', '--no-print-directory', 'bundle');
+if (files.some(needsBundle)) run('make', '--no-print-directory', files.some(needsWholeBundle) ? 'bundle' : 'command');
 run('node_modules/.bin/tsc', '-b', ...projects);

@@ -1,6 +1,6 @@
 /** Which tests run after an edit, and which of them have to wait for the bundler. */
 import t from 'tap';
-import { needsBundle } from './needs-bundle.ts';
+import { needsBundle, needsWholeBundle } from './needs-bundle.ts';
 import { testsAffectedBy } from './suites.ts';
 
 const raft = ['packages/state-store/raft/test/a.test.ts', 'packages/state-store/raft/test/deep/b.test.ts'];
@@ -25,5 +25,10 @@ t.equal(
   needsBundle('packages/sdk/test/simulated-pods.test.ts'),
   true,
   'a test that loads a file of the bundle needs it',
+);
+t.strictSame(
+  [needsBundle, needsWholeBundle].map((needs) => needs('packages/cli/test/command-line.test.ts')),
+  [true, false],
+  'a test that only runs the command does not wait for the whole bundle',
 );
 t.equal(needsBundle('test/e2e/newcomer.test.ts'), true, 'an end-to-end test needs it');

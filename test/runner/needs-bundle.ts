@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path';
 import { packageDirectory } from '../workspaces.ts';
 import { isLong, root } from './suites.ts';
 
-/** The ways in which a test names the command, a file of the bundle, or an entry point such as `flotilla/cluster`. */
-const namesBundle = /bin\/flotilla|dist\/bundle|\bpackageFiles\b|from 'flotilla\//;
+/** The ways in which a test names a file of the bundle, or an entry point such as `flotilla/cluster`. */
+const namesBundle = /dist\/bundle|\bpackageFiles\b|from 'flotilla\//;
 
 /** Returns the support modules that the test module `file` imports, also those of other packages. */
 function importedSupport(file: string, text: string): readonly string[] {
@@ -16,14 +16,21 @@ function importedSupport(file: string, text: string): readonly string[] {
   return [...own, ...foreign].filter((path) => existsSync(join(root, path)));
 }
 
-/** True for every long test and every test outside the packages, and for a package's test whose own code names the bundle. */
-export function needsBundle(testFile: string): boolean {
-  if (isLong(testFile) || !testFile.startsWith('packages/')) return true;
+/** Returns true if `pattern` matches the code of a test, or of a support module that it imports. */
+function isNamedBy(testFile: string, pattern: RegExp): boolean {
   const modules = new Set([testFile]);
   for (const file of modules) {
     const text = readFileSync(join(root, file), 'utf8');
-    if (namesBundle.test(text)) return true;
+    if (pattern.test(text)) return true;
     for (const imported of importedSupport(file, text)) modules.add(imported);
   }
   return false;
 }
+
+/** True for every long test and every test outside the packages, and for a package's test that looks into the bundle. */
+export const needsWholeBundle = (testFile: string): boolean =>
+  isLong(testFile) || !testFile.startsWith('packages/') || isNamedBy(testFile, namesBundle);
+
+/** Also true for a test that only runs the command, for which the smaller bundle of `make up` is enough. */
+export const needsBundle = (testFile: string): boolean =>
+  needsWholeBundle(testFile) || isNamedBy(testFile, /bin\/flotilla/);
