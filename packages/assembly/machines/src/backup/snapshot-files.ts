@@ -10,16 +10,22 @@ export interface Snapshot {
 
 /** Oldest first. */
 export function listSnapshots(directory: string): readonly Snapshot[] {
-  return (existsSync(directory) ? readdirSync(directory).sort() : []).flatMap((name) => {
-    const takenMs = Date.parse(name.replace(/^(.{13})-(..)-(..Z)\.db$/, '$1:$2:$3'));
+  const snapshots = (existsSync(directory) ? readdirSync(directory) : []).flatMap((name) => {
+    const takenMs = Date.parse(name.replace(/^(.{13})-(..)-([\d.]+Z)\.db$/, '$1:$2:$3'));
     const file = join(directory, name);
     return name.endsWith('Z.db') && takenMs >= 0 ? { file, takenMs, sizeBytes: statSync(file).size } : [];
   });
+  return snapshots.sort((a, b) => a.takenMs - b.takenMs);
 }
 
-/** The file for a snapshot of this time. Creates the directory, and removes what an interrupted snapshot has left. */
+/**
+ * Returns the file for a snapshot of this time. Its name has milliseconds only if that second already has a snapshot, which must not be
+ * replaced. Creates the directory, and removes what an interrupted snapshot has left.
+ */
 export function snapshotFile(directory: string, nowMs: number): string {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   for (const name of readdirSync(directory).filter((one) => one.endsWith('.db.part'))) rmSync(join(directory, name));
-  return join(directory, `${new Date(nowMs).toISOString().replace(/\.\d+/, '').replaceAll(':', '-')}.db`);
+  const time = new Date(nowMs).toISOString().replaceAll(':', '-');
+  const file = join(directory, `${time.replace(/\.\d+/, '')}.db`);
+  return existsSync(file) ? join(directory, `${time}.db`) : file;
 }

@@ -32,7 +32,7 @@ function checkedSchedule(given: { readonly interval: string; readonly retention:
     new OperatingError('INVALID_SCHEDULE', `the snapshot schedule is invalid: ${problem}`);
   const [{ interval }, retention] = [given, Number(given.retention)];
   const intervalMs = durationMs(interval);
-  if (intervalMs === undefined || (intervalMs > 0 && intervalMs < 60_000)) {
+  if (intervalMs === undefined || (intervalMs !== 0 && intervalMs < 60_000)) {
     throw invalid(`the interval "${interval}" is neither 0 nor a duration of 1m or more`);
   }
   if (!Number.isSafeInteger(retention) || retention < 1)

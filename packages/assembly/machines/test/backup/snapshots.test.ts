@@ -77,6 +77,10 @@ t.test('snapshot files are named by their time, and other files are ignored', as
   t.strictSame(listSnapshots(`${directory}/absent`), []);
   t.equal(snapshotFile(directory, noon + 61_234), `${directory}/2026-06-01T12-01-01Z.db`);
   t.equal(readdirSync(directory).length, 4, 'only the interrupted snapshot is removed');
+  const second = snapshotFile(directory, noon + 250);
+  t.equal(second, `${directory}/2026-06-01T12-00-00.250Z.db`, 'a snapshot never replaces one of the same second');
+  writeFileSync(second, '');
+  t.strictSame(listSnapshots(directory).at(-1), { file: second, takenMs: noon + 250, sizeBytes: 0 });
   snapshotFile(`${directory}/new/snapshots`, noon);
   t.equal(statSync(`${directory}/new/snapshots`).mode & 0o777, 0o700);
 });
@@ -112,7 +116,7 @@ t.test('a change of the schedule keeps the other field, and an invalid one chang
   t.strictSame(await changeSchedule(api, { interval: '1m' }, signal), { interval: '1m', retention: 8 });
   t.strictSame(await changeSchedule(api, { retention: '1' }, signal), { interval: '1m', retention: 1 });
   const invalid = 'INVALID_SCHEDULE: the snapshot schedule is invalid:';
-  for (const interval of ['59s', 'daily'])
+  for (const interval of ['59s', '-1h', 'daily'])
     t.equal(
       await describeFailure(changeSchedule(api, { interval }, signal)),
       `${invalid} the interval "${interval}" is neither 0 nor a duration of 1m or more`,
