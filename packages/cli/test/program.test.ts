@@ -36,7 +36,7 @@ void t.test('the help lists the commands by what they are for', async (t) => {
   t.strictSame(sectionsIn(help), {
     'A local cluster:': 'up down list kubeconfig destroy doctor chaos volume',
     'A cluster of several machines (as root):':
-      'init join resume stop-pods leave token backup restore recover snapshot',
+      'init join check-config resume stop-pods leave token backup restore recover snapshot',
     'Any cluster:':
       'status endpoints node addons get top apply delete url logs dashboard why simulate image docker-env compose clusters',
     'Single components:': daemons.map(({ kind }) => kind).join(' '),

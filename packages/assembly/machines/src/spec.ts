@@ -18,6 +18,7 @@ import {
   serviceOffsets,
   stateDirectoryAt,
 } from '@flotilla/cluster';
+import { type MachineConfig, configuredTimings, defaultMachineConfig } from './config/machine-config.ts';
 
 /** All clusters of machines have this name. It is part of the CAs' subjects. */
 const machineClusterName = 'flotilla';
@@ -51,6 +52,9 @@ export interface MachineSpec extends ClusterSpec {
   readonly balancerPort: number;
   /** ClusterIP of the Service `kube-dns`. */
   readonly dnsAddress: string;
+  readonly config: MachineConfig;
+  /** The reason why the config file was rejected, if `config` is an earlier one. */
+  readonly configProblem?: string | undefined;
 }
 
 /** The id of a machine's one credential, which all components of its node share. */
@@ -63,11 +67,13 @@ export interface MachineSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> 
   readonly ownNames: readonly string[];
   /** Present if the cluster runs on an existing etcd. */
   readonly datastore: Extract<StoreSpec, { type: 'external' }> | undefined;
+  /** Default: that of a machine without a config file. */
+  readonly config?: MachineConfig;
 }
 
 export function machineSpec(record: MachineRecord, options: MachineSpecOptions): MachineSpec {
   const { nodeName: name, address, settings } = record;
-  const { stateDirectory, servers, ownNames, datastore } = options;
+  const { stateDirectory, servers, ownNames, datastore, config = defaultMachineConfig() } = options;
   const { podCidr, serviceCidr } = settings;
   const worker = { kubeletPort: machinePorts.kubelet, certSans: [] };
   const server: ServerRole = {
@@ -91,8 +97,7 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     store: datastore ?? {
       type: 'replicated',
       tls: true,
-      heartbeatIntervalMs: 200,
-      electionTimeoutMs: 1_000,
+      ...config.brain,
       joins: record.initialCluster,
       otherMembers: servers.filter((other) => other !== address),
       prefersFirst: true,
@@ -103,6 +108,7 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     apiServer: {
       certSans: [...new Set(certSans)],
       options: apiServerOptions(stateDirectoryAt(stateDirectory), address),
+      flags: config.apiServerFlags.map((flag) => flag.replaceAll('{name}', name)),
     },
     balancerPort: machinePorts.balancer,
     discoversReplicas: true,
@@ -116,7 +122,8 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
       [`${name}-proxy`]: metricsPorts.proxy,
       dns: metricsPorts.dns,
     },
-    timings: machineTimings,
+    config,
+    timings: configuredTimings(config, machineTimings),
     supervision: { processes: 'grouped', restart: true, retriesStart: true, logFiles: true },
   };
 }

@@ -14,7 +14,7 @@ import {
 import { apiServers } from '@flotilla/machines/tokens';
 import * as addon from '@flotilla/multicluster';
 import { applyToClusters, deleteFromClusters } from '@flotilla/multicluster/apps';
-import { readManifests } from '@flotilla/sdk/manifests';
+import { readManifests } from '@flotilla/cluster/manifests';
 import { ownCommand, pathWord } from '../cluster-choice/hints.ts';
 import { textTable } from '../terminal/text-table.ts';
 import { withClient } from '../cluster-choice/with-client.ts';

@@ -3,7 +3,7 @@ import type { Pod } from '@flotilla/api';
 import { restQuery } from '@flotilla/api-client/rest';
 import { OperatingError, errorCodeOf, durationMs, errorMessageOf, systemClock, readLogLines } from '@flotilla/base';
 import { type FollowedState, type ProjectState, followState, readState } from '@flotilla/compose/project';
-import { connectionTo } from '@flotilla/sdk';
+import { connectionTo } from '@flotilla/cluster/kube';
 import { timeText } from '../terminal/units.ts';
 import type { Session } from './session.ts';
 

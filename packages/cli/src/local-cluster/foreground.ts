@@ -19,7 +19,7 @@ import {
   writeLastStart,
 } from '@flotilla/local-cluster';
 import { readRegistrySettings } from '@flotilla/oci';
-import { type Manifest, readManifests } from '@flotilla/sdk/manifests';
+import { type Manifest, readManifests } from '@flotilla/cluster/manifests';
 import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import type { Interrupts } from '../terminal/pod-wait.ts';
 import { nearestStateBase } from '../cluster-choice/project.ts';
@@ -101,10 +101,12 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         const { manifests: folder } = config;
         if (folder) {
           following.run('manifests', async (stopped) => {
-            const { followManifestFolder } = await import('./manifest-folder.ts');
+            const { followManifestFolder } = await import('@flotilla/cluster/manifest-folder');
             await followManifestFolder({
               folder,
-              kubeconfig: cluster.state.kubeconfig,
+              connect: async () =>
+                (await import('@flotilla/cluster/kube')).openKubeConnection(cluster.state.kubeconfig),
+              showPath: pathWord,
               tell: screen.print,
               onProblem: (problem) => cluster.onProblem('manifests', problem),
               clock: systemClock,
@@ -147,7 +149,7 @@ async function applyTo(
 ): Promise<void> {
   if (manifests.length === 0) return;
   const [{ openKubeConnection }, { applyManifests }] = await Promise.all([
-    import('@flotilla/sdk'),
+    import('@flotilla/cluster/kube'),
     import('../objects/apply.ts'),
   ]);
   const connection = await openKubeConnection(state.kubeconfig);

@@ -1,6 +1,7 @@
-/** The flags of `flotilla init`, `join`, `resume`, `stop-pods` and `leave`. */
+/** The flags of `flotilla init`, `join`, `check-config`, `resume`, `stop-pods` and `leave`. */
 import { defaultMachineState } from '@flotilla/cluster';
 import { type Command, Option } from 'commander';
+import type { CheckConfigFlags } from './check-config.ts';
 import type { InitFlags, LeaveFlags, SetUpFlags, StateFlags } from './machine.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { type TimeoutFlag, withPodTimeout } from '../terminal/pod-wait.ts';
@@ -20,6 +21,10 @@ export function addMachineCommands(program: Command, context: ProgramContext): v
   withSetUp(program.command('join <string>'))
     .description('add this machine to a cluster, as a server or a worker; `token create` prints the string')
     .action(async (text: string, flags: SetUpFlags) => (await load()).join(text, flags, context));
+  withMachineState(program.command('check-config'))
+    .description('check /etc/flotilla/config.yaml, which sets OIDC, audit, reserved resources, evictions and timings')
+    .addOption(new Option('--accept').hideHelp())
+    .action(async (flags: CheckConfigFlags) => (await import('./check-config.ts')).checkConfig(flags, context));
   withMachineState(program.command('resume'))
     .description('run a machine that has been set up, until stopped; the systemd unit runs this')
     .action(async (flags: StateFlags) => (await load()).resume(flags, context));
@@ -53,5 +58,9 @@ export function withSetUp(command: Command): Command {
     )
     .option('--container-runtime-endpoint <socket>', "containerd's socket", 'unix:///run/containerd/containerd.sock')
     .option('--tls-san <name>', "further name or address in a server's API certificate; may be repeated", gather)
-    .option('--foreground', 'run until stopped instead of installing a systemd unit; the same command resumes');
+    .option('--foreground', 'run until stopped instead of installing a systemd unit; the same command resumes')
+    .addHelpText(
+      'after',
+      '\nFurther settings are read from /etc/flotilla/config.yaml, which docs/machine-config.md describes.',
+    );
 }

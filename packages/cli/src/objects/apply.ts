@@ -7,8 +7,8 @@ import {
   resourcePath,
   successful,
   stringOrEmpty,
-} from '@flotilla/sdk';
-import type { Manifest } from '@flotilla/sdk/manifests';
+} from '@flotilla/cluster/kube';
+import type { Manifest } from '@flotilla/cluster/manifests';
 import { readMetadataFields, qualifiedKind } from './targets.ts';
 
 /** Creates each object, or changes it to what the manifest says. Calls `tell` after each. */

@@ -1,5 +1,5 @@
 /** The flags of the commands that read and write objects: `flotilla get`, `top`, `apply`, `delete`, `url` and `logs`. */
-import type { KubeConnection } from '@flotilla/sdk';
+import type { KubeConnection } from '@flotilla/cluster/kube';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
@@ -15,7 +15,7 @@ async function withConnection(
   choice: KubeconfigChoice,
   use: (connection: KubeConnection) => Promise<void>,
 ): Promise<void> {
-  const { openKubeConnection } = await import('@flotilla/sdk');
+  const { openKubeConnection } = await import('@flotilla/cluster/kube');
   const connection = await openKubeConnection(chooseKubeconfig(choice));
   try {
     await use(connection);
@@ -58,7 +58,7 @@ function addReadCommands(program: Command, { screen, env, signal }: ProgramConte
 function addWriteCommands(program: Command, { screen, env }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
   const loadManifests = async (files: readonly string[] = []) =>
-    files.flatMap((await import('@flotilla/sdk/manifests')).readManifests);
+    files.flatMap((await import('@flotilla/cluster/manifests')).readManifests);
   const fileHelp = 'manifest file or directory; - for standard input; may be repeated';
   const gatherFiles = (file: string, before: readonly string[] = []): readonly string[] => {
     if (/^https?:/.test(file)) throw new InvalidArgumentError('URLs are not supported.');

@@ -8,8 +8,8 @@ import {
   recordsInList,
   successful,
   stringOrEmpty,
-} from '@flotilla/sdk';
-import type { Manifest } from '@flotilla/sdk/manifests';
+} from '@flotilla/cluster/kube';
+import type { Manifest } from '@flotilla/cluster/manifests';
 import {
   type Scope,
   type Target,

@@ -7,7 +7,7 @@ import {
   recordsInList,
   successful,
   stringOrEmpty,
-} from '@flotilla/sdk';
+} from '@flotilla/cluster/kube';
 import { stringify } from 'yaml';
 import { textTable } from '../terminal/text-table.ts';
 import { type Scope, type Target, readMetadataFields, targetPath, qualifiedKind, resolveTargets } from './targets.ts';

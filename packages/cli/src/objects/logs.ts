@@ -2,7 +2,7 @@
 import { type LabelSelector, type Pod, labelSelectorText, compileLabelSelector } from '@flotilla/api';
 import { restPath, restQuery } from '@flotilla/api-client/rest';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
-import { type KubeConnection, discoverResources, findResource, successful } from '@flotilla/sdk';
+import { type KubeConnection, discoverResources, findResource, successful } from '@flotilla/cluster/kube';
 import { type Target, targetPath, resolveTargets } from './targets.ts';
 
 export interface LogsOptions {

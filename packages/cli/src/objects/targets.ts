@@ -1,7 +1,7 @@
 /** kubectl's ways to name objects: `TYPE[,TYPE…] [NAME…]` and `TYPE/NAME…`. A TYPE may be a category, such as `all`. */
 import { restQuery } from '@flotilla/api-client/rest';
 import { OperatingError, isRecord } from '@flotilla/base';
-import { type ApiResource, type Fields, findResource, resourcePath } from '@flotilla/sdk';
+import { type ApiResource, type Fields, findResource, resourcePath } from '@flotilla/cluster/kube';
 
 /** One object, or without a name all that the selector matches. */
 export interface Target extends Scope {

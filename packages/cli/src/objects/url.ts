@@ -10,7 +10,7 @@ import {
   systemClock,
   timeoutSignal,
 } from '@flotilla/base';
-import { type KubeConnection, successful } from '@flotilla/sdk';
+import { type KubeConnection, successful } from '@flotilla/cluster/kube';
 import { ingressLine, serviceLine } from '../view/urls.ts';
 
 /** An address that does not answer within this time is not served on this machine. */

@@ -28,7 +28,7 @@ import {
   simulate,
   buildSnapshot,
 } from '@flotilla/scheduler';
-import { readManifests } from '@flotilla/sdk/manifests';
+import { readManifests } from '@flotilla/cluster/manifests';
 import { mostFurtherPods, simulationPicture, simulationTables } from './simulation-view.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
 import { workloadPods } from './workload-pods.ts';

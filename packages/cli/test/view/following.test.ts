@@ -4,12 +4,14 @@ import { once } from 'node:events';
 import { rmSync, symlinkSync } from 'node:fs';
 import { configMaps } from '@flotilla/api';
 import { createTaskGroup } from '@flotilla/base';
+import { openKubeConnection } from '@flotilla/cluster/kube';
 import t from 'tap';
 import { type TestApi, pod, serveApi } from '../support/api.ts';
 import { createFastClock } from '../support/clock.ts';
 import { emptyHome, project, write } from '../support/home.ts';
 
-const { followManifestFolder } = await import('../../dist/local-cluster/manifest-folder.js');
+const { followManifestFolder } = await import('@flotilla/cluster/manifest-folder');
+const { pathWord } = await import('../../dist/cluster-choice/hints.js');
 const { Activity } = await import('../../dist/view/activity.js');
 const { runLiveView } = await import('../../dist/view/live-view.js');
 const { followUrls } = await import('../../dist/view/urls.js');
@@ -162,7 +164,8 @@ async function followFolder({ kubeconfig }: TestApi, steps: readonly (() => unkn
   const [said, problems]: [string[], (string | undefined)[]] = [[], []];
   await followManifestFolder({
     folder: `${project}/in`,
-    kubeconfig,
+    showPath: pathWord,
+    connect: () => openKubeConnection(kubeconfig),
     clock,
     signal,
     tell: (line) => said.push(`${clock.monotonicMs() / 1000} ${line}`),

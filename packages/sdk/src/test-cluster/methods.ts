@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { type ApiClientOptions, createApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
-import { type KubeConnection, connectionTo, successful } from '../kube/connection.ts';
+import { type KubeConnection, connectionTo, successful } from '@flotilla/cluster/kube';
 import type { Cluster, TestNamespace } from './api.ts';
 import type { FailoverRequest } from './failover.ts';
 import { pause, createScope } from './scope.ts';

@@ -3,11 +3,19 @@ import { performance } from 'node:perf_hooks';
 import timers from 'node:timers/promises';
 import { type Readiness, assessReadiness } from '@flotilla/api/readiness';
 import { OperatingError, isRecord } from '@flotilla/base';
-import { discoverResources, findResource, resourcePath } from '../kube/discovery.ts';
-import { type Fields, recordsInList, stringOrEmpty } from '../kube/fields.ts';
-import { type KubeConnection, successful } from '../kube/connection.ts';
-import { type Manifest, parseManifests, readManifests } from '../kube/manifests.ts';
-import { inApplyOrder, serverSideApply } from '../kube/server-side-apply.ts';
+import {
+  type Fields,
+  type KubeConnection,
+  discoverResources,
+  findResource,
+  inApplyOrder,
+  recordsInList,
+  resourcePath,
+  serverSideApply,
+  stringOrEmpty,
+  successful,
+} from '@flotilla/cluster/kube';
+import { type Manifest, parseManifests, readManifests } from '@flotilla/cluster/manifests';
 import type { ReadyOptions, Scope } from './api.ts';
 
 // A test may fake timers and clocks, so these are captured when the module loads.

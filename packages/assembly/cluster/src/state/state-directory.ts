@@ -29,6 +29,7 @@
  *   members.json         the names of a local cluster's members
  *   nodes.json           the nodes that `flotilla node` has added, stopped or removed; `removed-nodes` in older versions
  *   machine.json         a machine's role, name and address, and the format version of this directory
+ *   accepted-config/     a copy of the last valid /etc/flotilla/config.yaml, and of the files that it names
  *   api-servers.json     the API servers that a machine knows
  *   generation           the newest generation of the cluster that a machine has seen, once it was restored
  *   snapshots/           a server's snapshots of the store
@@ -59,6 +60,7 @@ export interface StateDirectory {
   readonly keptNamespaces: string;
   readonly running: string;
   readonly machine: string;
+  readonly acceptedConfig: string;
   readonly apiServers: string;
   readonly generation: string;
   readonly snapshots: string;
@@ -116,6 +118,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     keptNamespaces: join(root, 'kept-world.json'),
     running: join(root, 'running.json'),
     machine: join(root, 'machine.json'),
+    acceptedConfig: join(root, 'accepted-config'),
     apiServers: join(root, 'api-servers.json'),
     generation: join(root, 'generation'),
     snapshots: join(root, 'snapshots'),

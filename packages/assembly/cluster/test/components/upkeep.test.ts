@@ -160,7 +160,7 @@ void t.test(
     t.equal(await noted(), 'third');
     t.strictSame(
       [logger.lines, clock.pending],
-      [[['warn', 'failed to note a problem of the network on the Node', { problem: 'third', reason: 'down' }]], 0],
+      [[['warn', 'failed to note a problem on the Node', { problem: 'third', reason: 'down' }]], 0],
     );
     await report.close();
   },

@@ -3,14 +3,24 @@
  * people want to choose. README.md documents each field. `validation.ts` has the rules that span several fields.
  */
 import { type Path, type Schema, checkDocument, dictionary, list, optional } from '@flotilla/base/schema';
-import { boolean, integer, mapping, mustBe, namedComponents, oneOf, text, withDefault } from './field-schemas.ts';
+import {
+  apiServerFlagList,
+  boolean,
+  integer,
+  mapping,
+  mustBe,
+  namedComponents,
+  oneOf,
+  text,
+  timingSchemas,
+  withDefault,
+} from '@flotilla/cluster/config';
 
 /** 0 stands for a port that is drawn at the first start. */
 const port = withDefault(integer(0, 65_535), 0);
 const range = optional(text(/^[\d.]+\/\d+$/, 'an IPv4 range such as 10.50.0.0/16'), undefined);
 export const namePattern = /^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/;
 const name = text(namePattern, 'a name of lower case letters, digits and dashes');
-const flag = text(/^--[a-z][a-z0-9-]*(=.*)?$/, 'a flag such as --audit-log-maxage=7');
 
 const labelPart = '[A-Za-z0-9]([\\w.-]{0,61}[A-Za-z0-9])?';
 const dnsLabel = '[a-z0-9]([a-z0-9-]*[a-z0-9])?';
@@ -70,8 +80,8 @@ export const clusterConfigSchema = mapping({
   apiLoadBalancer: withDefault(mapping({ port }), {}),
   brain: withDefault(
     mapping({
-      heartbeatIntervalMs: withDefault(integer(10, 10_000), 200),
-      electionTimeoutMs: withDefault(integer(50, 50_000), 1000),
+      heartbeatIntervalMs: withDefault(timingSchemas.heartbeatIntervalMs, 200),
+      electionTimeoutMs: withDefault(timingSchemas.electionTimeoutMs, 1000),
       /** Mutual TLS for peers and clients. Without it every user of this machine can read and change everything. */
       tls: withDefault(boolean, true),
       members: namedComponents('brain', mapping({ name, clientPort: port, peerPort: port }), { min: 1, max: 7 }),
@@ -80,7 +90,7 @@ export const clusterConfigSchema = mapping({
   ),
   apiServers: namedComponents('apiserver', mapping({ name, port }), { min: 1, max: 16 }),
   /** Extra flags for each API server. `{name}` stands for the server's name. */
-  apiServerFlags: withDefault(list(flag, { min: 0, max: 100 }), []),
+  apiServerFlags: withDefault(apiServerFlagList, []),
   /** This and the next two are paths, which start at the config's directory. */
   admissionConfig: optional(text(/./, 'the path of an AdmissionConfiguration'), undefined),
   schedulerConfig: optional(text(/./, 'the path of a KubeSchedulerConfiguration'), undefined),
@@ -112,12 +122,12 @@ export const clusterConfigSchema = mapping({
     {},
   ),
   /** This and the timings of `nodes` are explained in `Timings`. */
-  electionTtlSeconds: withDefault(integer(1, 3600), 5),
+  electionTtlSeconds: withDefault(timingSchemas.electionTtlSeconds, 5),
   nodes: withDefault(
     mapping(
       {
-        monitorGraceSeconds: withDefault(integer(1, 3600), 10),
-        podEvictionSeconds: withDefault(integer(0, 86_400), 0),
+        monitorGraceSeconds: withDefault(timingSchemas.monitorGraceSeconds, 10),
+        podEvictionSeconds: withDefault(timingSchemas.podEvictionSeconds, 0),
         shutdownGraceSeconds: withDefault(integer(0, 3600), 0),
         /** Pods outlive `flotilla up`, and the next one adopts them. */
         keepPods: withDefault(boolean, false),

@@ -2,9 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
-import { type Path, type Problem, pathText } from '@flotilla/base/schema';
-import { checkDocument } from '@flotilla/base/schema';
-import { type Document, LineCounter, isNode, parseDocument } from 'yaml';
+import { type Problem, checkDocument } from '@flotilla/base/schema';
+import { parseConfigDocument } from '@flotilla/cluster/config';
 import { type ClusterConfig, clusterConfigSchema, formerLoadBalancerField } from './cluster-config.ts';
 import { validateConfig } from './validation.ts';
 
@@ -22,9 +21,8 @@ export function loadClusterConfig(file: string): ClusterConfig {
 
 /** @param file for messages, and for the default name of the cluster. @throws OperatingError `CONFIG_INVALID` */
 export function parseClusterConfig(source: string, file: string): ClusterConfig {
-  const lines = new LineCounter();
-  const document = parseDocument(source, { lineCounter: lines });
-  const result = checkDocument(clusterConfigSchema, valueOf(document, file));
+  const document = parseConfigDocument(source, file);
+  const result = checkDocument(clusterConfigSchema, renameFormerFields(document.value));
   const problems: Problem[] = [...result.problems];
   if (problems.length === 0) {
     const { name, images, admissionConfig, schedulerConfig, initialObjects, manifests } = result.value;
@@ -41,33 +39,11 @@ export function parseClusterConfig(source: string, file: string): ClusterConfig 
     validateConfig(config, (path, message) => problems.push({ path, message }));
     if (problems.length === 0) return config;
   }
-  const texts = problems
-    .map((problem) => ({ ...problem, line: lineOf(document, lines, problem.path) }))
-    .toSorted((a, b) => a.line - b.line)
-    .map(({ path, message, line }) => `${file}:${line}: ${pathText(path) || 'the config'} ${message}`);
-  throw new OperatingError('CONFIG_INVALID', [...new Set(texts)].join('\n'));
+  throw new OperatingError('CONFIG_INVALID', document.describe(problems).join('\n'));
 }
 
-/** @throws OperatingError `CONFIG_INVALID` */
-function valueOf(document: Document, file: string): unknown {
-  const syntax = document.errors.map(({ message }) => `${file}: ${message.split('\n')[0] ?? message}`);
-  if (syntax.length > 0) throw new OperatingError('CONFIG_INVALID', syntax.join('\n'));
-  try {
-    const value: unknown = document.toJS() ?? {};
-    if (!isRecord(value) || 'apiLoadBalancer' in value) return value;
-    const { [formerLoadBalancerField]: apiLoadBalancer, ...others } = value;
-    return { ...others, apiLoadBalancer };
-  } catch (cause) {
-    // For example, an alias without an anchor.
-    throw new OperatingError('CONFIG_INVALID', `${file}: ${errorMessageOf(cause)}`, { cause });
-  }
-}
-
-/** The line of the deepest node on the path that exists. */
-function lineOf(document: Document, lines: LineCounter, path: Path): number {
-  for (let length = path.length; length > 0; length--) {
-    const node = document.getIn(path.slice(0, length), true);
-    if (isNode(node) && node.range) return lines.linePos(node.range[0]).line;
-  }
-  return 1;
+function renameFormerFields(value: unknown): unknown {
+  if (!isRecord(value) || 'apiLoadBalancer' in value) return value;
+  const { [formerLoadBalancerField]: apiLoadBalancer, ...others } = value;
+  return { ...others, apiLoadBalancer };
 }

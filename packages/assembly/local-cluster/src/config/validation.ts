@@ -2,6 +2,7 @@
 import { ipv4Text, parseIpv4Range } from '@flotilla/base';
 import type { Path, Report } from '@flotilla/base/schema';
 import { cidrsOverlap } from '@flotilla/cluster';
+import { checkStoreTimings } from '@flotilla/cluster/config';
 import { type ClusterConfig, monitoredComponents, portUses } from './cluster-config.ts';
 import { isLoopbackRange } from './ranges.ts';
 
@@ -12,13 +13,7 @@ export function validateConfig(config: ClusterConfig, report: Report): void {
   if (config.dualStack && config.runtime === 'process') {
     report(['dualStack'], needsSandbox);
   }
-  const { heartbeatIntervalMs, electionTimeoutMs } = config.brain;
-  if (electionTimeoutMs < 5 * heartbeatIntervalMs) {
-    report(
-      ['brain', 'electionTimeoutMs'],
-      `must be at least 5 heartbeat intervals, ${5 * heartbeatIntervalMs} ms: else a single late heartbeat deposes the leader`,
-    );
-  }
+  checkStoreTimings(config.brain, report);
   if (config.brain.members.length % 2 === 0) {
     report(['brain', 'members'], 'must be an odd number of members: 4 members tolerate no more failures than 3');
   }

@@ -10,18 +10,21 @@ export interface NodeReportOptions {
   readonly nodeName: string;
   readonly kubeconfig: string;
   readonly stateDirectory: string;
+  /** Further annotations, which do not change while the machine runs. Null removes one. */
+  readonly annotations?: Readonly<Record<string, string | null>>;
 }
 
 const periodMs = 30_000;
 
 export const nodeReporter: Component<NodeReportOptions> = {
-  start({ nodeName: name, kubeconfig, stateDirectory }, context) {
+  start({ nodeName: name, kubeconfig, stateDirectory, annotations: fixed }, context) {
     const [logger, clock, state] = [context.logger(), context.clock, stateDirectoryAt(stateDirectory)];
     return startWithClient({ kubeconfig, transport: 'grpc', fieldManager: 'flotilla-report' }, (client) =>
       periodically(
         { task: "publish this machine's status", periodMs, firstMs: 3_000, clock, logger },
         async (signal) => {
           const annotations = {
+            ...fixed,
             [nodeReport.certificatesExpire]: timeOrNull(firstExpiryMs(state, name)),
             [nodeReport.lastSnapshot]: timeOrNull(listSnapshots(state.snapshots).at(-1)?.takenMs),
           };

@@ -12,6 +12,7 @@ import { readSchedule } from '../backup/snapshots.ts';
 import { openStore, withClients } from '../clients/clients.ts';
 import { type MemberReport, nodeReport } from '../components/reports.ts';
 import { observeMembers } from '../components/store-report.ts';
+import { configProblems } from '../config/agreement.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { serverLabel } from '../set-up/leave.ts';
 import { connectProblem } from '../set-up/preflight.ts';
@@ -76,6 +77,7 @@ export async function clusterStatus(
     ...(typeof asked === 'string' ? [asked] : elections.flatMap((election) => electionProblem(election) ?? [])),
     ...nodeProblems(all, times),
     ...items.flatMap(networkProblems),
+    ...configProblems(items),
     ...ofVolumes,
     ...(typeof schedule === 'string' ? [schedule] : []),
     ...(backups ? backupProblems(backups, times.nowMs) : []),

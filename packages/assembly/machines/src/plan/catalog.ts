@@ -79,6 +79,11 @@ const controlPlane: readonly Entry[] = [
     load: async () => (await import('../components/node-objects.ts')).nodeObjects,
     plan: server.planNodeObjects,
   }),
+  entry({
+    kind: 'manifests',
+    load: async () => (await import('../components/manifests.ts')).manifests,
+    plan: server.planManifests,
+  }),
   standard.addonWatch,
   ...addons.filter(({ kind }) => kind !== 'ingress'),
 ];

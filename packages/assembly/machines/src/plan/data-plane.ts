@@ -20,6 +20,8 @@ import type { LoopbackBalancerOptions } from '../components/loopback-balancer.ts
 import type { NodeCredentialOptions } from '../components/node-credential.ts';
 import type { NodeReportOptions } from '../components/node-report.ts';
 import type { ServerListOptions } from '../components/server-list.ts';
+import { configReport, sharedSettings } from '../config/agreement.ts';
+import { configuredKubeletOptions } from '../config/kubelet-config.ts';
 import {
   csiDirectory,
   dataPlanePorts,
@@ -75,7 +77,17 @@ export function planNodeAddonWatch(input: MachineInput): readonly Planned<AddonW
 }
 
 export function planNodeReport(input: MachineInput): readonly Planned<NodeReportOptions>[] {
-  const options = { nodeName: input.machine.name, kubeconfig: nodeKubeconfig(input), stateDirectory: input.state.root };
+  const { spec, state, machine } = input;
+  const annotations = {
+    [configReport.settings]: JSON.stringify(sharedSettings(spec)),
+    [configReport.problem]: spec.configProblem ?? null,
+  };
+  const options = {
+    nodeName: machine.name,
+    kubeconfig: nodeKubeconfig(input),
+    stateDirectory: state.root,
+    annotations,
+  };
   return [{ ...nodeClient, options }];
 }
 
@@ -98,6 +110,7 @@ export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptio
     'volume-directory': state.volumes,
     'csi-dir': csiDirectory,
     'image-servers': state.apiServers,
+    ...configuredKubeletOptions(input.spec.config.kubelet),
   };
   return { options, waitsFor: ['node-credential'] };
 }

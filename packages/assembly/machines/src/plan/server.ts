@@ -13,10 +13,12 @@ import {
 import type { BackupScheduleOptions } from '../components/backup-schedule.ts';
 import type { ImageSyncOptions } from '../components/image-sync.ts';
 import type { JoinObjectsOptions } from '../components/join-objects.ts';
+import type { ManifestsOptions } from '../components/manifests.ts';
 import type { MemberUpkeepOptions } from '../components/member-upkeep.ts';
 import type { NodeObjectsOptions } from '../components/node-objects.ts';
 import type { SnapshotScheduleOptions } from '../components/snapshot-schedule.ts';
 import type { StoreReportOptions } from '../components/store-report.ts';
+import { resolveConfigPath } from '../config/machine-config.ts';
 import { type MachineInput, reservedPorts } from './data-plane.ts';
 
 /** Dependencies of a component that uses the administrator's client and the API server beside it. */
@@ -108,4 +110,11 @@ export function planJoinObjects(input: MachineInput): readonly Planned<JoinObjec
 
 export function planNodeObjects({ spec, machine }: MachineInput): readonly Planned<NodeObjectsOptions>[] {
   return machine.server ? [{ ...needsApi, options: { dnsAddress: spec.dnsAddress } }] : [];
+}
+
+export function planManifests({ spec, machine }: MachineInput): readonly Planned<ManifestsOptions>[] {
+  const { manifests } = spec.config;
+  const folder = manifests ?? resolveConfigPath('manifests');
+  const options = { nodeName: machine.name, folder, isRequired: manifests !== undefined };
+  return machine.server ? [{ ...needsApi, options }] : [];
 }

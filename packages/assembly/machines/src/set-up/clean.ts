@@ -14,8 +14,16 @@ import { hasNodeRun } from '../supervisor/read-spec.ts';
 import { cleanNodeNetwork } from '../system/pod-network.ts';
 
 /** The directories that `cleanMachine` removes with all their content. `init` and `join` make sure that none is the user's. */
-export function ownDirectories({ root, logs, snapshots, sharedImages, pki }: StateDirectory): readonly string[] {
-  return [...['nodes', 'brain', 'kubeconfigs'].map((name) => join(root, name)), sharedImages, logs, snapshots, pki];
+export function ownDirectories(state: StateDirectory): readonly string[] {
+  const { root, acceptedConfig, logs, snapshots, sharedImages, pki } = state;
+  return [
+    ...['nodes', 'brain', 'kubeconfigs'].map((name) => join(root, name)),
+    acceptedConfig,
+    sharedImages,
+    logs,
+    snapshots,
+    pki,
+  ];
 }
 
 /** The directory in which `restore` decrypts a backup. The state directory does not exist yet. */

@@ -1,6 +1,6 @@
 /** The steps of `flotilla join` that `init` does not share. */
 import { dirname } from 'node:path';
-import { configMaps } from '@flotilla/api';
+import { type Node, configMaps, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient } from '@flotilla/api-client';
 import { OperatingError, assert, silentLogger } from '@flotilla/base';
 import {
@@ -12,11 +12,13 @@ import {
   planComponents,
   rememberApiServers,
   startComponent,
+  waitUntil,
   writeKeyFile,
   writeMachineRecord,
 } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
-import { withClients } from '../clients/clients.ts';
+import { withClients, withNodeClient } from '../clients/clients.ts';
+import { joinDisagreements, sharedSettings } from '../config/agreement.ts';
 import type { MachineContext } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import { addLearner, withMembersLock } from '../membership/members.ts';
@@ -29,6 +31,7 @@ import { discoverCluster } from '../trust/discovery.ts';
 import { enrollNode } from '../trust/enrollment.ts';
 import { httpsCall } from '../trust/https-call.ts';
 import { flotillaConfig } from '../trust/objects.ts';
+import { serverLabel } from './leave.ts';
 import {
   clockProblems,
   memberPorts,
@@ -113,6 +116,16 @@ export async function obtainCredentials(
   const settings = await withClients(context, record, ({ api }) => checkedSettings(api, context));
   await enrollNode({ ...node, credential: adminCredential(state) });
   return { ...record, settings };
+}
+
+/** It needs the node's certificate, because a token may not list the Nodes. @throws OperatingError `PREFLIGHT_FAILED` */
+export async function checkSharedSettings(record: MachineRecord, context: MachineContext): Promise<void> {
+  const { state, signal } = context;
+  let servers: readonly Node[] = [];
+  const listServers = (api: ApiClient) => api.resource(nodes).list({ labelSelector: serverLabel, signal });
+  await waitUntil(context, async () => void (servers = (await withNodeClient(context, record, listServers)).items));
+  const others = servers.filter(({ metadata }) => metadata.name !== record.nodeName);
+  refuse(joinDisagreements(sharedSettings(await readMachineSpec(state, record)), others));
 }
 
 /** Runs the supervisor's first jobs ahead of it: a server needs its certificates to add its member. */

@@ -13,6 +13,7 @@ import {
   writeMachineRecord,
 } from '@flotilla/cluster';
 import { type ClusterClients, findServer, withClients } from '../clients/clients.ts';
+import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { listMembers } from '../membership/members.ts';
 import { isMemberRemoved } from '../supervisor/read-spec.ts';
@@ -22,7 +23,7 @@ import { enrollNode } from '../trust/enrollment.ts';
 import { refuse } from './preflight.ts';
 import type { MachineRequest } from './request.ts';
 
-type Resuming = MachineContext & { readonly service: MachineService };
+type Resuming = MachineContext & { readonly service: MachineService; readonly config: CheckedConfig | undefined };
 
 const removedText = 'this server was removed from its cluster: `flotilla leave` cleans it, and it can then join again';
 
@@ -40,7 +41,10 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
   const hasChanged = !isDeepStrictEqual(record, requireRecord(state));
   if (hasChanged) writeMachineRecord(state, record);
   report(`resuming ${record.role} ${record.nodeName}`);
-  await service.start({ restart: hasChanged || readApiServers(state.apiServers).length > known.length });
+  const hasNewConfig = acceptConfig(state, context.config);
+  await service.start({
+    restart: hasChanged || hasNewConfig || readApiServers(state.apiServers).length > known.length,
+  });
   try {
     await Promise.all([renewIdentity(request, authority, context), awaitProcesses(context)]);
   } catch (error) {

@@ -18,6 +18,8 @@ import {
 import { toolEnvironment } from '@flotilla/linux';
 import { checkRunc } from '@flotilla/runtime';
 import { type ClusterClients, withClients } from '../clients/clients.ts';
+import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';
+import { checkMachineConfig } from '../config/check-config.ts';
 import { type MachineContext, refuseCopiedState, requireRecord } from '../context.ts';
 import { readDatastore, saveDatastore } from '../datastore.ts';
 import { learnersDue, listMembers, markCandidate } from '../membership/members.ts';
@@ -29,7 +31,7 @@ import { type MachineService, stopMachine } from '../supervisor/service.ts';
 import { checkPodNetwork } from '../system/pod-network.ts';
 import { createJoinString } from '../trust/tokens.ts';
 import { checkInit } from './init.ts';
-import { checkJoin, claimFile, obtainCredentials, withLearner } from './join.ts';
+import { checkJoin, checkSharedSettings, claimFile, obtainCredentials, withLearner } from './join.ts';
 import { serverLabel, undoSetUp } from './leave.ts';
 import * as preflight from './preflight.ts';
 import {
@@ -62,13 +64,25 @@ export async function setUpMachine(request: MachineRequest, options: SetUpOption
   const known = readMachineRecord(state);
   refuseCopiedState(state);
   preflight.refuse([...preflight.toolProblems(), ...service.problems()]);
-  if (known?.isComplete === true) await resumeMachine(await resumedRecord(known, request), request, options);
-  else await setUp(request, known, options);
+  const config = await checkConfig(request, options);
+  if (known?.isComplete === true)
+    await resumeMachine(await resumedRecord(known, request), request, { ...options, config });
+  else await setUp(request, known, { ...options, config });
   const record = requireRecord(state);
   return { record, joinString: request.type === 'init' ? await workerJoinString(record, options) : undefined };
 }
 
-async function setUp(request: MachineRequest, known: MachineRecord | undefined, options: SetUpOptions): Promise<void> {
+async function checkConfig(request: MachineRequest, { report }: SetUpOptions): Promise<CheckedConfig | undefined> {
+  const config = await checkMachineConfig(requestedRole(request));
+  for (const warning of config?.warnings ?? []) report(`warning: ${warning}`);
+  return config;
+}
+
+async function setUp(
+  request: MachineRequest,
+  known: MachineRecord | undefined,
+  options: SetUpOptions & { readonly config: CheckedConfig | undefined },
+): Promise<void> {
   const { state, service, signal, report } = options;
   const earlier = known && (await takeOver(known, request, options));
   await checkMachine(request, earlier, options);
@@ -80,6 +94,7 @@ async function setUp(request: MachineRequest, known: MachineRecord | undefined, 
     if (!earlier && existsSync(state.root)) chmodSync(state.root, 0o700);
     prepareStateDirectory(state);
     writeMachineRecord(state, steps.record);
+    acceptConfig(state, options.config);
     await syncDirectory(state.root);
     await steps.start();
     await complete(options);
@@ -175,6 +190,7 @@ async function joinSteps(
     async start() {
       const record = await obtainCredentials(request, checked, options);
       writeMachineRecord(state, record);
+      await checkSharedSettings(record, options);
       if (record.role === 'worker' || readDatastore(state)) return await service.start();
       await withLearner(record, options, async () => {
         await service.start();

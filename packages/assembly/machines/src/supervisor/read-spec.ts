@@ -9,6 +9,7 @@ import {
   readApiServers,
   splitHostPort,
 } from '@flotilla/cluster';
+import { readAcceptedConfig } from '../config/accepted-config.ts';
 import { readDatastore } from '../datastore.ts';
 import type { OwnMember } from '../membership/members.ts';
 import { type MachineSpec, machinePorts, machineSpec, nodeCredentialId } from '../spec.ts';
@@ -28,6 +29,7 @@ export async function readMachineSpec(state: StateDirectory, record: MachineReco
       /^[a-z0-9.-]+$/.test(name),
     ),
     datastore: readDatastore(state),
+    config: readAcceptedConfig(state),
   });
   return existsSync(registriesFile) ? { ...spec, images: { fallback: false, registries: registriesFile } } : spec;
 }

@@ -35,6 +35,7 @@ import { machineCatalog } from '../plan/catalog.ts';
 import { presentAddress } from '../system/addresses.ts';
 import { startShutdownUnit } from '../system/systemd-units.ts';
 import { isMemberRemoved, readMachineSpec, resumedCluster } from './read-spec.ts';
+import { refreshConfig } from './refresh-config.ts';
 
 export type { MachineContext };
 
@@ -61,9 +62,10 @@ export async function runMachine(context: MachineContext): Promise<void> {
     context.report(`a reboot may kill the pods without their grace periods: ${errorMessageOf(error)}`),
   );
   try {
+    const configProblem = await refreshConfig(context);
     while (!signal.aborted) {
       const record = await followAddress(context);
-      if (record) await runAtAddress(record, { ...context, logger });
+      if (record) await runAtAddress(record, { ...context, logger, configProblem });
     }
   } finally {
     await endAll([() => removeRunning(state.running), () => closeSync(fd)]);
@@ -86,9 +88,14 @@ async function followAddress({ state, clock, signal, report }: MachineContext): 
   return moved;
 }
 
-async function runAtAddress(record: MachineRecord, context: MachineContext & { logger: Logger }): Promise<void> {
-  const { state, clock, env, report, logger } = context;
-  const spec = await readMachineSpec(state, record);
+interface SupervisorContext extends MachineContext {
+  readonly logger: Logger;
+  readonly configProblem: string | undefined;
+}
+
+async function runAtAddress(record: MachineRecord, context: SupervisorContext): Promise<void> {
+  const { state, clock, env, report, logger, configProblem } = context;
+  const spec = { ...(await readMachineSpec(state, record)), configProblem };
   const running = runningRecord({ spec, state, outputs: {} }, state.machine);
   const lastExits = new Map<string, string>();
   let ready = false;

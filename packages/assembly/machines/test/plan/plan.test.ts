@@ -1,6 +1,7 @@
 /** The processes and options that follow from a machine's record. */
 import { type ComponentPlan, type MachineRecord, planComponents } from '@flotilla/cluster';
 import t from 'tap';
+import { sharedSettings } from '../../dist/config/agreement.js';
 import { machineCatalog } from '../../dist/plan/catalog.js';
 import { type MachineSpecOptions, machineSpec } from '../../dist/spec.js';
 import { serverRecord, workerRecord } from '../support/bench.ts';
@@ -66,6 +67,7 @@ t.test('a server has three processes, and a worker only the agent', async (t) =>
     'image-sync',
     'join-objects',
     'node-objects',
+    'manifests',
     'addon-watch',
   ]);
   t.strictSame([server.kindsIn('agent'), worker.kindsIn('agent')], [[...agentKinds, 'ingress'], agentKinds]);
@@ -79,6 +81,10 @@ t.test("the machine's own components get their files and addresses, and wait for
     ['kubeconfigs', 'api-load-balancer', 'node-credential'],
   ];
   const [own, stateDirectory, nodeName, serversFile] = ['192.0.2.1:6443', '/s', 'one', '/s/api-servers.json'];
+  const annotations = {
+    'flotilla.dev/shared-settings': JSON.stringify(sharedSettings(server.spec)),
+    'flotilla.dev/config-problem': null,
+  };
   const cases = [
     ['loopback-balancer', ['certificates'], { port: 6444, stateDirectory, own, probePeriodMs: 2_250 }],
     ['member-upkeep', ['admin'], { name: 'one', peerUrl: 'https://192.0.2.1:2380', stateDirectory, tls }],
@@ -100,7 +106,8 @@ t.test("the machine's own components get their files and addresses, and wait for
     ['node-objects', api, { dnsAddress: '10.96.0.10' }],
     ['node-credential', [], { nodeName, kubeconfig, stateDirectory, server: 'https://127.0.0.1:6444', own }],
     ['server-list', node, { kubeconfig, serversFile }],
-    ['node-report', node, { nodeName, kubeconfig, stateDirectory }],
+    ['manifests', api, { nodeName, folder: '/etc/flotilla/manifests', isRequired: false }],
+    ['node-report', node, { nodeName, kubeconfig, stateDirectory, annotations }],
     ['node-addon-watch', node, { kubeconfig }],
     [
       'dns',

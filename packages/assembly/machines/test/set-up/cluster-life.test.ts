@@ -112,6 +112,21 @@ await t.test('a cluster of machines', { ...onOwnSystem, timeout: 600_000 }, asyn
     worker.said();
   });
 
+  await t.test("a join with other timings than the servers' is undone", async (t) => {
+    const publish = (settings: string | null) =>
+      founder()
+        .api.resource(nodes)
+        .patch({ name: 'one' }, merge({ metadata: { annotations: { 'flotilla.dev/shared-settings': settings } } }));
+    await publish('{"nodes.monitorGraceSeconds":77}');
+    t.match(
+      await describeFailure(setUpMachine(asWorker, worker)),
+      /^SET_UP_FAILED: nodes.monitorGraceSeconds is \d+ on this machine, but 77 on one: .*\nAll changes were undone.$/,
+    );
+    t.strictSame([await hasIdentity('worker'), existsSync(worker.state.root)], [false, false]);
+    await publish(null);
+    worker.said();
+  });
+
   await t.test("a worker joins with the cluster's ranges, and gets no key of the cluster", async (t) => {
     const result = await setUpMachine(asWorker, worker);
     t.hasStrict(result.record, { role: 'worker', origin: 'join', isComplete: true, settings });

@@ -4,6 +4,8 @@ import { packageFiles } from '../../package-files.ts';
 import { type Daemon, parseLogLevel, logLevelOption } from '../../manager/component.ts';
 import { tuneForServer } from '../v8-flags.ts';
 
+export { apiServerOptionTable, apiServerOptions };
+
 const table = { ...apiServerOptionTable, 'log-level': logLevelOption } as const satisfies OptionTable;
 
 export const apiServer: Daemon<typeof table> = {

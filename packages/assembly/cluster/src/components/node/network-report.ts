@@ -12,7 +12,7 @@ export const networkReport = {
 interface NetworkReportOptions {
   readonly client: ApiClient;
   readonly nodeName: string;
-  /** One of `networkReport`. */
+  /** Such as one of `networkReport`. */
   readonly annotation: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -47,7 +47,7 @@ export function startNetworkReport(options: NetworkReportOptions): NetworkReport
       const reason = await write(problem, signal).then(() => undefined, errorMessageOf);
       if (reason === undefined && problem === wanted) break;
       if (reason !== undefined && problem !== undefined && !hasWarned) {
-        logger.warn('failed to note a problem of the network on the Node', { problem, reason });
+        logger.warn('failed to note a problem on the Node', { problem, reason });
         hasWarned = true;
       }
       await sleep(clock, retryMs, signal);

@@ -12,7 +12,7 @@ export function inApplyOrder(manifests: readonly Manifest[]): readonly Manifest[
   return manifests.toSorted((a, b) => rank(a) - rank(b));
 }
 
-interface ApplyOptions {
+export interface ApplyOptions {
   readonly resources: readonly ApiResource[];
   /** For a manifest that names none. */
   readonly namespace: string;

@@ -1,4 +1,4 @@
-import { parseManifests } from '@flotilla/sdk/manifests';
+import { parseManifests } from '@flotilla/cluster/manifests';
 import t from 'tap';
 
 void t.test('documents and lists become objects, in order', (t) => {

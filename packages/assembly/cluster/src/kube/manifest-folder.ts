@@ -7,19 +7,21 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
-import {
-  type KubeConnection,
-  discoverResources,
-  inApplyOrder,
-  openKubeConnection,
-  serverSideApply,
-} from '@flotilla/sdk';
-import { type Manifest, isManifestName, readManifests } from '@flotilla/sdk/manifests';
-import { pathWord } from '../cluster-choice/hints.ts';
+import type { KubeConnection } from './connection.ts';
+import { discoverResources } from './discovery.ts';
+import { isManifestName } from './manifest-files.ts';
+import { type Manifest, readManifests } from './manifests.ts';
+import { applyUnlessOutdated } from './newest-manifest.ts';
+import { inApplyOrder, serverSideApply } from './server-side-apply.ts';
 
 export interface ManifestFolderOptions {
   readonly folder: string;
-  readonly kubeconfig: string;
+  /** Called for each batch of files, because certificates are renewed. */
+  readonly connect: () => KubeConnection | Promise<KubeConnection>;
+  /** This machine's name, if other servers apply folders of their own to the same cluster. The newest file of an object then wins. */
+  readonly server?: string;
+  /** Formats a path for a message. Default: as it is. */
+  readonly showPath?: (path: string) => string;
   readonly tell: (line: string) => void;
   /** Gets undefined when all is applied. */
   readonly onProblem: (problem: string | undefined) => void;
@@ -45,7 +47,7 @@ const requestTimeoutMs = 40_000;
 
 /** Runs until the signal is aborted. Never rejects. */
 export async function followManifestFolder(options: ManifestFolderOptions): Promise<void> {
-  const { folder, tell, onProblem, clock, signal } = options;
+  const { folder, tell, onProblem, clock, signal, showPath = String } = options;
   let files: readonly ManifestFile[] = [];
   while (!signal.aborted) {
     try {
@@ -56,13 +58,13 @@ export async function followManifestFolder(options: ManifestFolderOptions): Prom
       for (const file of due) {
         const retryMs = Math.min(maxRetryMs, pollMs * 2 ** file.attempts++);
         file.dueAtMs = file.problem === undefined ? Infinity : clock.monotonicMs() + retryMs;
-        if (file.problem === undefined) tell(`applied ${pathWord(file.path)}`);
+        if (file.problem === undefined) tell(`applied ${showPath(file.path)}`);
       }
       // A first failure is common: a file is half written, or a new kind is not served yet.
       const [first, ...others] = files.flatMap(({ problem, attempts }) => (attempts > 1 && problem) || []);
       onProblem(others.length > 0 ? `${first} (and ${others.length} more)` : first);
     } catch (error) {
-      onProblem(`the manifests in ${pathWord(folder)} can't be applied: ${errorMessageOf(error)}`);
+      onProblem(`the manifests in ${showPath(folder)} can't be applied: ${errorMessageOf(error)}`);
     }
     await sleep(clock, pollMs, signal);
   }
@@ -88,9 +90,9 @@ async function filesIn(folder: string): Promise<readonly ManifestFile[]> {
 }
 
 async function applyFiles(files: readonly ManifestFile[], options: ManifestFolderOptions): Promise<void> {
+  const { server, clock, showPath = String } = options;
   const fileOf = new Map(files.flatMap((file) => pendingOf(file).map((manifest) => [manifest, file] as const)));
-  // Opened each time, because certificates are renewed.
-  const opened = await openKubeConnection(options.kubeconfig);
+  const opened = await options.connect();
   const connection: KubeConnection = {
     ...opened,
     send: (request) =>
@@ -104,10 +106,16 @@ async function applyFiles(files: readonly ManifestFile[], options: ManifestFolde
     };
     for (const manifest of inApplyOrder([...fileOf.keys()])) {
       const file = fileOf.get(manifest) as ManifestFile;
-      await serverSideApply(connection, manifest, how).then(
+      const applying =
+        server === undefined
+          ? serverSideApply(connection, manifest, how)
+          : stat(file.path).then(({ mtimeMs: modifiedMs }) =>
+              applyUnlessOutdated(connection, manifest, { ...how, server, modifiedMs, nowMs: clock.wallMs() }),
+            );
+      await applying.then(
         () => file.pending?.delete(manifest),
         (error: unknown) =>
-          (file.problem ??= `${pathWord(file.path)}: ${manifest.kind} ${manifest.name}: ${errorMessageOf(error)}`),
+          (file.problem ??= `${showPath(file.path)}: ${manifest.kind} ${manifest.name}: ${errorMessageOf(error)}`),
       );
     }
   } finally {

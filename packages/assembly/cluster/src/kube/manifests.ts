@@ -8,8 +8,6 @@ import { type Document, parseAllDocuments } from 'yaml';
 import { type Fields, recordsInList, stringOrEmpty } from './fields.ts';
 import { manifestFiles } from './manifest-files.ts';
 
-export { isManifestName } from './manifest-files.ts';
-
 export interface Manifest {
   readonly apiVersion: string;
   readonly kind: string;

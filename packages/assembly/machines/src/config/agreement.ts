@@ -1,0 +1,116 @@
+/**
+ * Each machine has a config file of its own, but some settings must be the same on all. A machine publishes its values on its Node.
+ * `join` refuses a machine whose values are those of no server, and `flotilla status` reports a difference that arises later.
+ */
+import { createHash } from 'node:crypto';
+import type { Node } from '@flotilla/api';
+import { isRecord } from '@flotilla/base';
+import type { ClusterSpec } from '@flotilla/cluster';
+import { machineConfigFile } from './machine-config.ts';
+
+/** Annotations of a Node. */
+export const configReport = {
+  /** The JSON of `SharedSettings`. */
+  settings: 'flotilla.dev/shared-settings',
+  /** Present while the machine runs with an earlier config, because its file was rejected. */
+  problem: 'flotilla.dev/config-problem',
+  /** Present while a server can't apply all of its manifests. */
+  manifestsProblem: 'flotilla.dev/manifests-problem',
+} as const;
+
+/** Key of the config → its value in effect. */
+export type SharedSettings = Readonly<Record<string, number | string | undefined>>;
+
+export function sharedSettings({ machines, timings, store, apiServer }: ClusterSpec): SharedSettings {
+  const ofNodes = { 'nodes.monitorGraceSeconds': timings.monitorGraceSeconds };
+  if (!machines.some(({ server }) => server)) return ofNodes;
+  return {
+    ...ofNodes,
+    'nodes.podEvictionSeconds': timings.podEvictionSeconds,
+    'nodes.notReadyEvictionSeconds': timings.notReadyEvictionSeconds,
+    electionTtlSeconds: timings.electionTtlSeconds,
+    ...(store.type === 'replicated' && {
+      'brain.heartbeatIntervalMs': store.heartbeatIntervalMs,
+      'brain.electionTimeoutMs': store.electionTimeoutMs,
+    }),
+    apiServerFlags: summarizeFlags(apiServer.flags ?? []),
+  };
+}
+
+/** Each server may keep its audit log in its own way. The copy of a file is named for its content, in a directory that may differ. */
+function summarizeFlags(flags: readonly string[]): string {
+  const shared = flags
+    .filter((flag) => !flag.startsWith('--audit-log-'))
+    .map((flag) => flag.replace(/=\/.*\/(?=[0-9a-f]{64}$)/, '='));
+  if (shared.length === 0) return 'empty';
+  return `version ${createHash('sha256').update(shared.toSorted().join('\n')).digest('hex').slice(0, 8)}`;
+}
+
+/** Empty for a node of kubeadm or of an older Flotilla. A worker may have written anything. */
+function publishedSettings({ metadata }: Node): SharedSettings {
+  try {
+    const parsed: unknown = JSON.parse(metadata.annotations?.[configReport.settings] ?? '{}');
+    const isSetting = ([key, value]: [string, unknown]): boolean =>
+      /^[\w.]{1,63}$/.test(key) && ['number', 'string'].includes(typeof value) && /^[ -~]{0,200}$/.test(String(value));
+    return Object.fromEntries(Object.entries(isRecord(parsed) ? parsed : {}).filter(isSetting)) as SharedSettings;
+  } catch (error) {
+    if (error instanceof SyntaxError) return {};
+    throw error;
+  }
+}
+
+/** The text of a value → the names of the nodes that have it. */
+type NodesByValue = Map<string, string[]>;
+
+function groupSettings(all: readonly Node[]): ReadonlyMap<string, NodesByValue> {
+  const byKey = new Map<string, NodesByValue>();
+  for (const node of all) {
+    for (const [key, value] of Object.entries(publishedSettings(node))) {
+      const values = byKey.get(key) ?? new Map<string, string[]>();
+      const names = values.get(String(value)) ?? [];
+      names.push(node.metadata.name);
+      byKey.set(key, values.set(String(value), names));
+    }
+  }
+  return byKey;
+}
+
+function describeValues(values: NodesByValue): string {
+  const describeNames = (names: readonly string[]): string =>
+    names.length > 4 ? `${names.slice(0, 3).join(', ')} and ${names.length - 3} more` : names.join(', ');
+  return [...values].map(([value, names]) => `${value} on ${describeNames(names)}`).join(' and ');
+}
+
+const remedyFor = (key: string): string =>
+  key === 'apiServerFlags' ? 'the same flags and the same files' : 'the same value';
+
+/** Returns a sentence for each setting of a joining machine that no server shares. */
+export function joinDisagreements(own: SharedSettings, servers: readonly Node[]): readonly string[] {
+  const ofServers = groupSettings(servers);
+  return Object.entries(own).flatMap(([key, value]) => {
+    const values = ofServers.get(key);
+    if (value === undefined || !values || values.has(String(value))) return [];
+    return `${key} is ${value} on this machine, but ${describeValues(values)}: give it ${remedyFor(key)} in ${machineConfigFile}, or copy that file from a server`;
+  });
+}
+
+/** Returns a sentence for each rejected config, each setting on which machines disagree, and each server whose manifests fail. */
+export function configProblems(all: readonly Node[]): readonly string[] {
+  const reported = (annotation: string, describe: (name: string, problem: string) => string): readonly string[] =>
+    all.flatMap(({ metadata: { name, annotations } }) => {
+      const problem = annotations?.[annotation];
+      return problem === undefined ? [] : describe(name, problem);
+    });
+  return [
+    ...reported(
+      configReport.problem,
+      (name, problem) =>
+        `${name} has rejected its config, and runs with its previous settings (${problem}): correct it, and restart Flotilla there`,
+    ),
+    ...[...groupSettings(all)].flatMap(([key, values]) => {
+      if (values.size < 2) return [];
+      return `${key} is ${describeValues(values)}: give them ${remedyFor(key)} in ${machineConfigFile}, and restart Flotilla where it has changed`;
+    }),
+    ...reported(configReport.manifestsProblem, (name, problem) => `${name} can't apply its manifests: ${problem}`),
+  ];
+}

@@ -1,0 +1,95 @@
+/** The keys below `kubelet` in a machine's config, and the kubelet's flags that they stand for. */
+import { durationMs } from '@flotilla/base';
+import { type Report, type Schema, optional } from '@flotilla/base/schema';
+import type { PlannedKubeletOptions } from '@flotilla/cluster';
+import { integer, mapping, mustBe, text, withDefault } from '@flotilla/cluster/config';
+
+const quantityPattern = '\\d{1,15}(\\.\\d{1,9})?([KMGT]i|[mkMGT])?';
+const percentPattern = '(100|\\d{1,2}(\\.\\d+)?)%';
+
+/** YAML reads `cpu: 1` as a number. */
+function numberOrText(pattern: string, expected: string): Schema<string> {
+  const schema = text(new RegExp(`^(${pattern})$`), expected);
+  return (value, path, report) => schema(typeof value === 'number' ? String(value) : value, path, report);
+}
+
+const quantity = numberOrText(quantityPattern, 'a quantity such as 500m or 1Gi');
+const threshold = numberOrText(
+  `${quantityPattern}|${percentPattern}`,
+  'a quantity or a percentage, such as 500Mi or 10%',
+);
+
+const period: Schema<string> = (value, path, report) => {
+  if (typeof value === 'string' && (durationMs(value) ?? -1) >= 0) return value;
+  report(path, mustBe('a duration such as 1m30s', value));
+  return '';
+};
+
+type Amounts = Readonly<Record<string, string>>;
+
+/** A mapping that may have any of these keys. */
+function someOf(keys: readonly string[], item: Schema<string>): Schema<Amounts> {
+  const schema = withDefault(mapping(Object.fromEntries(keys.map((key) => [key, optional(item, '')]))), {});
+  return (value, path, report) =>
+    Object.fromEntries(Object.entries(schema(value, path, report)).filter(([, one]) => one !== ''));
+}
+
+const resources = ['cpu', 'memory', 'ephemeral-storage'];
+const signals = [
+  'memory.available',
+  'nodefs.available',
+  'nodefs.inodesFree',
+  'imagefs.available',
+  'imagefs.inodesFree',
+  'pid.available',
+];
+
+/** The defaults of Kubernetes' kubelet. */
+const defaultEvictionHard: Amounts = {
+  'memory.available': '100Mi',
+  'nodefs.available': '10%',
+  'nodefs.inodesFree': '5%',
+  'imagefs.available': '15%',
+  'imagefs.inodesFree': '5%',
+};
+
+export const kubeletConfigSchema = mapping({
+  /** A node's pod range is a /24. */
+  maxPods: optional(integer(1, 250), undefined),
+  kubeReserved: someOf(resources, quantity),
+  systemReserved: someOf(resources, quantity),
+  /** A signal that is left out keeps its default. */
+  evictionHard: someOf(signals, threshold),
+  evictionSoft: someOf(signals, threshold),
+  evictionSoftGracePeriod: someOf(signals, period),
+  evictionMaxPodGracePeriod: optional(integer(0, 86_400), undefined),
+  evictionMinimumReclaim: someOf(signals, threshold),
+});
+
+type KubeletConfig = ReturnType<typeof kubeletConfigSchema>;
+
+export function checkKubeletConfig({ evictionSoft, evictionSoftGracePeriod }: KubeletConfig, report: Report): void {
+  for (const signal of signals) {
+    const [hasThreshold, hasPeriod] = [signal in evictionSoft, signal in evictionSoftGracePeriod];
+    if (hasThreshold && !hasPeriod)
+      report(['kubelet', 'evictionSoft', signal], 'needs a period in kubelet.evictionSoftGracePeriod');
+    if (hasPeriod && !hasThreshold)
+      report(['kubelet', 'evictionSoftGracePeriod', signal], 'needs a threshold in kubelet.evictionSoft');
+  }
+}
+
+export function configuredKubeletOptions(config: KubeletConfig): PlannedKubeletOptions {
+  const pairs = (amounts: Amounts, sign: '<' | '='): readonly string[] =>
+    Object.entries(amounts).map((pair) => pair.join(sign));
+  const { maxPods, evictionMaxPodGracePeriod } = config;
+  return {
+    ...(maxPods !== undefined && { 'max-pods': maxPods }),
+    'kube-reserved': pairs(config.kubeReserved, '='),
+    'system-reserved': pairs(config.systemReserved, '='),
+    'eviction-hard': pairs({ ...defaultEvictionHard, ...config.evictionHard }, '<'),
+    'eviction-soft': pairs(config.evictionSoft, '<'),
+    'eviction-soft-grace-period': pairs(config.evictionSoftGracePeriod, '='),
+    ...(evictionMaxPodGracePeriod !== undefined && { 'eviction-max-pod-grace-period': evictionMaxPodGracePeriod }),
+    'eviction-minimum-reclaim': pairs(config.evictionMinimumReclaim, '='),
+  };
+}

@@ -1,0 +1,77 @@
+/**
+ * The schema of `/etc/flotilla/config.yaml`. docs/machine-config.md documents each key. A key that the config of a local cluster also
+ * has is spelt as it is there, and those below `kubelet` as in a KubeletConfiguration.
+ */
+import { dirname, resolve } from 'node:path';
+import { type Path, type Report, type Schema, checkDocument, optional } from '@flotilla/base/schema';
+import type { Timings } from '@flotilla/cluster';
+import {
+  apiServerFlagList,
+  checkStoreTimings,
+  integer,
+  mapping,
+  text,
+  timingSchemas,
+  withDefault,
+} from '@flotilla/cluster/config';
+import { checkKubeletConfig, kubeletConfigSchema } from './kubelet-config.ts';
+
+export const machineConfigFile = '/etc/flotilla/config.yaml';
+
+/** Relative paths start at the directory of the config. */
+export const resolveConfigPath = (path: string): string => resolve(dirname(machineConfigFile), path);
+
+const folder: Schema<string> = (value, path, report) =>
+  resolveConfigPath(text(/./, 'the path of a folder')(value, path, report));
+
+export const machineConfigSchema = mapping({
+  /** `api-server-flags.ts` lists those that a machine takes. `{name}` stands for the server's name. */
+  apiServerFlags: withDefault(apiServerFlagList, []),
+  /** Default: `manifests` beside the config, if it exists. */
+  manifests: optional(folder, undefined),
+  brain: withDefault(
+    mapping({
+      heartbeatIntervalMs: withDefault(timingSchemas.heartbeatIntervalMs, 200),
+      electionTimeoutMs: withDefault(timingSchemas.electionTimeoutMs, 1_000),
+    }),
+    {},
+  ),
+  /** The defaults of this and of `nodes` are `machineTimings`. */
+  electionTtlSeconds: optional(timingSchemas.electionTtlSeconds, undefined),
+  nodes: withDefault(
+    mapping({
+      monitorGraceSeconds: optional(timingSchemas.monitorGraceSeconds, undefined),
+      podEvictionSeconds: optional(timingSchemas.podEvictionSeconds, undefined),
+      notReadyEvictionSeconds: optional(timingSchemas.podEvictionSeconds, undefined),
+      pressureTransitionSeconds: optional(integer(0, 86_400), undefined),
+    }),
+    {},
+  ),
+  kubelet: withDefault(kubeletConfigSchema, {}),
+});
+
+export type MachineConfig = Readonly<ReturnType<typeof machineConfigSchema>>;
+
+/** The config of a machine that has no file. */
+export const defaultMachineConfig = (): MachineConfig => checkDocument(machineConfigSchema, {}).value;
+
+/** These have no effect on a worker, which warns of them. */
+export const serverKeys: readonly Path[] = [
+  ['apiServerFlags'],
+  ['manifests'],
+  ['brain'],
+  ['electionTtlSeconds'],
+  ['nodes', 'podEvictionSeconds'],
+  ['nodes', 'notReadyEvictionSeconds'],
+];
+
+/** Checks the rules that span several fields. */
+export function validateMachineConfig(config: MachineConfig, report: Report): void {
+  checkStoreTimings(config.brain, report);
+  checkKubeletConfig(config.kubelet, report);
+}
+
+export function configuredTimings({ electionTtlSeconds, nodes }: MachineConfig, defaults: Timings): Timings {
+  const given = Object.entries({ electionTtlSeconds, ...nodes }).filter(([, seconds]) => seconds !== undefined);
+  return { ...defaults, ...Object.fromEntries(given) };
+}

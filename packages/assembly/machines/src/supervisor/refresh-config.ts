@@ -1,0 +1,35 @@
+/** Takes over `/etc/flotilla/config.yaml` when the supervisor starts. A file that is rejected leaves the previous config in effect. */
+import { lstatSync } from 'node:fs';
+import { errorMessageOf } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { hostEnvironment, packageFiles } from '@flotilla/cluster';
+import { acceptConfig, removeUnusedCopies } from '../config/accepted-config.ts';
+import { machineConfigFile } from '../config/machine-config.ts';
+import type { MachineContext } from '../context.ts';
+
+/** Reports each problem and warning of the file. @returns the first problem, if the file was rejected */
+export async function refreshConfig(context: MachineContext): Promise<string | undefined> {
+  const { state, report, signal } = context;
+  const problems = await acceptFile(context).catch((error: unknown) => [errorMessageOf(error)]);
+  const [first, ...others] = problems;
+  if (signal.aborted) return undefined;
+  removeUnusedCopies(state);
+  if (first === undefined) return undefined;
+  for (const problem of problems) report(problem);
+  report(`${machineConfigFile} is rejected, so this machine starts with its previous settings`);
+  return others.length > 0 ? `${first}, and ${others.length} more` : first;
+}
+
+/** @returns the problems of the file */
+async function acceptFile({ state, env, signal, report }: MachineContext): Promise<readonly string[]> {
+  if (!lstatSync(machineConfigFile, { throwIfNoEntry: false })) {
+    if (acceptConfig(state, undefined))
+      report(`${machineConfigFile} is gone, so this machine starts with the default settings`);
+    return [];
+  }
+  const command = [process.execPath, packageFiles.command, 'check-config', '--accept', '--state-dir', state.root];
+  const { code, stdout, stderr } = await runProgram(command, { env: hostEnvironment(env), signal });
+  const linesOf = (text: string): readonly string[] => text.split('\n').filter((line) => line !== '');
+  for (const warning of linesOf(stdout)) report(warning);
+  return code === 0 ? [] : linesOf(stderr.replace(/^flotilla: /gm, '').trim() || '`flotilla check-config` was killed');
+}
