@@ -15,10 +15,12 @@ export function parseResolverFile(text: string): ResolverSettings {
   );
   const valuesOf = (keyword: string): string[][] =>
     lines.filter(([first]) => first === keyword).map(([, ...rest]) => rest);
+  // The last directive wins.
+  const domains = [...valuesOf('domain'), ...valuesOf('search')].at(-1) ?? [];
   return {
     servers: valuesOf('nameserver').flatMap(([address]) => address ?? []),
-    // The last directive wins.
-    searches: [...valuesOf('domain'), ...valuesOf('search')].at(-1) ?? [],
+    // systemd-resolved writes `search .` for no domain. With that entry in a longer list, musl resolves no absolute name.
+    searches: domains.map((domain) => domain.replace(/\.$/, '')).filter((domain) => domain !== ''),
     options: valuesOf('options').flat(),
   };
 }

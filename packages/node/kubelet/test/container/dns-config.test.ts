@@ -46,3 +46,16 @@ t.test('what a pod adds comes after, and its options count', async (t) => {
   );
   t.match(resolverOf({ dnsConfig }), /nameserver 10\.96\.0\.10\nnameserver 192\.0\.2\.1\noptions ndots:1 edns0\n$/);
 });
+
+t.test("the root domain and trailing dots in the node's search list do not reach a pod", async (t) => {
+  const cases = [
+    ['search .', []],
+    ['domain .', []],
+    ['search corp.example. . corp.example', ['corp.example']],
+  ] as const;
+  for (const [line, domains] of cases) {
+    const own = { ...dns, node: () => parseResolverFile(`nameserver 192.0.2.53\n${line}\n`) };
+    const searchesOf = (spec: Partial<PodSpec>) => /^search (.*)/.exec(resolverOf(spec, own))?.[1]?.split(' ') ?? [];
+    t.strictSame([searchesOf({}).slice(3), searchesOf({ dnsPolicy: 'Default' })], [domains, domains], line);
+  }
+});
