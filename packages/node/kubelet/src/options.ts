@@ -299,6 +299,12 @@ export const kubeletOptions = {
     default: [],
     help: 'Resources reserved for the rest of the system, in the same form',
   },
+  'oom-score-adj': {
+    kind: 'integer',
+    min: -1000,
+    max: 1000,
+    help: 'oom_score_adj of the kubelet. Default: -999 with --config, otherwise that of its parent',
+  },
   'node-labels': { kind: 'list', default: [], help: 'Labels of the node, key=value' },
   'pod-manifest-path': {
     kind: 'string',

@@ -26,7 +26,7 @@ export { isBelow, machineMounts, findContainingMount, unmountBelow } from './mac
 export { isInMemoryDirectory, openMemoryDirectory, removeMemoryDirectoriesBelow } from './memory-directory.ts';
 export { runNft, tableRemoval, tableReplacement } from './nftables/nft.ts';
 export { type TableKeeper, createTableKeeper } from './nftables/table-keeper.ts';
-export { adjustOomScore } from './oom-adjustment.ts';
+export { adjustOomScore, daemonOomScore, setOwnOomScore } from './oom-adjustment.ts';
 export { nodeArchitecture, nodeOperatingSystem } from './platform.ts';
 export {
   listChildProcesses,

@@ -30,6 +30,7 @@ import {
   writeMachineRecord,
   writeRunning,
 } from '@flotilla/cluster';
+import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { machineCatalog } from '../plan/catalog.ts';
 import { presentAddress } from '../system/addresses.ts';
@@ -57,6 +58,9 @@ export async function runMachine(context: MachineContext): Promise<void> {
   markAsOriginal(state);
   const fd = openSync(state.log('supervisor'), 'a', 0o600);
   const logger = createLogger({ component: 'supervisor', level: 'info', fd });
+  // All of the machine's processes inherit the score. The runtime gives each container that of its QoS class.
+  const reason = setOwnOomScore(daemonOomScore);
+  if (reason !== undefined) logger.warn('Flotilla is not shielded from the OOM killer', { reason });
   // The node must start even if this fails, for example on a full disk.
   await startShutdownUnit(state, firstRecord).catch((error: unknown) =>
     context.report(`a reboot may kill the pods without their grace periods: ${errorMessageOf(error)}`),

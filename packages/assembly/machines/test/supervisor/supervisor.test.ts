@@ -291,6 +291,26 @@ t.test(
   },
 );
 
+t.test(
+  'the supervisor lowers its OOM score, and logs a warning where that is not permitted',
+  onOwnSystem,
+  async (t) => {
+    const score = `/proc/${process.pid}/oom_score_adj`;
+    const startWithScoreFile = async (mountOption: 'rw' | 'ro'): Promise<readonly string[]> => {
+      // A file stands in for the kernel's, because a test may lack CAP_SYS_RESOURCE.
+      sh(`printf 0 >/run/score; mount --bind -o ${mountOption} /run/score ${score}`);
+      const context = machineWith(t, { ...serverRecord, address: '10.0.0.1', interface: 'lo' });
+      const service = foregroundService(context);
+      await service.start();
+      await service.remove();
+      sh(`umount ${score}`);
+      return ['/run/score', context.state.log('supervisor')].map((file) => readFileSync(file, 'utf8'));
+    };
+    t.strictSame(await startWithScoreFile('rw'), ['-999', '']);
+    t.match(await startWithScoreFile('ro'), [/^0$/, /oom_score_adj stays 0.*not shielded from the OOM killer/]);
+  },
+);
+
 t.test('the supervisor waits for an address, and its service tells why it has ended', onOwnSystem, async (t) => {
   const context = machineWith(t, { ...serverRecord, address: '10.0.0.1', interface: 'lo' });
   pretendSystemd(t);

@@ -11,6 +11,7 @@ import type {
 } from '@flotilla/cri';
 import { runtime } from '@flotilla/wire/cri';
 import { maskedPaths, readOnlyPaths } from '../masked-paths.ts';
+import { withOomGroup } from './oom-group.ts';
 import type { CgroupDriver } from './pod-cgroups.ts';
 
 const cri = runtime.v1;
@@ -124,7 +125,7 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
         ...(user && { run_as_user: user }),
         ...(group && { run_as_group: group }),
       },
-      ...(linux?.resources && { resources: linux.resources }),
+      ...(linux?.resources && { resources: withOomGroup(linux.resources) }),
     },
     ...(config.stop_signal !== undefined && { stop_signal: signalToWire(config.stop_signal) }),
   };

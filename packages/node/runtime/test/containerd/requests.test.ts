@@ -1,9 +1,10 @@
 /** The messages that containerd gets. The numbers of enums are those of CRI's api.proto. */
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
 import { runtime } from '@flotilla/wire/cri';
+import { withOomGroup } from '../../dist/containerd/oom-group.js';
 import { podMetadata, startCriServer } from '../support/cri-server.ts';
 import { type SecurityContext, podConfig, runAs, secured, withNamespaces } from '../support/fixtures.ts';
 import { containerConfig } from '../support/runtime-bench.ts';
@@ -136,9 +137,18 @@ await t.test('everything that a container sets reaches containerd', async (t) =>
     ...shared,
     annotations: { note: 'kept', 'flotilla.terminal': 'true' },
     mounts: [mount, { ...mount, propagation: 1 }, { ...mount, propagation: 2 }],
-    linux: { security_context: plainSecurity, resources },
+    linux: { security_context: plainSecurity, resources: withOomGroup(resources) },
   });
   t.strictSame((await create({ tty: false })).config, plainContainer);
+});
+
+await t.test('an OOM kill ends the whole container if cgroup v2 has the memory controller', async (t) => {
+  const [file, resources] = [join(server.directory, 'cgroup.controllers'), { cpu_shares: 2 }];
+  t.strictSame(withOomGroup(resources, file), resources, 'cgroup v1');
+  writeFileSync(file, 'cpu pids\n');
+  t.strictSame(withOomGroup(resources, file), resources);
+  writeFileSync(file, 'cpu memory\n');
+  t.strictSame(withOomGroup(resources, file), { ...resources, unified: { 'memory.oom.group': '1' } });
 });
 
 await t.test('a security context is passed on field by field', async (t) => {

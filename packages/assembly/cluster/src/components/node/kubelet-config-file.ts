@@ -29,6 +29,7 @@ const flagsOfFields: ReadonlyMap<string, keyof typeof kubeletOptions> = new Map(
   ['kubeReserved', 'kube-reserved'],
   ['maxPods', 'max-pods'],
   ['nodeLeaseDurationSeconds', 'node-lease-duration-seconds'],
+  ['oomScoreAdj', 'oom-score-adj'],
   ['podCIDR', 'pod-cidr'],
   ['podPidsLimit', 'pod-max-pids'],
   ['port', 'port'],

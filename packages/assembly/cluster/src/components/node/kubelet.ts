@@ -6,6 +6,7 @@ import { dirname, resolve } from 'node:path';
 import {
   type Clock,
   type EndStep,
+  type Logger,
   OperatingError,
   type OptionTable,
   type OptionValues,
@@ -29,6 +30,7 @@ import {
   shutdownPeriods,
   startKubelet,
 } from '@flotilla/kubelet';
+import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
 import { type NetworkChoice, chooseNetwork, writeCniConfig } from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
 import { type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/component.ts';
@@ -61,6 +63,7 @@ export const kubelet: Daemon<typeof table> = {
     const tls = await readTls(flags);
     const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
     const own = { nodeName, metrics: new Metrics(), logger: logger(parseLogLevel(flags['log-level'])) };
+    adjustOwnOomScore(flags, own.logger);
     const node = await openNodeClient(flags, { ...own, authorities: tls.clientCa });
     return startOwning(node.client, async (client) => {
       const allocated = givenNetwork ? undefined : await awaitPodCidr({ client, nodeName, clock, logger: own.logger });
@@ -73,6 +76,12 @@ export const kubelet: Daemon<typeof table> = {
   },
   tuneProcess: tuneForKubelet,
 };
+
+function adjustOwnOomScore({ config, 'oom-score-adj': given }: KubeletFlags, logger: Logger): void {
+  const score = given ?? (config === undefined ? undefined : daemonOomScore);
+  const reason = score === undefined ? undefined : setOwnOomScore(score);
+  if (reason !== undefined) logger.warn('the kubelet is not shielded from the OOM killer', { reason });
+}
 
 /** Parses the flags that can be wrong, before anything is started. @throws OperatingError `INVALID_OPTIONS` */
 function parseSettings(flags: KubeletFlags) {

@@ -10,6 +10,7 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { type Clock, OperatingError, errorCodeOf } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
+import { adjustOomScore } from '@flotilla/linux';
 import { toolEnvironment } from '@flotilla/linux';
 import { type RepositoryAccess, redactSecrets, sshDestination } from './access.ts';
 
@@ -106,6 +107,8 @@ async function* streamRestic(
     throw new OperatingError('RESTIC_MISSING', `restic is not installed on this machine: ${advice}`, { cause });
   });
   const closed = once(child, 'close');
+  // restic may need gigabytes, and must not inherit the control plane's protection from the OOM killer.
+  if (child.pid !== undefined) adjustOomScore(child.pid, 0);
   const stop = (): void => {
     if (child.killed || !child.kill('SIGINT')) return;
     const timer = context.clock.after(stopGraceMs, () => child.kill('SIGKILL'));
