@@ -24,6 +24,8 @@ export type HandoverResult = 'done' | 'notLeader' | 'badTransferee' | 'unreachab
 
 /** How often a leader looks whether its successor is still there. */
 const lookMs = 20;
+/** On a disk whose writes take this long, one that needs a few syncs in a row lasts an election timeout without a stall. */
+const slowWriteMs = 250;
 
 export class Handover {
   readonly #options: HandoverOptions;
@@ -67,10 +69,11 @@ export class Handover {
     }
   }
 
-  /** Hands leadership over when the disk has blocked a write for an election timeout. */
+  /** Hands leadership over when the disk has blocked a write for an election timeout, or for longer if that disk is always slow. */
   considerDisk(): void {
     const { raft, leadership, writer, electionTimeoutMs, schedule } = this.#options;
-    if (!leadership.leads || writer.outstandingMs < electionTimeoutMs) return;
+    const allowanceMs = writer.lastWriteMs < slowWriteMs ? 0 : 4 * Math.min(writer.lastWriteMs, electionTimeoutMs);
+    if (!leadership.leads || writer.outstandingMs < electionTimeoutMs + allowanceMs) return;
     const successor = this.#mostCaughtUp();
     if (successor === noNode || raft.status().transferee !== noNode) return;
     raft.transferLeadership(successor);

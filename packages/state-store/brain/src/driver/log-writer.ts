@@ -21,6 +21,7 @@ export interface LogWriterOptions {
 export class LogWriter {
   readonly #options: LogWriterOptions;
   #beganMs: number | undefined;
+  #lastWriteMs = 0;
   #current: Promise<void> = Promise.resolve();
 
   constructor(options: LogWriterOptions) {
@@ -30,6 +31,11 @@ export class LogWriter {
   /** How long the write under way has taken so far, milliseconds; 0 when there is none. */
   get outstandingMs(): number {
     return this.#beganMs === undefined ? 0 : this.#options.clock.monotonicMs() - this.#beganMs;
+  }
+
+  /** How long the last write took that did not block and had no snapshot, in milliseconds. */
+  get lastWriteMs(): number {
+    return this.#lastWriteMs;
   }
 
   get busy(): boolean {
@@ -47,6 +53,7 @@ export class LogWriter {
     }
     this.#current = written.then(
       () => {
+        if (!ready.snapshot) this.#lastWriteMs = this.outstandingMs;
         this.#beganMs = undefined;
         this.#options.onSynced(ready);
       },

@@ -20,6 +20,8 @@ export interface TickingOptions {
   readonly afterPoll: (callback: () => void) => void;
   /** Called when a leader's heartbeats leave more than two intervals after the ones before. */
   readonly onLateHeartbeats: () => void;
+  /** While this returns true, raft gets no ticks. Default: it always gets them. */
+  readonly isResting?: () => boolean;
   /** Called after ticks were counted. */
   readonly onTick: () => void;
 }
@@ -53,7 +55,7 @@ export function startTicking(options: TickingOptions): Ticking {
     heartbeatMs = raft.role === 'leader' ? nowMs : undefined;
     countedMs += passed * tickMs;
     const due = raft.role === 'leader' ? passed : Math.min(passed, electionTicks - 1);
-    for (let i = 0; i < due; i++) raft.tick();
+    if (options.isResting?.() !== true) for (let i = 0; i < due; i++) raft.tick();
     onTick();
   };
   const countAndWait = (): void => {

@@ -167,6 +167,7 @@ function tick({ settings, environment, raft }: MemberCore, parts: MemberParts): 
     electionTicks: settings.electionTicks,
     afterPoll: environment.endOfTurn,
     onLateHeartbeats: () => environment.metrics.heartbeatFailures.add(parts.peerList.others.length),
+    isResting: () => campaigning.isBackingOff,
     onTick() {
       const nowMs = clock.monotonicMs();
       proposals.expire(nowMs);

@@ -83,7 +83,8 @@ export function createParts(core: MemberCore): MemberParts {
   // exist.
   const transport = environment.startTransport(receiverOf(core, () => parts));
   const connected = (id: NodeId): boolean => transport.connected(id);
-  const campaigning = new Campaigning({ raft, clock, randomness, connected, schedule });
+  const lastWriteMs = (): number => parts.writer.lastWriteMs;
+  const campaigning = new Campaigning({ raft, clock, randomness, connected, lastWriteMs, schedule });
   const reasonOf = (startedMs: number) => timeoutReason({ startedMs, leadership, electionTimeoutMs, self, connected });
   const waits = { schedule, requestTimeoutMs, timeoutReason: reasonOf };
   const { proposals, reads } = createRequests(core, { ...waits, hurry });

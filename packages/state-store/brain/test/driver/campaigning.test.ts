@@ -2,7 +2,7 @@
 import t from 'tap';
 import { Campaigning } from '@flotilla/brain';
 import { createManualClock, seededRandomness } from '@flotilla/base';
-import { type NodeId, createRaft } from '@flotilla/raft';
+import { type Message, type NodeId, createRaft, noNode } from '@flotilla/raft';
 
 const voters = [1n, 2n, 3n];
 
@@ -13,7 +13,14 @@ function start(id: NodeId, reachable: readonly NodeId[]) {
   const config = { voters, votersOutgoing: [], learners: [] };
   const raft = createRaft({ id, config, electionTimeoutTicks: 10, random: () => randomness.next() });
   const connected = (other: NodeId): boolean => reachable.includes(other);
-  const campaigning = new Campaigning({ raft, clock, randomness, connected, schedule: () => undefined });
+  const campaigning = new Campaigning({
+    raft,
+    clock,
+    randomness,
+    connected,
+    lastWriteMs: () => 0,
+    schedule: () => undefined,
+  });
   campaigning.consider();
   return {
     raft,
@@ -58,3 +65,72 @@ t.test('who has heard of a leader meanwhile does not ask', async (t) => {
   member.raft.step({ type: 'heartbeat', from: 1n, to: 2n, term: 1, commit: 0, round: 0 });
   t.equal(await member.asksAfter(10_000), false);
 });
+
+/** Runs three voters, whose syncs take these times, as a member does. @returns the seconds until one leads, or Infinity after a minute */
+async function secondsToElect(syncMs: readonly number[], seed: number): Promise<number> {
+  const clock = createManualClock(0, () => Promise.resolve());
+  const members = voters.map((id, i) => {
+    const randomness = seededRandomness(10 * seed + i);
+    const config = { voters, votersOutgoing: [], learners: [] };
+    const raft = createRaft({
+      id,
+      config,
+      electionTimeoutTicks: 5,
+      preVote: true,
+      checkQuorum: true,
+      random: () => randomness.next(),
+    });
+    const lastWriteMs = (): number => syncMs[i] ?? 0;
+    const turn = (): void => {
+      for (let ready = raft.ready(); ready; ready = raft.ready()) {
+        const written = ready;
+        send(ready.messages);
+        if (!ready.mustSync) continue;
+        clock.after(lastWriteMs(), () => {
+          raft.synced(written);
+          send(written.messagesAfterSync);
+          turn();
+        });
+      }
+      campaigning.consider();
+    };
+    const campaigning = new Campaigning({
+      raft,
+      clock,
+      randomness,
+      connected: () => true,
+      lastWriteMs,
+      schedule: turn,
+    });
+    clock.every(200, () => {
+      if (!campaigning.isBackingOff) raft.tick();
+      turn();
+    });
+    return { raft, turn };
+  });
+  function send(messages: readonly Message[]): void {
+    for (const message of messages) {
+      const receiver = members[Number(message.to) - 1];
+      clock.after(1, () => {
+        receiver?.raft.step(message);
+        receiver?.turn();
+      });
+    }
+  }
+  while (members.some(({ raft }) => raft.leader === noNode) && clock.monotonicMs() < 60_000) await clock.advance(100);
+  return clock.monotonicMs() < 60_000 ? clock.monotonicMs() / 1000 : Infinity;
+}
+
+for (const [syncMs, boundSeconds] of [
+  [[1, 1, 1], 1],
+  [[500, 500, 500], 5],
+  [[1, 500, 500], 5],
+  [[1500, 1500, 1500], 15],
+] as const) {
+  t.test(`voters whose syncs take ${syncMs.join(', ')} ms elect a leader within ${boundSeconds} s`, async (t) => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const seconds = await secondsToElect(syncMs, seed);
+      t.ok(seconds <= boundSeconds, `seed ${seed}: ${seconds} s`);
+    }
+  });
+}
