@@ -2,7 +2,8 @@
  * Cached lookups for authentication and authorization. A stale cache may grant access, but never deny it: a missing
  * object is looked up again once the caches have caught up with the request.
  */
-import type { Kind, KubeObject } from '@flotilla/api';
+import { ApiError, type Kind, type KubeObject, serviceUnavailable } from '@flotilla/api';
+import { errorMessageOf } from '@flotilla/base';
 import type { KindCaches } from './kind-caches.ts';
 import { versionToObject } from './version.ts';
 import type { Freshness } from './freshness.ts';
@@ -18,7 +19,7 @@ export interface ObjectPlace {
 export interface KnownObjects {
   /** The cached object, possibly stale. Undefined if it is absent or the cache has not synced. */
   find(place: ObjectPlace): KubeObject | undefined;
-  /** Resolves when the caches reflect every write before this call. @throws ApiError ServerTimeout. */
+  /** Resolves when the caches reflect every write before this call. @throws ApiError ServerTimeout, ServiceUnavailable. */
   renew(kinds: readonly Kind[], signal: AbortSignal): Promise<void>;
 }
 
@@ -34,7 +35,12 @@ export function knownObjects(caches: KindCaches, freshness: Freshness): KnownObj
         kinds.map(({ resource }) =>
           freshness.mustBeNewest(caches.of(resource), { group: resource.group, resource: resource.plural }, signal),
         ),
-      );
+      ).catch((error: unknown) => {
+        // An authenticator that fails in any other way answers 401, and a valid credential must not be rejected for a slow store.
+        throw error instanceof ApiError
+          ? error
+          : serviceUnavailable(`the store did not answer: ${errorMessageOf(error)}`);
+      });
     },
   };
 }
