@@ -138,7 +138,9 @@ function forwardToFirstLive(client: Socket, candidates: readonly Backend[], forw
     let answeredBefore = answered.get(candidate.name);
     // A backend that answers others is busy, not dead. Starting over would only add to its work.
     const timer = clock.every(firstByteTimeoutMs, () => {
-      if (answered.get(candidate.name) === answeredBefore) attempt.destroy();
+      // The only backend keeps a connection that it has accepted: it may be slow, and there is no better one.
+      const hasAlternative = candidates.length > 1 || attempt.connecting;
+      if (hasAlternative && answered.get(candidate.name) === answeredBefore) attempt.destroy();
       answeredBefore = answered.get(candidate.name);
     });
     for (const bytes of flight) attempt.write(bytes);

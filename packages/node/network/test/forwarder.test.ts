@@ -131,6 +131,22 @@ void t.test('a client keeps its place at a backend that is busy with others', as
   t.equal(await waiting.answer, 'second');
 });
 
+void t.test('a client keeps its place at the only backend, however slow that is', async (t) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  t.teardown(() => void server.close());
+  await once(server, 'listening');
+  const clock = createManualClock();
+  const options = { clock, firstByteTimeoutMs: 2000, holdTimeoutMs: 0 };
+  const { port } = await startWith(t, [(server.address() as AddressInfo).port], options);
+  const client = createConnection({ host: '127.0.0.1', port });
+  client.write('hello');
+  const [backend] = (await once(server, 'connection')) as [Socket];
+  await once(backend, 'data');
+  await clock.advance(10_000);
+  backend.end('late');
+  t.equal(await text(client), 'late');
+});
+
 void t.test('a client that comes before any backend is held until one lives', async (t) => {
   const a = await startBackend(t, 'a');
   const { port: later } = a;
