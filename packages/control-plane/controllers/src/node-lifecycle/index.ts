@@ -1,7 +1,8 @@
 /**
  * Node lifecycle: a node that misses its heartbeats becomes Unknown, and its pods not ready; taints tell the scheduler
  * and the taint eviction about its conditions. The taints are removed when the heartbeats return. `zones.ts` limits how
- * fast nodes are emptied. A node's grace period is at least the duration of its own Lease.
+ * fast nodes are emptied. A node's grace period is at least the duration of its own Lease, and longer while
+ * the control plane is slow.
  */
 import {
   type Lease,
@@ -35,7 +36,7 @@ export const nodeLifecycleController: ControllerDefinition = {
   register(context) {
     const { caches, clock, settings, enqueueOn, atEnd } = context;
     const heartbeats = createHeartbeats(clock);
-    const graceMsOf = ({ metadata }: Node): number =>
+    const usualGraceMsOf = ({ metadata }: Node): number =>
       Math.max(settings.nodeMonitorGraceSeconds, cachedLease(context, metadata.name)?.spec?.leaseDurationSeconds ?? 0) *
       1000;
     const outages = watchOwnOutages({
@@ -44,12 +45,13 @@ export const nodeLifecycleController: ControllerDefinition = {
       fence: context.manager.fence,
     });
     atEnd(() => outages.close());
+    const graceMsOf = (node: Node): number => usualGraceMsOf(node) + outages.extraGraceMs();
     const silenceMsWith = (node: Node, lease: Lease | undefined): number =>
       Math.min(heartbeats.silenceMs(node, lease), outages.msSinceLast());
     const silenceMsOf = (node: Node): number => silenceMsWith(node, cachedLease(context, node.metadata.name));
     const zones = createZones({
       nodes: () => caches.of(nodes).list(),
-      isLate: (node) => silenceMsOf(node) >= graceMsOf(node) / 2,
+      isLate: (node) => silenceMsOf(node) >= usualGraceMsOf(node) / 2,
       recoveryMs: settings.nodeMonitorGraceSeconds * 1000,
       clock,
     });
@@ -67,12 +69,11 @@ export const nodeLifecycleController: ControllerDefinition = {
     /** A cache may lag behind: the node is silent only if the server has no newer Lease either. */
     const isSilent = async (node: Node, signal: AbortSignal): Promise<boolean> => {
       const { name } = node.metadata;
-      const graceMs = graceMsOf(node);
-      if (silenceMsOf(node) < graceMs) return false;
+      if (silenceMsOf(node) < graceMsOf(node)) return false;
       const [fresh, lease] = await outages.read(() =>
         Promise.all([freshNode(context, name, signal), freshLease(context, name, signal)]),
       );
-      return fresh !== undefined && silenceMsWith(fresh, lease) >= graceMs;
+      return fresh !== undefined && silenceMsWith(fresh, lease) >= graceMsOf(node);
     };
 
     return async (name, signal) => {

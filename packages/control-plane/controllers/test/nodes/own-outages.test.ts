@@ -35,3 +35,29 @@ t.test('a read that fails or is slow is an outage, and a quick one is not', asyn
   t.equal(outages.msSinceLast(), 0);
   outages.close();
 });
+
+for (const [delaysMs, extraMs] of [
+  [[], 0],
+  [[400, 400, 400], 0],
+  [[9_000], 0],
+  [[1_000, 9_000], 20_000],
+  [[9_000, 9_000], 64_000],
+] as const) {
+  void t.test(
+    `timers that are late by [${delaysMs.join(', ')}] ms add ${extraMs} ms to the grace period, for a minute`,
+    async (t) => {
+      const manual = createManualClock();
+      let lateMs = 0;
+      const clock = { ...manual, monotonicMs: () => manual.monotonicMs() + lateMs };
+      const outages = watchOwnOutages({ clock, graceMs: 16_000, fence: undefined });
+      t.teardown(() => outages.close());
+      for (const delayMs of delaysMs) {
+        lateMs += delayMs;
+        await manual.advance(4_000);
+      }
+      t.equal(outages.extraGraceMs(), extraMs);
+      await manual.advance(60_000);
+      t.equal(outages.extraGraceMs(), 0);
+    },
+  );
+}
