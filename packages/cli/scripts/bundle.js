@@ -190,7 +190,7 @@ const threads = {
     'bcrypt-thread': 'packages/state-store/brain/dist/auth/bcrypt-thread.js',
     'zstd-thread': 'packages/node/oci/dist/layers/zstd-thread.js',
     'certificate-thread': 'packages/assembly/cluster/dist/pki/certificate-thread.js',
-    'renewal-thread': 'packages/control-plane/api-client/dist/election/renewal-thread.js',
+    'renewal-thread': 'packages/control-plane/api-client/dist/renewal/renewal-thread.js',
   },
   plugins,
 };

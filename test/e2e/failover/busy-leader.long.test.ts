@@ -1,7 +1,9 @@
-/** Leaders in real processes that are busy, paused or hung for longer than their lease. The waits take no CPU time. */
+/** Leaders and a node in real processes that are busy, paused or hung for longer than their lease. The waits take no CPU time. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { leases } from '@flotilla/api';
+import { createApiClient, loadKubeconfig, unlessNotFound } from '@flotilla/api-client';
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import t, { type Test } from 'tap';
 import { smallCluster, startCluster } from '../support/cluster.ts';
@@ -50,7 +52,7 @@ function untilCandidates(election: string, count: number): Promise<void> {
   return until(`${election} has ${count} candidates`, async () => (await store.kv.range(range)).count === count, 250);
 }
 
-t.jobs = 4;
+t.jobs = 5;
 
 void t.test('a leader whose process is busy keeps its lease, until it has made no progress for 60 s', async (t) => {
   const election = 'busy';
@@ -63,6 +65,29 @@ void t.test('a leader whose process is busy keeps its lease, until it has made n
   await standby.untilLeading();
   const seconds = (performance.now() - blockedMs) / 1000;
   t.ok(seconds > 60, `the standby took over after ${seconds.toFixed(1)} s`);
+});
+
+void t.test('a node whose process is busy has its Lease renewed, until it has made no progress for 60 s', async (t) => {
+  const api = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'rest' });
+  const child = fork(fileURLToPath(new URL('busy-node.js', import.meta.url)), [cluster.kubeconfig, String(ttlSeconds)]);
+  const ended = once(child, 'exit');
+  t.teardown(async () => {
+    api.close();
+    child.kill('SIGKILL');
+    await ended;
+  });
+  const renewedMs = async (): Promise<number> => {
+    const lease = await unlessNotFound(api.resource(leases).get({ namespace: 'kube-node-lease', name: 'busy' }));
+    return Date.parse(lease?.spec?.renewTime ?? '') || 0;
+  };
+  const [blockedMs] = (await once(child, 'message')) as [number];
+  await until(
+    'the Lease is not renewed any more',
+    async () => Date.now() - (await renewedMs()) > 3 * ttlSeconds * 1000,
+    2_000,
+  );
+  const seconds = ((await renewedMs()) - blockedMs) / 1000;
+  t.ok(seconds > 50, `the last renewal came ${seconds.toFixed(1)} s after the main thread had stopped`);
 });
 
 void t.test('a busy leader renews its lease at another API server if its own does not answer', async (t) => {

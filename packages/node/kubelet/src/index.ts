@@ -31,4 +31,5 @@ export { writeFilesAtOnce } from './volume/atomic-files.ts';
 export type { VolumeFiles } from './volume/projection.ts';
 export { CpuRates, type CpuRate, type CpuReading } from './stats/cpu-rate.ts';
 export { awaitPodCidr } from './node/pod-cidr.ts';
+export { keepNodeLease } from './node/node-lease.ts';
 export { csiRecordsIn } from './csi/layout.ts';

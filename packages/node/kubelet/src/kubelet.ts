@@ -37,7 +37,7 @@ import type { EvictionSettings } from './eviction/thresholds.ts';
 import type { Reserved } from './node/allocatable.ts';
 import { createImageGc, defaultImageGcLimits, type ImageGcLimits } from './node/image-gc.ts';
 import { describeNode, type NodeSettings } from './node/node-description.ts';
-import { keepNodeLease } from './node/node-lease.ts';
+import { type NodeLeaseOptions, keepNodeLease } from './node/node-lease.ts';
 import { createNodeStatusUpdater, type NodeStatusUpdater } from './node/node-status.ts';
 import { createNodeShutdown, type ShutdownPeriod } from './shutdown/node-shutdown.ts';
 import type { PodStopper } from './shutdown/stop-pods.ts';
@@ -116,6 +116,8 @@ export interface KubeletOptions {
   readonly reserved?: readonly Reserved[];
   /** Default: 40. */
   readonly nodeLeaseDurationSeconds?: number;
+  /** Lets a thread renew the node's Lease while this process is busy. Default: only the main thread renews it. */
+  readonly leaseThreadAccess?: NodeLeaseOptions['threadAccess'];
   /** Time limits by priority for stopping the pods, which then end as Failed. Default: each pod gets its own grace period. */
   readonly shutdownPeriods?: readonly ShutdownPeriod[];
   /** True: `close` stops the pods that `stopPods` has not stopped, without their grace periods. False: they keep running, and the next kubelet adopts them. */
@@ -378,12 +380,12 @@ interface RenewalContext {
 
 /** Renews the node lease and the kubelet's certificates. Both wait for the registration, which is more urgent. */
 function startRenewals(options: MeteredOptions, context: RenewalContext): void {
-  const { nodeName, client, metrics, logger } = options;
+  const { nodeName, client, leaseThreadAccess: threadAccess, metrics, logger } = options;
   const { group, registered, currentNode, server, clock } = context;
   const durationSeconds = options.nodeLeaseDurationSeconds ?? kubeletDefaults.nodeLeaseDurationSeconds;
   group.run('node lease', async (signal) => {
     await registered;
-    await keepNodeLease({ client, nodeName, node: currentNode, durationSeconds, clock, logger }, signal);
+    await keepNodeLease({ client, nodeName, node: currentNode, durationSeconds, threadAccess, clock, logger }, signal);
   });
   const rotate = (renewal: Renewal): void =>
     group.run(`renewal of ${renewal.certificate.file}`, async (signal) => {

@@ -320,6 +320,11 @@ export const kubeletOptions = {
     help: 'Maximum number of processes and threads of a pod; -1 for no limit',
   },
   'node-lease-duration-seconds': { kind: 'integer', default: 40, min: 1, help: 'Duration of the node Lease' },
+  'node-lease-thread': {
+    kind: 'boolean',
+    default: true,
+    help: 'Renew the node Lease from a thread while the kubelet is busy, until it has hung for 60 s',
+  },
   'stop-pods-on-exit': {
     kind: 'boolean',
     default: false,

@@ -42,6 +42,8 @@ export function planKubelet(input: PlanInput): readonly Planned<PlannedKubeletOp
     'eviction-hard': ['memory.available<100Mi', 'nodefs.available<100Mi'],
     'eviction-pressure-transition-period': `${pressureTransitionSeconds}s`,
     'node-lease-duration-seconds': monitorGraceSeconds,
+    // In one process the API server and the controllers stall with the kubelet, so a thread would only take memory.
+    ...(spec.supervision.processes === 'one' && { 'node-lease-thread': false }),
     address,
     port: worker.kubeletPort,
     'node-ip': dualStack(address, worker.ipv6?.nodeAddress),

@@ -2,8 +2,9 @@
  * The interface between the elector and an election method: `fenced-election.ts` over `flotilla.v1`, or
  * `plain-election.ts` over Lease objects for servers without it.
  */
-import { type Clock, type Logger, type Randomness, hungAfterMs, sleep, untilSharedMoment } from '@flotilla/base';
+import { type Clock, type Logger, type Randomness, sleep, untilSharedMoment } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
+import { longLeaseSeconds } from '../renewal/backup-renewal.ts';
 import type { Fence } from '../transport/transport.ts';
 
 /** Describes the replicas of a program whose replicas keep their identities across restarts. */
@@ -13,9 +14,6 @@ export interface Replication {
   /** `host:port` of further API servers, through which the lease is renewed if the usual one shares a busy process with the leader. */
   readonly otherApiServers?: (() => readonly string[]) | undefined;
 }
-
-/** A lease is renewed after a third of its duration, so one of this duration outlasts every stall that does not count as a hang. */
-export const longLeaseSeconds = (1.5 * hungAfterMs) / 1000;
 
 /** A short lease buys a fast failover, which is worth nothing without another replica. */
 export function leaseSecondsFor({

@@ -13,9 +13,8 @@ import {
   timeoutSignal,
   untilSharedMoment,
 } from '@flotilla/base';
+import { type BackupRenewal, startBackupRenewal } from '../renewal/backup-renewal.ts';
 import type { ElectionService } from '../transport/election-service.ts';
-import { type BackupRenewal, startBackupRenewal } from './backup-renewal.ts';
-import { longLeaseSeconds } from './election.ts';
 
 export interface LeaseSession {
   readonly lease: bigint;
@@ -113,12 +112,12 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
     signal: lost.signal,
     renewWhileBusy(otherServers = () => []) {
       const { access } = elections;
-      if (!access || ttlSeconds >= longLeaseSeconds) return;
+      if (!access) return;
       const servers = () => {
         const usual = access();
         return [usual, ...otherServers().map((target) => ({ ...usual, target }))];
       };
-      backup = startBackupRenewal({ lease, ttlMs, ageMs: ageMs(), servers, logger });
+      backup = startBackupRenewal({ lease: { type: 'election', id: lease }, ttlMs, ageMs: ageMs(), servers, logger });
     },
     close: () => (closing ??= close()),
   };

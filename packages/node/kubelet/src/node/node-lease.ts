@@ -1,6 +1,10 @@
-/** The node's heartbeat: its Lease in kube-node-lease, renewed every quarter of its duration. */
+/**
+ * The node's heartbeat: its Lease in kube-node-lease, renewed every quarter of its duration. While the main thread is too busy for
+ * that, the thread that renews leaders' leases does it, until the process counts as hung.
+ */
 import { leases, microTimestamp, type Lease, type Node } from '@flotilla/api';
 import { isAlreadyExists, isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
+import { type BackupRenewal, type GrpcAccess, startBackupRenewal } from '@flotilla/api-client/renewal';
 import { errorMessageOf, sleep, untilSharedMoment, type Clock, type Logger } from '@flotilla/base';
 
 export interface NodeLeaseOptions {
@@ -9,6 +13,8 @@ export interface NodeLeaseOptions {
   /** The lease's owner. A lease whose owner was deleted is collected, so each renewal names the current Node. */
   node(): Node | undefined;
   readonly durationSeconds: number;
+  /** Returns the API server and the present credential, for the renewal thread. Default: there is no thread. */
+  readonly threadAccess?: (() => GrpcAccess) | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -23,21 +29,38 @@ export async function keepNodeLease(options: NodeLeaseOptions, signal: AbortSign
   const { clock, logger, durationSeconds, nodeName } = options;
   const periodMs = (durationSeconds * 1000) / 4;
   let held: Lease | undefined;
+  let backup: BackupRenewal | undefined;
+  let isFirst = true;
   while (!signal.aborted) {
-    const dueMs = clock.monotonicMs() + untilSharedMoment(clock, periodMs);
+    const sentMs = clock.monotonicMs();
+    const dueMs = sentMs + untilSharedMoment(clock, periodMs);
     try {
       held = await renew(options, { held, signal });
     } catch (error) {
-      if (signal.aborted) return;
+      if (signal.aborted) break;
+      // The renewal thread or someone else wrote it: read it again at once.
+      const wasStale = held !== undefined && isConflict(error);
       held = undefined;
-      // Someone else wrote it: read it again.
       if (!isConflict(error))
         logger.warn('the node lease was not renewed', { node: nodeName, reason: errorMessageOf(error) });
-      await sleep(clock, Math.min(retryMs, periodMs), signal);
+      if (!wasStale) await sleep(clock, Math.min(retryMs, periodMs), signal);
       continue;
     }
+    const ageMs = clock.monotonicMs() - sentMs;
+    if (isFirst) backup = renewWhileBusy(options, ageMs);
+    else backup?.renewed(ageMs);
+    isFirst = false;
     await sleep(clock, Math.max(0, dueMs - clock.monotonicMs()), signal);
   }
+  backup?.close();
+}
+
+/** @param ageMs how long ago the last renewal was sent */
+function renewWhileBusy(options: NodeLeaseOptions, ageMs: number): BackupRenewal | undefined {
+  const { nodeName: name, durationSeconds, threadAccess, logger } = options;
+  if (!threadAccess) return undefined;
+  const lease = { type: 'object', namespace: nodeLeaseNamespace, name, fieldManager: 'kubelet' } as const;
+  return startBackupRenewal({ lease, ttlMs: durationSeconds * 1000, ageMs, servers: () => [threadAccess()], logger });
 }
 
 interface Renewal {

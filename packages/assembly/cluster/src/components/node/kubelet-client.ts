@@ -1,7 +1,8 @@
 /** A kubelet's API client, with the certificates that the kubelet requests and rotates itself. */
 import { join } from 'node:path';
-import { type ApiClient, createRenewableClient } from '@flotilla/api-client';
+import { type ApiClient, type ApiClientOptions, createRenewableClient } from '@flotilla/api-client';
 import { clientMetrics } from '@flotilla/api-client/monitoring';
+import type { GrpcAccess } from '@flotilla/api-client/renewal';
 import type { Metrics } from '@flotilla/base/metrics';
 import type { Logger } from '@flotilla/base';
 import {
@@ -25,6 +26,8 @@ interface NodeInput {
 
 export interface NodeClient {
   readonly client: ApiClient;
+  /** Returns the API server and the credential that the client uses now. */
+  readonly access: () => GrpcAccess;
   /** The certificate that the kubelet's server starts with. Undefined: the one that the flags name. */
   readonly keptServing: Pick<KubeletTls, 'cert' | 'key'> | undefined;
   readonly ownCertificates: NonNullable<KubeletOptions['ownCertificates']>;
@@ -45,14 +48,19 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
   const good = { authorities, nowMs: Date.now() };
   const renewsClient = flags['rotate-certificates'] || bootstrapKubeconfig !== undefined;
   const kept = renewsClient ? keptCertificate(certificate, good) : undefined;
-  const { client, renew } = createRenewableClient({
+  let tls = credential.tls && { ...credential.tls, ...(kept && { cert: kept.certificate, key: kept.key }) };
+  const { client, renew: renewClient } = createRenewableClient({
     ...credential,
-    ...(kept && credential.tls && { tls: { ...credential.tls, cert: kept.certificate, key: kept.key } }),
+    tls,
     transport,
     grpcEngine: 'builtin',
     fieldManager: 'kubelet',
     onCall: clientMetrics(input.metrics, credential.server),
   });
+  const renew: typeof renewClient = (pair) => {
+    tls &&= { ...tls, ...pair };
+    renewClient(pair);
+  };
   const serving = servingCertificate(place, [nodeName, ...flags['node-ip'].split(',')]);
   const servesOwn = flags['rotate-server-certificates'];
   // Without a certificate from the flags, the issuer may be a CA that only the API server knows.
@@ -61,6 +69,7 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
   return {
     // Whoever wrote the kubeconfig can replace a certificate that has expired, which the kubelet can't rotate.
     client: following(kubeconfig, credential, { client, renew }),
+    access: () => accessTo({ ...credential, tls }),
     keptServing: keptServing && { cert: keptServing.certificate, key: keptServing.key },
     ownCertificates: {
       client: renewsClient
@@ -68,5 +77,22 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
         : undefined,
       serving: servesOwn ? { certificate: serving, kept: keptServing } : undefined,
     },
+  };
+}
+
+function accessTo({ server, tls, token }: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>): GrpcAccess {
+  const { host, protocol } = new URL(server);
+  const bearer = typeof token === 'function' ? token() : token;
+  return {
+    target: host,
+    tls:
+      protocol === 'https:' && tls
+        ? {
+            ca: tls.ca,
+            ...(tls.cert && tls.key && { cert: tls.cert, key: tls.key }),
+            ...(tls.serverName && { serverName: tls.serverName }),
+          }
+        : undefined,
+    metadata: bearer === undefined ? undefined : { authorization: `Bearer ${bearer}` },
   };
 }

@@ -192,6 +192,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     policiesLoadedFile: flags['policies-loaded-file'],
     imageServers: imageServersOf(flags),
     nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
+    leaseThreadAccess: flags['node-lease-thread'] ? node.access : undefined,
     stopPodsOnClose,
     logger,
   }).catch((error: unknown) => endAfter(error, [() => report?.close(), () => runtime.close()]));

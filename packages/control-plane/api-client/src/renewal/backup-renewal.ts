@@ -1,11 +1,29 @@
 /**
- * Renews a leader's lease from a worker thread while the main thread is too busy to do so: see `renewal-thread.ts`. All leases of a
- * process share one thread, which exists only while the process leads.
+ * Renews a leader's or a node's lease from a worker thread while the main thread is too busy to do so: see `renewal-thread.ts`. All leases of a
+ * process share one thread, which exists only while the process has such a lease.
  */
 import { Worker } from 'node:worker_threads';
-import { type Logger, type Timer, answerProgressProbes, errorMessageOf, systemClock } from '@flotilla/base';
+import {
+  type Logger,
+  type Timer,
+  answerProgressProbes,
+  errorMessageOf,
+  hungAfterMs,
+  systemClock,
+} from '@flotilla/base';
 import type { GrpcAccess } from '../transport/election-service.ts';
-import { type RenewalOrder, createRenewalTimes, msSinceRenewal, recordRenewal } from './renewal-order.ts';
+import {
+  type RenewalOrder,
+  type RenewedLease,
+  createRenewalTimes,
+  msSinceRenewal,
+  recordRenewal,
+} from './renewal-order.ts';
+
+export type { GrpcAccess };
+
+/** A lease is renewed after a third of its duration, so one of this duration outlasts every stall that does not count as a hang. */
+export const longLeaseSeconds = (1.5 * hungAfterMs) / 1000;
 
 export interface BackupRenewal {
   /** Tells the thread that the main thread has renewed the lease, with a request that it sent `ageMs` ago. */
@@ -16,11 +34,11 @@ export interface BackupRenewal {
 }
 
 export interface BackupRenewalOptions {
-  readonly lease: bigint;
+  readonly lease: RenewedLease;
   readonly ttlMs: number;
   /** Milliseconds since the last successful renewal was sent. */
   readonly ageMs: number;
-  /** Returns the API servers to try. It is called again at each renewal, because tokens and servers change. */
+  /** Returns the API servers to try. It is called again at each renewal, because credentials and servers change. */
   readonly servers: () => readonly GrpcAccess[];
   readonly logger: Logger;
 }
@@ -28,7 +46,7 @@ export interface BackupRenewalOptions {
 interface RenewalThread {
   readonly worker: Worker;
   /** The logger of each lease that the thread looks after. */
-  readonly loggers: Map<bigint, Logger>;
+  readonly loggers: Map<number, Logger>;
   idleTimer?: Timer;
 }
 
@@ -36,10 +54,12 @@ interface RenewalThread {
 const idleMs = 30_000;
 
 let shared: RenewalThread | undefined;
+let lastKey = 0;
 
-/** Returns undefined, with a warning, if this process can't start a thread. */
+/** Returns undefined for a long lease, which needs no thread; and, with a warning, if this process can't start a thread. */
 export function startBackupRenewal(options: BackupRenewalOptions): BackupRenewal | undefined {
   const { lease, ttlMs, servers, logger } = options;
+  if (ttlMs >= longLeaseSeconds * 1000) return undefined;
   let thread: RenewalThread;
   try {
     thread = shared ??= startThread();
@@ -48,15 +68,16 @@ export function startBackupRenewal(options: BackupRenewalOptions): BackupRenewal
     return undefined;
   }
   thread.idleTimer?.cancel();
-  thread.loggers.set(lease, logger);
+  const key = ++lastKey;
+  thread.loggers.set(key, logger);
   const times = createRenewalTimes();
   const post = (order: RenewalOrder): void => thread.worker.postMessage(order);
   let postedServers = '';
   const renewed = (ageMs: number): void => {
     recordRenewal(times, 'main', ageMs);
     const current = servers();
-    const summary = JSON.stringify(current.map(({ target, metadata }) => [target, metadata]));
-    if (summary !== postedServers) post({ type: 'renew', lease, ttlMs, times, servers: current });
+    const summary = JSON.stringify(current.map(({ target, metadata, tls }) => [target, metadata, String(tls?.cert)]));
+    if (summary !== postedServers) post({ type: 'renew', key, lease, ttlMs, times, servers: current });
     postedServers = summary;
   };
   renewed(options.ageMs);
@@ -64,8 +85,8 @@ export function startBackupRenewal(options: BackupRenewalOptions): BackupRenewal
     renewed,
     ageMs: () => msSinceRenewal(times),
     close() {
-      post({ type: 'forget', lease });
-      thread.loggers.delete(lease);
+      post({ type: 'forget', key });
+      thread.loggers.delete(key);
       if (thread.loggers.size === 0) thread.idleTimer = systemClock.after(idleMs, () => stop(thread), { unref: true });
     },
   };
@@ -80,8 +101,8 @@ function startThread(): RenewalThread {
     resourceLimits: { maxYoungGenerationSizeMb: 2 },
   });
   const thread: RenewalThread = { worker, loggers: new Map() };
-  worker.on('message', ({ lease, reason }: { readonly lease: bigint; readonly reason: string }) =>
-    thread.loggers.get(lease)?.debug('the renewal thread failed to renew the lease', { reason }),
+  worker.on('message', ({ key, reason }: { readonly key: number; readonly reason: string }) =>
+    thread.loggers.get(key)?.debug('the renewal thread failed to renew the lease', { reason }),
   );
   worker.on('error', (error) => {
     for (const logger of thread.loggers.values()) warnOfMissingThread(logger, error);

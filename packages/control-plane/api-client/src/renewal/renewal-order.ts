@@ -4,17 +4,24 @@ import type { GrpcAccess } from '../transport/election-service.ts';
 /** When each thread sent its last successful renewal, in nanoseconds of `process.hrtime`, which all threads share. */
 type RenewalTimes = BigInt64Array;
 
+/** The `flotilla.v1` lease of a leader, or a Lease object, such as a node's. */
+export type RenewedLease =
+  | { readonly type: 'election'; readonly id: bigint }
+  | { readonly type: 'object'; readonly namespace: string; readonly name: string; readonly fieldManager: string };
+
 export interface LeaseToRenew {
-  readonly lease: bigint;
+  /** Identifies the lease in this process. */
+  readonly key: number;
+  readonly lease: RenewedLease;
   readonly ttlMs: number;
   readonly times: RenewalTimes;
   readonly servers: readonly GrpcAccess[];
 }
 
-/** A second `renew` for the same lease replaces its servers. */
+/** A second `renew` with the same key replaces its servers. */
 export type RenewalOrder =
   | ({ readonly type: 'renew' } & LeaseToRenew)
-  | { readonly type: 'forget'; readonly lease: bigint };
+  | { readonly type: 'forget'; readonly key: number };
 
 const slots = { main: 0, worker: 1 } as const;
 

@@ -1,0 +1,52 @@
+/**
+ * The worker thread behind `backup-renewal.ts`. It renews a lease, over connections of its own, when the renewal is overdue and the
+ * main thread is busy. It leaves a lease alone in two cases, so that a standby takes over, or the node's pods move:
+ *
+ * - The main thread is hung: its event loop has not turned for 60 s.
+ * - The main thread is responsive. Its renewals then fail because its API server does, and its writes would fail too.
+ */
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
+import { errorMessageOf, sleep, systemClock as clock, watchProgress } from '@flotilla/base';
+import { renewAt } from './renewal-calls.ts';
+import { type LeaseToRenew, type RenewalOrder, msSinceRenewal, recordRenewal } from './renewal-order.ts';
+
+/** The main thread renews after each third of a leader's TTL, and each quarter of a node's. */
+const overdueShare = 0.45;
+const recheckMs = 100;
+
+if (!parentPort) throw new Error('this module runs only as a worker thread');
+const parent = parentPort;
+const checkProgress = watchProgress(workerData as MessagePort, clock);
+const leases = new Map<number, LeaseToRenew>();
+
+parent.on('message', (order: RenewalOrder) => {
+  if (order.type === 'forget') return void leases.delete(order.key);
+  const isNew = !leases.has(order.key);
+  leases.set(order.key, order);
+  if (isNew) void lookAfter(order.key);
+});
+
+async function lookAfter(key: number): Promise<void> {
+  for (let order = leases.get(key); order; order = leases.get(key)) {
+    const leftMs = order.ttlMs * overdueShare - msSinceRenewal(order.times);
+    if (leftMs <= 0 && (await checkProgress()) === 'busy') await renew(order);
+    await sleep(clock, Math.max(leftMs, recheckMs));
+  }
+}
+
+/** Asks all servers at once, because the usual one may run in the busy process. */
+async function renew({ key, lease, ttlMs, times, servers }: LeaseToRenew): Promise<void> {
+  const sentMs = clock.monotonicMs();
+  const done = new AbortController();
+  try {
+    const limits = { signal: done.signal, timeoutMs: ttlMs };
+    const isAlive = await Promise.any(servers.map((server) => renewAt(server, lease, limits)));
+    if (isAlive) recordRenewal(times, 'worker', clock.monotonicMs() - sentMs);
+    else leases.delete(key);
+  } catch (error) {
+    const failures: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
+    parent.postMessage({ key, reason: failures.map(errorMessageOf).join('; ') });
+  } finally {
+    done.abort();
+  }
+}
