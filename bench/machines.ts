@@ -178,7 +178,7 @@ async function measureFaults(cluster: MachineCluster, note: Note): Promise<void>
     {
       name: 'power loss: until its pods are Ready elsewhere',
       unit: 's',
-      bound: 20,
+      bound: 30,
       published: 'Kubernetes: 350 s; Swarm: 20 s',
     },
     movedSeconds,

@@ -26,11 +26,12 @@ import { addSchedulingCommands } from './scheduling/commands.ts';
 import { addStatusCommand } from './status/commands.ts';
 import { addDockerEnvCommand } from './swarm/commands.ts';
 import type { ProgramContext } from './terminal/context.ts';
+import { addTimeoutFlags } from './timeout-flag.ts';
 import { addTokenCommands } from './token/commands.ts';
 import { addVolumeCommands } from './volume/commands.ts';
 
 /** The program throws a `CommanderError` with the exit code where commander would end the process. */
-export function createProgram(context: ProgramContext): Command {
+export function createProgram(context: ProgramContext, startTimeout = context.waits?.startTimeout): Command {
   const manifest = JSON.parse(readFileSync(packageFiles.manifest, 'utf8')) as { readonly version: string };
   const version = `flotilla ${manifest.version} (Node ${process.version})`;
   const program = new Command('flotilla')
@@ -81,6 +82,7 @@ export function createProgram(context: ProgramContext): Command {
     .command('version')
     .description('print the version')
     .action(() => say(version));
+  addTimeoutFlags(program, startTimeout);
   refuseConflictingFlags(program);
   return program;
 }

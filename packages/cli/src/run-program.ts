@@ -1,6 +1,6 @@
 /** Runs a command that people typed: gives it the terminal, ends it on a signal, and turns errors into one sentence. */
 import { once } from 'node:events';
-import { OperatingError, errorCodeOf, systemClock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, systemClock, unlessAborted } from '@flotilla/base';
 import { CommanderError } from 'commander';
 import { isForKubectl, kubectlHint, kubectlOnlyVerbs, withKubectlSyntax } from './kubectl-hint.ts';
 import { tellParent } from './local-cluster/detached.ts';
@@ -9,6 +9,8 @@ import type { ProgramContext } from './terminal/context.ts';
 import { failureText } from './terminal/failure-text.ts';
 import { createInterrupts } from './terminal/interrupts.ts';
 import { type Screen, createStreamScreen } from './terminal/screen.ts';
+import { createCommandWaits } from './terminal/waits.ts';
+import { requestCommands } from './timeout-flag.ts';
 
 /** When one of these is cut short, that must not look like a success. */
 const mustFinish = ['chaos', 'image', 'volume', 'compose', 'clusters'];
@@ -49,14 +51,29 @@ function untilFlushed(stream: NodeJS.WriteStream): Promise<void> {
 export async function runCommand(args: readonly string[], context: ProgramContext): Promise<number> {
   const { env, signal } = context;
   const [word = ''] = args;
-  const program = createProgram(context);
+  const waits = createCommandWaits(systemClock);
+  const { timedOut } = waits;
+  const limited = {
+    ...context,
+    signal: AbortSignal.any([signal, timedOut]),
+    waits: word === 'status' ? undefined : waits,
+  };
+  const program = createProgram(limited, waits.startTimeout);
+  const sendsRequests = requestCommands.includes(word) && args[1] !== 'agent';
+  const hide = sendsRequests ? waits.show(() => 'the cluster has not answered all requests') : undefined;
   try {
     if (kubectlOnlyVerbs.includes(word)) throw new OperatingError('INVALID_OPTIONS', kubectlHint(args, env));
     const counterpart = counterparts.get(word);
     if (counterpart) throw new OperatingError('INVALID_OPTIONS', `there is no command ${word}; use ${counterpart}`);
-    await program.parseAsync(withKubectlSyntax(args), { from: 'user' });
+    await unlessAborted(
+      program.parseAsync(withKubectlSyntax(args), { from: 'user' }),
+      sendsRequests ? timedOut : undefined,
+    );
+    timedOut.throwIfAborted();
     return 0;
-  } catch (error) {
+  } catch (thrown) {
+    // A command that is cut short fails in many ways. Only `init` and `join` have more to say: what they have undone.
+    const error: unknown = timedOut.aborted && errorCodeOf(thrown) !== 'SET_UP_FAILED' ? timedOut.reason : thrown;
     // Commander has already printed the error; asking for help is no error.
     if (error instanceof CommanderError) {
       if (isForKubectl(args, error)) process.stderr.write(`flotilla: ${kubectlHint(args, env)}\n`);
@@ -69,6 +86,9 @@ export async function runCommand(args: readonly string[], context: ProgramContex
     process.stderr.write(`flotilla: ${message}\n`);
     await tellParent({ type: 'failed', message });
     return 1;
+  } finally {
+    hide?.();
+    waits.cancelTimeout();
   }
 }
 

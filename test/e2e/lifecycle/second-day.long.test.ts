@@ -153,7 +153,7 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
   await t.test('it stays up with a webhook that refuses every write', fullSizeOnly, async (t) => {
     await flotilla('apply -f -', webhookFor("'*/*'"));
     await flotilla('down');
-    t.match(await flotilla('up --detach'), /! not ready after 60 s: [^]*is up but not ready/);
+    t.match(await flotilla('up --detach'), /! not ready after 60 s without progress: [^]*is up but not ready/);
     await flotilla('delete validatingwebhookconfiguration left-over');
     await until('it is ready', async () => /^cluster single .* is up: /.test(await flotilla('status')));
     await untilStart(3);

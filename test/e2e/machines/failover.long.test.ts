@@ -22,11 +22,11 @@ import { startHttpLoad } from './http-load.ts';
 import { startMachineCluster } from './machines.ts';
 import { testSwarm } from './swarm.ts';
 
-void t.test('the timings leave room for a pause of 5 s, and for a move within 20 s', async (t) => {
+void t.test('the timings leave room for a pause of 10 s, and for a move within 30 s', async (t) => {
   const { monitorGraceSeconds: grace, electionTtlSeconds, podEvictionSeconds } = machineTimings;
   const [heartbeatSeconds, storeElectionSeconds, podStartSeconds] = [grace / 4, 3, 3];
-  t.ok(5 + heartbeatSeconds + 1 < grace + podEvictionSeconds);
-  t.ok(storeElectionSeconds + electionTtlSeconds + grace + podEvictionSeconds + podStartSeconds < 20);
+  t.ok(10 + heartbeatSeconds + 1 < grace + podEvictionSeconds);
+  t.ok(storeElectionSeconds + electionTtlSeconds + grace + podEvictionSeconds + podStartSeconds < 30);
 });
 
 void t.test('faults of machines', { skip: fullSizeOnly.skip || hostsMissing() }, testFaults);
@@ -73,6 +73,6 @@ async function testFaults(t: Test): Promise<void> {
   await t.test("the leader's machine loses power", async (t) => {
     const { errorSeconds, movedSeconds } = await testPowerLoss(t, cluster);
     t.ok(errorSeconds < 5, `the Service answers without errors after ${errorSeconds.toFixed(1)} s`);
-    t.ok(movedSeconds < 20, `the Deployment's pods are Ready elsewhere after ${movedSeconds.toFixed(1)} s`);
+    t.ok(movedSeconds < 30, `the Deployment's pods are Ready elsewhere after ${movedSeconds.toFixed(1)} s`);
   });
 }

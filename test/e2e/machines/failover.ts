@@ -8,7 +8,7 @@ import { type Machine, type MachineCluster, adminClient, eventually } from './ma
 import { kubectlOn, namespace, podsOn, readyPods, webObjects, webTemplate } from './web-workload.ts';
 
 /** Longer than a grace period and an election. */
-export const watchMs = 16_000;
+export const watchMs = 26_000;
 
 /** Runs a pod of the Deployment `web` and one of the StatefulSet `db` on each machine. The cluster must have `busyboxImage`. */
 export async function deployOnAllMachines({ servers, worker, api }: MachineCluster): Promise<void> {

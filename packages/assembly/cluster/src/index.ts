@@ -1,12 +1,5 @@
 /** The parts that all clusters share: the spec, the planner, the component manager, the state directory and the PKI. README.md lists the other entry points. */
-export {
-  type Assembly,
-  type AssemblyOptions,
-  assembleCluster,
-  notReady,
-  startTimeoutMs,
-  untilStarted,
-} from './assembly/assemble.ts';
+export { type Assembly, type AssemblyOptions, assembleCluster } from './assembly/assemble.ts';
 export { type LaunchContext, launch } from './assembly/launch.ts';
 export { createPlanManager } from './assembly/plan-manager.ts';
 export { runningRecord } from './assembly/running-record.ts';
@@ -104,7 +97,14 @@ export {
   writeMachineRecord,
 } from './state/machine-record.ts';
 export { isCopy, markAsOriginal } from './state/origin.ts';
-export { type KnownProcess, childProcess, isPaused, processIdentity, signalProcess } from './state/process-identity.ts';
+export {
+  type KnownProcess,
+  childProcess,
+  isBusy,
+  isPaused,
+  processIdentity,
+  signalProcess,
+} from './state/process-identity.ts';
 export {
   type RunningCluster,
   type RunningProcess,
@@ -130,4 +130,14 @@ export {
   stateDirectoryAt,
 } from './state/state-directory.ts';
 export { projectsDirectory, stateHome } from './state/state-home.ts';
-export { type CommandContext, waitUntil } from './wait-until.ts';
+export {
+  type CommandContext,
+  type Round,
+  type WaitContext,
+  type WaitMonitor,
+  findLastingProblem,
+  showWhile,
+  uninterrupted,
+  waitFor,
+  waitUntil,
+} from './wait-until.ts';

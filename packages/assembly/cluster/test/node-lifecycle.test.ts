@@ -8,7 +8,6 @@ import { serveShutdown } from '../dist/components/node/kubelet-shutdown.js';
 import { drainNode, findNode, removeNode, whyNotReady } from '../dist/node-lifecycle/index.js';
 import { nodeDirectories, openPodShutdown } from '../dist/node-lifecycle/pod-shutdown.js';
 import { stateDirectoryAt } from '../dist/state/state-directory.js';
-import { waitUntil } from '../dist/wait-until.js';
 import { apiError, createPod, listPodNames, ownedBy, setNodeReady } from './support/bench.ts';
 import { createVolumeCluster } from './support/volume-cluster.ts';
 
@@ -38,7 +37,7 @@ void t.test('a drain evicts all pods of the node but those of DaemonSets and mir
     ref.name === 'guarded' ? Promise.reject(apiError(429, 'TooManyRequests')) : undefined;
   t.equal(
     await describeFailure(drainNode(api, 'b', waits)),
-    'NOT_READY: gave up after 120 s: node b is not drained (default/elsewhere is terminating; default/guarded is protected by a PodDisruptionBudget); --force skips the drain',
+    'NOT_READY: gave up after 120 s without progress: node b is not drained (default/elsewhere is terminating; default/guarded is protected by a PodDisruptionBudget); --force skips the drain',
   );
   t.notOk((await findNode(api, 'b', context.signal))?.spec.unschedulable, 'a failed drain is undone');
   server.intercept = ({ ref }) =>
@@ -81,18 +80,12 @@ void t.test('a removal asks about claims first, and ends with the member, the id
   t.strictSame([(await api.resource(nodes).list({})).items, (await api.resource(configMaps).list({})).items], [[], []]);
 });
 
-void t.test('a wait reports the last error, and ends with an interrupt', async (t) => {
-  const { context, interrupt } = await createVolumeCluster();
-  t.equal(
-    await describeFailure(waitUntil(context, () => Promise.reject(new Error('down')), 1_000)),
-    'NOT_READY: gave up after 1 s: down',
-  );
-  t.equal(context.clock.monotonicMs(), 1_200);
-  interrupt();
-  await t.rejects(
-    waitUntil(context, () => Promise.resolve(undefined)),
-    { message: 'interrupted' },
-  );
+void t.test('a drain waits for a pod as long as its grace period lasts', async (t) => {
+  const { api, context } = await createVolumeCluster();
+  await createPod(api, 'database', { nodeName: 'a', terminationGracePeriodSeconds: 600 });
+  const clock = { ...systemClock, after: context.clock.after, monotonicMs: () => context.clock.monotonicMs() * 20 };
+  t.match(await describeFailure(drainNode(api, 'a', { ...context, clock })), /default\/database is terminating/);
+  t.ok(clock.monotonicMs() > 700_000);
 });
 
 /** A kubelet whose pods stop only when they are killed. */

@@ -18,7 +18,7 @@ import { SandboxUnavailableError } from '../dist/spec.js';
 import { failWhenMoved } from '../dist/state/moved-state.js';
 import { settleRuntime } from '../dist/supervisor/choose-runtime.js';
 import { prepareStart } from '../dist/supervisor/prepare.js';
-import { untilReady } from '../dist/supervisor/readiness.js';
+import { untilReady, untilStarted } from '../dist/supervisor/readiness.js';
 
 const parse = (text: string) => parseClusterConfig(text, 'c.yaml');
 const steady = (value: number) => ({ next: () => value }) as never;
@@ -237,6 +237,24 @@ void t.test('a cluster whose directory is moved or replaced fails', async (t) =>
   }
 });
 
+void t.test('components that do not start within a minute are named, with their logs', async (t) => {
+  const assembly = {
+    starting: ['apiserver-2', 'node-1'],
+    processes: [],
+    ready: () => new Promise<void>(() => undefined),
+  };
+  const options = { assembly, clock: createHurriedClock(), signal: new AbortController().signal, logs: '*.log' };
+  t.equal(
+    await describeFailure(untilStarted(['apiserver'], options)),
+    'NOT_READY: gave up after 60 s without progress: apiserver-2, node-1 did not start yet; the logs are *.log',
+  );
+  const broken = new Error('broken');
+  await t.rejects(
+    untilStarted([], { ...options, assembly: { ...assembly, ready: () => Promise.reject(broken) } }),
+    broken,
+  );
+});
+
 void t.test('a late start says what is missing, until leaders, nodes and a first write are there', async (t) => {
   const [server, clock, late] = [createMemoryServer(), createManualClock(), [] as string[]];
   const [api, startedAtMs] = [server.client(), Date.UTC(2026, 0, 1)];
@@ -244,7 +262,11 @@ void t.test('a late start says what is missing, until leaders, nodes and a first
   const etcd = {
     maintenance: { status: (endpoint: string) => Promise.resolve({ header: { memberId: BigInt(endpoint) }, leader }) },
   };
-  const assembly = { starting: ['a', 'b'], ready: () => new Promise<void>((resolve) => (start = resolve)) };
+  const assembly = {
+    starting: ['a', 'b'],
+    processes: [],
+    ready: () => new Promise<void>((resolve) => (start = resolve)),
+  };
   const hasty = { ...clock, monotonicMs: () => clock.monotonicMs() * 600 };
   const options = {
     assembly,
@@ -274,10 +296,10 @@ void t.test('a late start says what is missing, until leaders, nodes and a first
     () =>
       (server.intercept = ({ ref }) => (ref.resource === resource ? Promise.reject(new Error(message)) : undefined));
   void untilReady(options).then(() => (isReady = true));
-  await clock.advance(100);
+  await clock.advance(40);
   t.strictSame(late, []);
   for (const [step, missing] of [
-    [() => undefined, 'a, b did not start'],
+    [() => undefined, 'a, b did not start yet'],
     [() => start(), 'the members have elected no leader'],
     [() => [(leader = 1n), refuse('nodes')()], 'no API server answers'],
     [refuse('leases'), 'kube-scheduler has no leader (down)'],
@@ -292,7 +314,7 @@ void t.test('a late start says what is missing, until leaders, nodes and a first
   ] as const) {
     await step();
     await clock.advance(2_000);
-    t.equal(late.splice(0).at(-1), `not ready after 60 s: ${missing}; the logs are *.log`);
+    t.equal(late.splice(0).at(-1), `not ready after 60 s without progress: ${missing}; the logs are *.log`);
   }
   refuse('configmaps', 'admission webhook "x" denied')();
   await clock.advance(2_000);
@@ -301,7 +323,7 @@ void t.test('a late start says what is missing, until leaders, nodes and a first
   for (const ms of [0, 1_000]) {
     await untilReady({
       ...options,
-      assembly: { starting: [], ready: () => Promise.resolve() },
+      assembly: { starting: [], processes: [], ready: () => Promise.resolve() },
       config: parse('{ schedulers: 0, controllers: 0 }'),
       startedAtMs: ms,
       clock: createHurriedClock(),

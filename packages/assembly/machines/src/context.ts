@@ -6,12 +6,19 @@ import {
   type StateDirectory,
   isCopy,
   readMachineRecord,
+  readRunning,
   shellQuote,
 } from '@flotilla/cluster';
 
 export interface MachineContext extends CommandContext {
   readonly state: StateDirectory;
   readonly env: Readonly<Record<string, string | undefined>>;
+}
+
+/** Returns the machine's supervisor and the processes that it runs. A command waits longer while they are busy. */
+export function machinePids({ state }: Pick<MachineContext, 'state'>): readonly number[] {
+  const running = readRunning(state.running);
+  return running ? [running.pid, ...running.processes.flatMap(({ pid }) => pid ?? [])] : [];
 }
 
 /** @throws OperatingError `NOT_A_MACHINE`, `STATE_COPIED`, and what `readMachineRecord` throws */

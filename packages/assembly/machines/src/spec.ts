@@ -34,12 +34,12 @@ export const machinePorts = {
 /**
  * The profile of `init`. docs/divergence.md compares it with Kubernetes' defaults.
  *
- * A node that is paused for 5 s is silent for at most 7.4 s, because it renews its Lease four times a grace period. When the machine of
- * all leaders dies, the store elects in 2 s and the controllers in 4 s more; a full grace period follows, and pods move after 15 s.
+ * A node that is paused for 10 s is silent for at most 14 s, because it renews its Lease four times a grace period. When the machine of
+ * all leaders dies, the store elects in 2 s and the controllers in 7 s more; a full grace period follows, and pods move after 25 s.
  */
 export const machineTimings: Timings = {
-  electionTtlSeconds: 4,
-  monitorGraceSeconds: 9,
+  electionTtlSeconds: 6,
+  monitorGraceSeconds: 16,
   podEvictionSeconds: 0,
   notReadyEvictionSeconds: 60,
   pressureTransitionSeconds: 30,

@@ -10,12 +10,12 @@ import {
   registryHosting,
 } from '@flotilla/api';
 import { type ApiClient, setAddons, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
-import { addons, stateDirectoryAt } from '@flotilla/cluster';
+import { OperatingError, assert, systemClock } from '@flotilla/base';
+import { type WaitContext, addons, findLastingProblem, stateDirectoryAt } from '@flotilla/cluster';
 import { textTable } from '../terminal/text-table.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
 
-const startTimeoutMs = 120_000;
+type Waiting = Omit<WaitContext, 'clock'>;
 
 export function list(kubeconfig: string): Promise<string> {
   return withClient(kubeconfig, async (api) => {
@@ -30,16 +30,22 @@ export function list(kubeconfig: string): Promise<string> {
 }
 
 /** Waits until the next command can use what was enabled. @throws OperatingError `ADDON_DISABLED` */
-export function set(kubeconfig: string, names: readonly string[], to: 'enabled' | 'disabled'): Promise<string> {
+export function set(
+  kubeconfig: string,
+  names: readonly string[],
+  to: 'enabled' | 'disabled',
+  waiting: Waiting,
+): Promise<string> {
   const enabled = to === 'enabled' ? names : [];
   if (enabled.includes('registry')) checkRegistryRuns(kubeconfig);
   return withClient(kubeconfig, async (api) => {
     await setAddons(api, names, to);
     for (const { name, definition } of addons)
-      if (definition && enabled.includes(name)) await untilServed(definition, () => established(api, definition));
+      if (definition && enabled.includes(name))
+        await untilServed(waiting, definition, () => established(api, definition));
     const lines = names.map((name) => `add-on ${name} is ${to}`);
     if (enabled.includes('registry')) {
-      const host = await untilServed('the registry', () => registryHost(api));
+      const host = await untilServed(waiting, 'the registry', () => registryHost(api));
       lines.push(`push images as ${host}/NAME:TAG (plain HTTP, no login), and use that name in pods`);
     }
     return lines.join('\n');
@@ -63,15 +69,13 @@ async function established(api: ApiClient, name: string): Promise<object | undef
   return definition?.status?.conditions?.find((one) => one.type === 'Established' && one.status === 'True');
 }
 
-async function untilServed<T>(what: string, find: () => Promise<T | undefined>): Promise<T> {
-  const deadlineMs = systemClock.monotonicMs() + startTimeoutMs;
-  while (systemClock.monotonicMs() < deadlineMs) {
-    const found = await find();
-    if (found !== undefined) return found;
-    await sleep(systemClock, 200);
-  }
-  throw new OperatingError(
-    'ADDON_DISABLED',
-    `the add-on is enabled, but ${what} is not served: see \`flotilla status\``,
+async function untilServed<T>(waiting: Waiting, what: string, find: () => Promise<T | undefined>): Promise<T> {
+  let found: T | undefined;
+  const problem = await findLastingProblem({ ...waiting, clock: systemClock }, async ({ measure }) =>
+    (found = await measure(find())) === undefined ? `${what} is not served` : undefined,
   );
+  if (problem !== undefined)
+    throw new OperatingError('ADDON_DISABLED', `the add-on is enabled, but ${problem}: see \`flotilla status\``);
+  assert(found !== undefined, 'the wait ends only with a value');
+  return found;
 }

@@ -7,7 +7,7 @@ import type { ProgramContext } from '../terminal/context.ts';
 
 type AddonsFlags = ClusterChoice & { readonly kubeconfig?: string };
 
-export function addAddonsCommands(program: Command, { screen, env }: ProgramContext): void {
+export function addAddonsCommands(program: Command, { screen, env, signal, waits }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
   const load = () => import('./addons.ts');
   const parent = program.command('addons').description('list, enable and disable add-ons');
@@ -25,7 +25,7 @@ export function addAddonsCommands(program: Command, { screen, env }: ProgramCont
       .description(`${verb} add-ons on all machines of the cluster`)
       .addArgument(new Argument('<addons...>', 'names of add-ons').choices(addons.map(({ name }) => name)))
       .action(async (names: string[], flags: AddonsFlags) => {
-        say(await (await load()).set(chooseKubeconfig({ ...flags, env }), names, `${verb}d`));
+        say(await (await load()).set(chooseKubeconfig({ ...flags, env }), names, `${verb}d`, { signal, waits }));
       });
   }
 }

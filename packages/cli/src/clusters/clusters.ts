@@ -12,11 +12,13 @@ import {
   systemClock,
 } from '@flotilla/base';
 import { apiServers } from '@flotilla/machines/tokens';
+import { waitForControllers } from '@flotilla/cluster/objects';
 import * as addon from '@flotilla/multicluster';
 import { applyToClusters, deleteFromClusters } from '@flotilla/multicluster/apps';
 import { readManifests } from '@flotilla/cluster/manifests';
 import { ownCommand, pathWord } from '../cluster-choice/hints.ts';
 import { textTable } from '../terminal/text-table.ts';
+import type { CommandWaits } from '../terminal/waits.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
 
 export interface Session {
@@ -24,6 +26,7 @@ export interface Session {
   readonly access: KubeconfigOptions;
   readonly client: ApiClient;
   readonly signal: AbortSignal;
+  readonly waits?: CommandWaits | undefined;
   readonly say: (line: string) => void;
 }
 
@@ -37,6 +40,16 @@ export async function withSession(
   await withClient(context.kubeconfig, (client) => use({ ...context, access, client }));
 }
 
+/** Runs a step that polls the add-on. It gets no time limit of its own, because it ends when there is no progress. */
+function waitForAddon(
+  { client, signal, waits }: Session,
+  missing: string,
+  step: (signal: AbortSignal, timeoutMs: number) => Promise<unknown>,
+): Promise<unknown> {
+  const context = { api: client, clock: systemClock, signal, waits };
+  return waitForControllers(context, `${missing}: see \`flotilla status\``, (limited) => step(limited, Infinity));
+}
+
 async function isFlotilla({ access, signal }: Session): Promise<boolean> {
   return (await addon.readClusterVersion(access, signal)).k8sVersion?.includes('+flotilla') ?? false;
 }
@@ -47,7 +60,7 @@ export interface InviteFlags {
 }
 
 export async function invite(session: Session, { ttl, server }: InviteFlags): Promise<void> {
-  const { client, access, signal, say } = session;
+  const { client, access, say } = session;
   const ttlMs = durationMs(ttl) ?? 0;
   if (ttlMs < 1_000)
     throw new OperatingError('INVALID_OPTIONS', `--ttl: "${ttl}" is not a duration of at least 1s, like 24h`);
@@ -56,7 +69,9 @@ export async function invite(session: Session, { ttl, server }: InviteFlags): Pr
       'NOT_JOINABLE',
       'a parent must be a cluster of `flotilla init` or `flotilla up`; a child may be any Kubernetes',
     );
-  await addon.enableParent(client, signal);
+  await waitForAddon(session, 'the multicluster add-on has not started', (...limits) =>
+    addon.enableParent(client, ...limits),
+  );
   const { hostname: host, port } = new URL(access.server);
   const own = `${host}:${port || 443}`;
   // If the kubeconfig leads through a load balancer or NAT, the children need that way too.
@@ -107,9 +122,12 @@ export async function change(
   await (verb === 'apply' ? applyToClusters : deleteFromClusters)(client, objects, { namespace, report: say });
 }
 
-export async function remove({ client, signal, say }: Session, name: string): Promise<void> {
+export async function remove(session: Session, name: string): Promise<void> {
+  const { client, say } = session;
   await addon.checkParent(client);
-  await addon.removeChild(client, name, signal);
+  await waitForAddon(session, "the child's credential is not revoked", (...limits) =>
+    addon.removeChild(client, name, ...limits),
+  );
   say(`cluster ${name} is removed, and its credential is revoked. It keeps running what it has.`);
 }
 
@@ -122,7 +140,7 @@ export interface JoinFlags {
 }
 
 export async function join(session: Session, invitation: string, flags: JoinFlags): Promise<void> {
-  const { client, kubeconfig, signal, say } = session;
+  const { client, kubeconfig, say } = session;
   const { name, id, parentNamespace: namespace } = flags;
   const labels = Object.fromEntries((flags.label ?? []).map(labelOf));
   const adminRole = flags.adminRole === 'none' ? undefined : flags.adminRole;
@@ -136,7 +154,10 @@ export async function join(session: Session, invitation: string, flags: JoinFlag
   // First, so that no interruption leaves a member without an agent.
   if (runsAgent) await setAddons(client, [addon.agentAddon], 'enabled');
   const membership = await addon.joinParent(client, { invitation, name, labels, id, namespace, adminRole });
-  if (runsAgent) await addon.untilConnected(membership, signal);
+  if (runsAgent)
+    await waitForAddon(session, 'the agent has not connected', (...limits) =>
+      addon.untilConnected(membership, ...limits),
+    );
   say(
     `This cluster has joined as ${name}. The parent's administrators visit it with ${adminRole ? `the role ${adminRole}` : 'no role'}.`,
   );

@@ -12,7 +12,7 @@ Example:
   parent$ flotilla clusters kubeconfig shop-7 > shop-7.json
   parent$ kubectl --kubeconfig shop-7.json get nodes`;
 
-export function addClustersCommands(program: Command, { screen, env, signal }: ProgramContext): void {
+export function addClustersCommands(program: Command, { screen, env, signal, waits }: ProgramContext): void {
   const load = () => import('./clusters.ts');
   const run = async (
     flags: KubeFlags,
@@ -22,6 +22,7 @@ export function addClustersCommands(program: Command, { screen, env, signal }: P
     const context = {
       kubeconfig: chooseKubeconfig({ ...flags, env }),
       signal,
+      waits,
       say: (line: string) => screen.write(`${line}\n`),
     };
     await commands.withSession(context, (session) => use(commands, session));

@@ -80,7 +80,7 @@ export function addComposeCommands(program: Command, context: ProgramContext): v
   addOfflineCommands(group, actions);
 }
 
-function actionsOf(group: Command, { screen, env, signal }: ProgramContext): Actions {
+function actionsOf(group: Command, { screen, env, signal, waits }: ProgramContext): Actions {
   const invocation = (services: readonly string[]): Invocation => ({
     projectFlags: group.opts<ProjectFlags>(),
     services,
@@ -95,13 +95,14 @@ function actionsOf(group: Command, { screen, env, signal }: ProgramContext): Act
       idOf: async (image) =>
         (await import('../image/image.ts')).withImages(flags, async ({ find }) => find(image)?.image.id),
       build: async (request, report) =>
-        (await import('../image/image-build.ts')).buildImage(flags, request, { env, signal, report }),
+        (await import('../image/image-build.ts')).buildImage(flags, request, { env, signal, waits, report }),
     }),
     async inSession(services, flags, run) {
       const { withSession } = await import('./session.ts');
       const cluster = {
         kubeconfig: () => chooseKubeconfig({ ...flags, env }),
         node: chooseNode(flags),
+        waits,
       };
       const code = await withSession({ ...invocation(services), ...cluster }, run);
       if (code) throw new CommanderError(code, 'compose.exit', '');

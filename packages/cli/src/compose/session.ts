@@ -1,6 +1,15 @@
 /** The session of a command that works on a cluster: the project, a client, and the wait for services. */
 import { type ApiClientOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
-import { OperatingError, type TaskGroup, createTaskGroup, isLoopbackAddress, unlessAborted } from '@flotilla/base';
+import {
+  OperatingError,
+  type TaskGroup,
+  createTaskGroup,
+  isLoopbackAddress,
+  systemClock,
+  unlessAborted,
+} from '@flotilla/base';
+import { waitForControllers } from '@flotilla/cluster/objects';
+import { enableCompose } from '@flotilla/compose';
 import {
   type FollowedState,
   type Goal,
@@ -11,6 +20,7 @@ import {
   requireService,
 } from '@flotilla/compose/project';
 import { printable } from '../terminal/text-table.ts';
+import type { CommandWaits } from '../terminal/waits.ts';
 import { type Invocation, loadInvokedProject } from './load.ts';
 
 export interface ClusterInvocation extends Invocation {
@@ -18,6 +28,7 @@ export interface ClusterInvocation extends Invocation {
   readonly kubeconfig: () => string;
   /** On a machine of `init` or `join`: the name of its node. */
   readonly node: string | undefined;
+  readonly waits?: CommandWaits | undefined;
 }
 
 export interface Session extends Invocation, Site {
@@ -26,6 +37,7 @@ export interface Session extends Invocation, Site {
   /** Whether it is a cluster of `flotilla up`, whose nodes see this machine's files. */
   readonly isLocal: boolean;
   readonly node: ClusterInvocation['node'];
+  readonly waits?: ClusterInvocation['waits'];
   /** Whether the nodes have the images that are built here. */
   readonly sharesImages: boolean;
   /** Lives as long as the command, also after Ctrl-C. */
@@ -56,6 +68,14 @@ export async function withSession<T>(invocation: ClusterInvocation, use: (sessio
     await group.close();
     api.close();
   }
+}
+
+/** Enables the add-on, and waits for it as long as there is progress. */
+export function enableAddon(context: Pick<Session, 'api' | 'signal' | 'waits'>): Promise<void> {
+  const missing = 'the compose add-on has not started: see `flotilla status`';
+  return waitForControllers({ ...context, clock: systemClock }, missing, (signal) =>
+    enableCompose(context.api, signal, systemClock, Infinity),
+  );
 }
 
 export const reportService = ({ report }: Invocation, name: string, text: string): void =>
@@ -91,9 +111,15 @@ export async function awaitServices(
     }
     return signal.aborted || pending.size === 0;
   });
-  await unlessAborted(settled, signal).catch((error: unknown) => {
-    if (!signal.aborted) throw error;
-  });
+  const describe = (name: string): string => `${name} (${printable(reported.get(name) || 'not started')})`;
+  const hide = session.waits?.show(
+    () => `these services are not ready: ${[...pending.keys()].map(describe).join(', ')}`,
+  );
+  await unlessAborted(settled, signal)
+    .catch((error: unknown) => {
+      if (!signal.aborted) throw error;
+    })
+    .finally(hide);
   if (pending.size > 0)
     throw new OperatingError('COMPOSE_FAILED', `timed out waiting for ${[...pending.keys()].join(', ')}`);
 }

@@ -1,6 +1,5 @@
 /** `flotilla compose up` and `watch`. */
 import { OperatingError, timeoutSignal, unlessAborted } from '@flotilla/base';
-import { enableCompose } from '@flotilla/compose';
 import {
   type FollowedState,
   type Goal,
@@ -20,7 +19,7 @@ import { type Images, ensureImages } from './build.ts';
 import { remove, findOrphanServices } from './down.ts';
 import { type LogFormatFlags, followLogs } from './logs.ts';
 import { reportPorts, warnOfTakenPorts } from './ps.ts';
-import { type Session, awaitServices, reportService } from './session.ts';
+import { type Session, awaitServices, enableAddon, reportService } from './session.ts';
 import { stopAndReport } from './stop.ts';
 import { reportDanglingVolumes } from './volumes.ts';
 import { watchProject } from './watch.ts';
@@ -88,6 +87,7 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   });
   // A service that has exited is no reason to leave the others; one that can't start is.
   const started = awaitServices(session, goals, { followed, toleratesExits: true }).then(async () => {
+    session.waits?.cancelTimeout();
     await reportPorts(session, followed.current());
     await (flags.watch ? watch(session, project, { flags, images, followed }) : ended);
   });
@@ -133,7 +133,7 @@ export async function watchCommand(
     await reportPorts(session, followed.current());
     return watch(session, project, { flags, images, followed });
   }
-  await enableCompose(session.api, session.signal);
+  await enableAddon(session);
   return watch(session, project, { flags, images, followed: await followState(session, session.group) });
 }
 
@@ -181,7 +181,7 @@ async function start(session: Session, project: Project, { flags, images, follow
   if (imageIds.size > 0 && !session.sharesImages)
     report("warning: the cluster's nodes don't have the images built here: `flotilla image push` them to a registry");
 
-  await enableCompose(session.api, session.signal);
+  await enableAddon(session);
   const followed = given ?? (await followState(session, session.group));
   const orphans = given ? [] : findOrphanServices(project, followed.current());
   if (flags.removeOrphans) await remove(session, orphans, followed);

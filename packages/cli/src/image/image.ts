@@ -30,7 +30,7 @@ export interface ImageFlags extends ClusterChoice {
 }
 
 /** The dependencies of an image command. */
-export type ImageContext = Pick<MachineContext, 'env' | 'signal' | 'report'>;
+export type ImageContext = Pick<MachineContext, 'env' | 'signal' | 'waits' | 'report'>;
 
 type MachineContext = Parameters<typeof machine.shareImages>[0];
 

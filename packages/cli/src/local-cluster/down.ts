@@ -1,14 +1,17 @@
 /** `flotilla down`: asks the supervisor of a cluster to stop it, and waits until it has. It shows which pods take their time. */
 import { basename, dirname } from 'node:path';
-import { OperatingError, errorCodeOf, sleep } from '@flotilla/base';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
 import {
   type PodWait,
   type RunningCluster,
+  type Round,
+  findLastingProblem,
   nodeDirectories,
   openPodShutdown,
   processIdentity,
   readRunning,
   stateDirectoryAt,
+  uninterrupted,
 } from '@flotilla/cluster';
 import { uninstallService } from '@flotilla/local-cluster';
 import {
@@ -18,8 +21,8 @@ import {
   chooseRunning,
 } from '../cluster-choice/choose-cluster.ts';
 
-/** The time that the components get after the pods have stopped. */
-const deadlineMs = 10_000;
+/** The time that idle components get after the pods have stopped. The supervisor kills them sooner. */
+const stallMs = 10_000;
 
 /** @returns the name of the cluster that was stopped. @throws OperatingError `NOT_UP`, `STILL_UP` */
 export async function runDown(choice: ClusterChoice, podWait: PodWait): Promise<string> {
@@ -38,29 +41,32 @@ export async function runDown(choice: ClusterChoice, podWait: PodWait): Promise<
 }
 
 /**
- * Waits until the supervisor has exited. The time that pods take to stop does not count towards the deadline.
+ * Waits until the supervisor has exited. The time that pods take to stop is progress.
  * @param unreachedNodes the directories of the kubelets that did not listen. One that was still starting may yet stop its pods.
  */
 async function waitForSupervisor(
-  { cluster, pid, identity }: RunningCluster,
+  { cluster, pid, identity, processes }: RunningCluster,
   unreachedNodes: readonly string[],
   podWait: PodWait,
 ): Promise<void> {
-  const { clock } = podWait;
   let unreached = unreachedNodes;
-  let endMs = clock.monotonicMs() + deadlineMs;
-  while (processIdentity(pid) === identity) {
-    if (clock.monotonicMs() > endMs) {
-      const text = `cluster ${cluster} has not stopped after ${deadlineMs / 1000} s; its supervisor is process ${pid}`;
-      throw new OperatingError('STILL_UP', text);
-    }
-    await sleep(clock, 20);
+  const whatRuns = async ({ noteProgress }: Round): Promise<string | undefined> => {
+    if (processIdentity(pid) !== identity) return undefined;
     const shutdown = await openPodShutdown(unreached, podWait);
     await shutdown.follow();
-    const hasReachedKubelet = shutdown.unreached.length < unreached.length;
-    if (hasReachedKubelet) endMs = clock.monotonicMs() + deadlineMs;
+    if (shutdown.unreached.length < unreached.length) noteProgress();
     ({ unreached } = shutdown);
-  }
+    return `cluster ${cluster} has not stopped; its supervisor is process ${pid}`;
+  };
+  const pids = () => [pid, ...processes.flatMap((one) => one.pid ?? [])];
+  const problem = await findLastingProblem(uninterrupted(podWait), whatRuns, {
+    stallMs,
+    pollMs: 20,
+    pids,
+    retries: () => false,
+  });
+  if (problem !== undefined)
+    throw new OperatingError('STILL_UP', `gave up after ${stallMs / 1000} s without progress: ${problem}`);
 }
 
 /** `flotilla down --service`. @returns a sentence for the user */

@@ -24,6 +24,7 @@ import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import type { Interrupts } from '../terminal/pod-wait.ts';
 import { nearestStateBase } from '../cluster-choice/project.ts';
 import { type LiveScreen, type Screen, createLiveScreen } from '../terminal/screen.ts';
+import type { CommandWaits } from '../terminal/waits.ts';
 import { flagsToChoose } from '../cluster-choice/choose-cluster.ts';
 import { detachedVariable } from './detached.ts';
 import type { StartRequest } from './request.ts';
@@ -38,6 +39,7 @@ export interface UpCommandOptions extends StartRequest, Interrupts {
   readonly screen: Screen;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly signal: AbortSignal;
+  readonly waits?: CommandWaits | undefined;
   /** Called when the cluster is ready and the user knows what to type. `failure` says why `apply` was rejected. */
   readonly onReady: (failure?: string) => void;
 }
@@ -46,7 +48,7 @@ export interface UpCommandOptions extends StartRequest, Interrupts {
 const maxUrlsInSight = 3;
 
 export async function runUp(options: UpCommandOptions): Promise<void> {
-  const { config, configFile, stateDir, apply, env, signal } = options;
+  const { config, configFile, stateDir, apply, env, signal, waits } = options;
   const screen = createLiveScreen(options.screen);
   // The terminal is restored however the process exits, and before its last error is printed.
   process.once('uncaughtExceptionMonitor', screen.close).once('exit', screen.close);
@@ -61,8 +63,9 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   // Relative paths in `apiServerFlags` mean the same from every subdirectory.
   if (stateDir === nearestStateBase) process.chdir(dirname(stateDir));
   const initial = config.initialObjects ? readManifests(config.initialObjects) : [];
-  const onProgress = (progress: Progress): void =>
-    screen.print(`${seconds().padStart(6)} s  ${progressText(progress)}`);
+  const report = (text: string): void => screen.print(`${seconds().padStart(6)} s  ${text}`);
+  const onProgress = (progress: Progress): void => report(progressText(progress));
+  waits?.printWith(report);
   const system = { clock: systemClock, randomness: systemRandomness };
   const following = createTaskGroup();
   try {
@@ -77,6 +80,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         signal,
         killPods: options.claimSecondInterrupt(),
         killHint: isDetached(env) ? undefined : 'press Ctrl-C again to kill them now',
+        waits,
         onProgress,
       },
       async (cluster) => {
@@ -98,6 +102,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
           () => undefined,
           (error: unknown) => `the cluster is up, but applying ${apply} failed: ${errorMessageOf(error)}`,
         );
+        waits?.cancelTimeout();
         const { manifests: folder } = config;
         if (folder) {
           following.run('manifests', async (stopped) => {

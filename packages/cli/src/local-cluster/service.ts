@@ -87,24 +87,31 @@ export async function upAsService(state: StateDirectory, flags: StartFlags, opti
 }
 
 /** @returns what `up` has printed until it was ready */
-async function startService(state: StateDirectory, { signal }: ProgramContext): Promise<string> {
+async function startService(state: StateDirectory, { signal, waits }: ProgramContext): Promise<string> {
   const [service, log] = [clusterUserService(state), state.log('up')];
   appendFileSync(log, '', { mode: 0o600 });
   const offset = statSync(log).size;
   await service.start();
-  for (;;) {
-    await sleep(systemClock, pollMs, signal);
-    signal.throwIfAborted();
-    const isRunning = await service.isRunning();
-    const bytes = readFileSync(log);
-    // A log that is shorter has been rotated.
-    const output = bytes.subarray(bytes.length < offset ? 0 : offset).toString();
-    if (!isRunning) {
-      const reason = /^flotilla: ([^]*)\n/m.exec(output)?.[1];
-      throw new OperatingError('UP_FAILED', reason ?? `the service ended before the cluster was ready; see ${log}`);
+  let output = '';
+  const lastWait = () => [...output.matchAll(/still waiting after \d+ s: (.*)/g)].at(-1)?.[1];
+  const hide = waits?.show(() => lastWait() ?? `the service has not started the cluster; see ${log}`);
+  try {
+    for (;;) {
+      await sleep(systemClock, pollMs, signal);
+      signal.throwIfAborted();
+      const isRunning = await service.isRunning();
+      const bytes = readFileSync(log);
+      // A log that is shorter has been rotated.
+      output = bytes.subarray(bytes.length < offset ? 0 : offset).toString();
+      if (!isRunning) {
+        const reason = /^flotilla: ([^]*)\n/m.exec(output)?.[1];
+        throw new OperatingError('UP_FAILED', reason ?? `the service ended before the cluster was ready; see ${log}`);
+      }
+      const end = output.search(/^Logs: /m);
+      if (end >= 0) return output.slice(0, end);
     }
-    const end = output.search(/^Logs: /m);
-    if (end >= 0) return output.slice(0, end);
+  } finally {
+    hide?.();
   }
 }
 

@@ -47,7 +47,11 @@ async function up(flags: UpFlags, context: ProgramContext): Promise<void> {
   const base = isSettled ? settledBase(flags.stateDir) : await settleProject(flags, context);
   const request = toStartRequest(flags, base);
   refuseToStartEmpty(request.state, flags);
-  if (flags.detach === true && flags.service !== true) return upDetached(request.state, context.screen.write);
+  if (flags.detach === true && flags.service !== true) {
+    // The background process gets `--timeout` too, and knows what is missing.
+    context.waits?.cancelTimeout();
+    return upDetached(request.state, context.screen.write);
+  }
   const { nextSteps, runUp } = await import('./foreground.ts');
   if (flags.service === true) {
     const { state, config } = request;

@@ -4,7 +4,7 @@ import { type Command, Option } from 'commander';
 import type { CheckConfigFlags } from './check-config.ts';
 import type { InitFlags, LeaveFlags, SetUpFlags, StateFlags } from './machine.ts';
 import type { ProgramContext } from '../terminal/context.ts';
-import { type TimeoutFlag, withPodTimeout } from '../terminal/pod-wait.ts';
+import { type TimeoutFlag, parseTimeout, withPodTimeout } from '../terminal/pod-wait.ts';
 
 const load = () => import('./machine.ts');
 
@@ -31,13 +31,18 @@ export function addMachineCommands(program: Command, context: ProgramContext): v
   withPodTimeout(withMachineState(program.command('stop-pods')))
     .description("stop this machine's pods gracefully, until Flotilla starts again; systemd runs this at a shutdown")
     .action(async (flags: StateFlags & TimeoutFlag) => (await load()).stopPods(flags, context));
-  withPodTimeout(withMachineState(program.command('leave')))
+  withMachineState(program.command('leave'))
     .description('drain this machine, remove it from its cluster, and clean it; the files of its volumes are kept')
     .option(
       '--force',
       'skip the drain, and clean the machine even if it is the last server or the cluster is unreachable',
     )
     .option('-y, --yes', 'do not ask before stranding the claims whose data is on this machine')
+    .option(
+      '--timeout <duration>',
+      'give up a drain after this time, such as 10m, and kill the pods that outlive a drain by as much; 0 kills those at once (default: wait as long as there is progress)',
+      parseTimeout,
+    )
     .action(async (flags: LeaveFlags & TimeoutFlag) => (await load()).leave(flags, context));
 }
 

@@ -54,11 +54,14 @@ export interface RemoveFlags extends ClusterChoice, LeaveFlags {
 /** The supervisor does not load this. */
 const load = () => import('@flotilla/machines');
 
-export function machineContext({ stateDir }: StateFlags, { screen, env, signal }: ProgramContext): MachineContext {
+export function machineContext(
+  { stateDir }: StateFlags,
+  { screen, env, signal, waits }: ProgramContext,
+): MachineContext {
   const startedMs = systemClock.monotonicMs();
   const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
   const report = (text: string): void => screen.write(`${seconds().padStart(6)} s  ${text}\n`);
-  return { state: stateDirectoryAt(resolve(stateDir)), clock: systemClock, env, signal, report };
+  return { state: stateDirectoryAt(resolve(stateDir)), clock: systemClock, env, signal, waits, report };
 }
 
 export function machineFlags({
@@ -112,6 +115,7 @@ export async function withService(
 ): Promise<void> {
   const { foregroundService, systemdService } = await load();
   const context = machineContext(flags, program);
+  program.waits?.printWith(context.report);
   const service = flags.foreground === true ? foregroundService(context) : systemdService(context);
   try {
     program.screen.write(`${(await command({ ...context, service })).join('\n')}\n`);
@@ -119,6 +123,7 @@ export async function withService(
     if (flags.foreground === true) await service.remove();
     throw error;
   }
+  program.waits?.cancelTimeout();
   await service.ended();
 }
 
@@ -176,10 +181,15 @@ export function createConfirmation({ yes = false }: LeaveFlags, question: string
 
 export async function leave(flags: LeaveFlags & TimeoutFlag, program: ProgramContext): Promise<void> {
   const { leaveCluster } = await load();
+  // The drain gets this time, and so do the pods that are left after it. With 0 they are killed, but the drain is not cut short.
+  if (flags.timeout && flags.force !== true) program.waits?.startTimeout(flags.timeout);
   await leaveCluster(machineContext(flags, program), {
     force: flags.force ?? false,
     confirm: createConfirmation(flags, 'Leave the cluster anyway?'),
-    createPodWait: () => createPodWait(flags, program),
+    createPodWait() {
+      program.waits?.cancelTimeout();
+      return createPodWait(flags, program);
+    },
   });
   program.screen.write('This machine has left its cluster.\n');
 }

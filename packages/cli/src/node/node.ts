@@ -40,7 +40,7 @@ function parseLabel(text: string): readonly [string, string] {
 
 function inCluster<T>(
   choice: ClusterChoice,
-  { env, signal }: ProgramContext,
+  { env, signal, waits }: ProgramContext,
   use: (context: LocalNodeContext) => Promise<T>,
 ): Promise<T> {
   const named = localClusterOfKubeconfig({ ...choice, env });
@@ -50,5 +50,5 @@ function inCluster<T>(
     throw new OperatingError('NOT_UP', text);
   }
   const running = named ?? chooseRunning(choice);
-  return withClient(running.kubeconfig, (api) => use({ api, running, signal, clock: systemClock }));
+  return withClient(running.kubeconfig, (api) => use({ api, running, signal, waits, clock: systemClock }));
 }

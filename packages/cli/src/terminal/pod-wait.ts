@@ -5,7 +5,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 import type { Screen } from './screen.ts';
 
 export interface TimeoutFlag {
-  /** Milliseconds. Default: each pod gets its grace period. */
+  /** Milliseconds. */
   readonly timeout?: number | undefined;
 }
 
@@ -26,7 +26,7 @@ export function withPodTimeout(command: Command): Command {
 }
 
 /** A bare number means seconds, as with `docker stop`. */
-function parseTimeout(text: string): number {
+export function parseTimeout(text: string): number {
   const timeoutMs = durationMs(/^\d+$/.test(text) ? `${text}s` : text);
   if (timeoutMs === undefined) throw new InvalidArgumentError('Give a duration such as 10s or 2m.');
   return timeoutMs;
@@ -35,12 +35,12 @@ function parseTimeout(text: string): number {
 /** Returns the wait of a command that has `--timeout`, which counts from now. A first Ctrl-C only says what a second one does. */
 export function createPodWait(
   { timeout }: TimeoutFlag,
-  context: Interrupts & { readonly screen: Screen; readonly signal: AbortSignal },
+  context: Interrupts & Pick<PodWait, 'waits'> & { readonly screen: Screen; readonly signal: AbortSignal },
 ): PodWait {
   const report = (text: string): void => context.screen.write(`${text}\n`);
   const limits = timeout === undefined ? [] : [timeout === 0 ? AbortSignal.abort() : timeoutSignal(timeout)];
   context.signal.addEventListener('abort', () => report('still stopping; press Ctrl-C again to kill the pods'));
   const kill = AbortSignal.any([context.claimSecondInterrupt(), ...limits]);
   const killHint = context.screen.isTerminal ? 'press Ctrl-C twice to kill them now' : undefined;
-  return { clock: systemClock, report, kill, killHint };
+  return { clock: systemClock, report, kill, killHint, waits: context.waits };
 }

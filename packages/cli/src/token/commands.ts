@@ -8,7 +8,7 @@ interface TokenFlags extends ClusterChoice {
   readonly kubeconfig?: string;
 }
 
-export function addTokenCommands(program: Command, { screen, env }: ProgramContext): void {
+export function addTokenCommands(program: Command, { screen, env, signal, waits }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
   const load = () => import('./token.ts');
   const token = program.command('token').description('manage the tokens with which machines join');
@@ -25,7 +25,7 @@ export function addTokenCommands(program: Command, { screen, env }: ProgramConte
     )
     .option('--ttl <duration>', 'time until the token expires (default: 24h for workers, 15m for a server)')
     .action(async (flags: TokenFlags & { role: 'server' | 'worker'; ttl?: string }) => {
-      say(await (await load()).create(chooseKubeconfig({ ...flags, env }), flags));
+      say(await (await load()).create(chooseKubeconfig({ ...flags, env }), { ...flags, signal, waits }));
     });
   command('list')
     .description('list the tokens that have not expired')

@@ -1,5 +1,6 @@
 /** `flotilla token create`, `list` and `revoke`. Each returns what to print. */
 import { OperatingError, durationMs, durationProblem } from '@flotilla/base';
+import type { WaitContext } from '@flotilla/cluster';
 import type { MachineRole } from '@flotilla/machines';
 import { checkJoinable, createJoinString, listTokens, revokeToken } from '@flotilla/machines/tokens';
 import { textTable } from '../terminal/text-table.ts';
@@ -8,13 +9,13 @@ import { withClient } from '../cluster-choice/with-client.ts';
 
 export async function create(
   kubeconfig: string,
-  { role, ttl }: { readonly role: MachineRole; readonly ttl?: string },
+  { role, ttl, signal, waits }: Omit<WaitContext, 'clock'> & { readonly role: MachineRole; readonly ttl?: string },
 ): Promise<string> {
   const problem = ttl === undefined ? undefined : durationProblem(ttl);
   if (problem !== undefined) throw new OperatingError('INVALID_OPTIONS', `--ttl: ${problem}`);
   return await withClient(kubeconfig, async (api) => {
     await checkJoinable(api);
-    return createJoinString({ api, role, ttlMs: ttl === undefined ? undefined : durationMs(ttl) });
+    return createJoinString({ api, role, signal, waits, ttlMs: ttl === undefined ? undefined : durationMs(ttl) });
   });
 }
 

@@ -9,7 +9,7 @@ type NodeFlags = KubeFlags & { node?: string };
 const targetNodeHelp = "the node that gets the data (default: the claim's; if that is gone, one that suits its pods)";
 
 export function addVolumeCommands(program: Command, context: ProgramContext): void {
-  const { screen, env, signal } = context;
+  const { screen, env, signal, waits } = context;
   const load = () => import('./volume.ts');
   const group = program
     .command('volume')
@@ -20,31 +20,31 @@ export function addVolumeCommands(program: Command, context: ProgramContext): vo
     .option('-A, --all-namespaces', 'list the claims of all namespaces')
     .addOption(new Option('-o, --output <format>', 'print JSON instead of a table').choices(['json']))
     .action(async (flags: KubeFlags & { allNamespaces?: boolean; output?: 'json' }) =>
-      screen.write(`${await (await load()).listText({ ...flags, env, signal })}\n`),
+      screen.write(`${await (await load()).listText({ ...flags, env, signal, waits })}\n`),
     );
   withKube(group.command('export <claim>'))
     .description("write a claim's files to a tar archive, with the owners that pods see")
     .option('-o, --output <file>', 'the archive; .gz, .bz2, .xz and .zst are compressed (default: standard output)')
     .option('--node <name>', 'the node to read from, for a claim that has different files on each node')
     .action(async (name: string, flags: NodeFlags & { output?: string }) =>
-      (await load()).runExport({ ...flags, name, archive: flags.output ?? '-', env, signal }),
+      (await load()).runExport({ ...flags, name, archive: flags.output ?? '-', env, signal, waits }),
     );
   withKube(group.command('import <claim> <file>'))
     .description('fill a claim from a tar archive (- for standard input); its pods are stopped meanwhile')
     .option('--replace', 'discard the files that the claim has')
     .option('--node <name>', targetNodeHelp)
     .action(async (name: string, archive: string, flags: NodeFlags & { replace?: boolean }) =>
-      (await load()).runImport({ ...flags, name, archive, env, signal }),
+      (await load()).runImport({ ...flags, name, archive, env, signal, waits }),
     );
   withKube(group.command('move <claim>'))
     .description("stop a claim's pods, copy and verify its data, and start the pods on another node")
     .requiredOption('--to <node>', 'the node that gets the data')
     .action(async (name: string, flags: KubeFlags & { to: string }) =>
-      (await load()).runMove({ ...flags, name, env, signal }),
+      (await load()).runMove({ ...flags, name, env, signal, waits }),
     );
   addVolumeRestore(group, context);
   withKube(group.command('reset <claim>'))
     .description('let a claim whose data is missing or stranded start empty; this deletes nothing')
     .option('--node <name>', targetNodeHelp)
-    .action(async (name: string, flags: NodeFlags) => (await load()).runReset({ ...flags, name, env, signal }));
+    .action(async (name: string, flags: NodeFlags) => (await load()).runReset({ ...flags, name, env, signal, waits }));
 }

@@ -18,6 +18,7 @@ import { writeReport } from '../terminal/screen.ts';
 interface ClusterOptions extends KubeconfigChoice {
   readonly namespace: string;
   readonly signal: AbortSignal;
+  readonly waits?: VolumeContext['waits'];
 }
 
 interface ClaimOptions extends ClusterOptions {
@@ -35,7 +36,7 @@ const onNode = (node: string | undefined): string => (node === undefined ? '' : 
 
 function withVolumes<T>(options: ClusterOptions, use: (context: VolumeContext) => Promise<T>): Promise<T> {
   return withClient(chooseKubeconfig(options), (api) =>
-    use({ api, signal: options.signal, report: writeReport, clock: systemClock }),
+    use({ api, signal: options.signal, waits: options.waits, report: writeReport, clock: systemClock }),
   );
 }
 

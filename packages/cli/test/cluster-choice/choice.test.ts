@@ -271,12 +271,12 @@ void t.test('down gives up on a supervisor that hangs, after ten seconds', async
   await once(stdout as NodeJS.ReadableStream, 'data');
   mkdirSync(markUp(addCluster('a'), { pid }).node('silent'), { recursive: true });
   const clock = createFastClock();
-  const message = `cluster a has not stopped after 10 s; its supervisor is process ${pid}`;
+  const message = `gave up after 10 s without progress: cluster a has not stopped; its supervisor is process ${pid}`;
   await t.rejects(runDown(here, { clock, report: () => undefined, kill: new AbortController().signal }), {
     code: 'STILL_UP',
     message,
   });
-  t.equal(clock.monotonicMs(), 10_020);
+  t.ok(clock.monotonicMs() > 10_000 && clock.monotonicMs() < 11_000);
 });
 
 void t.test('destroy removes only the cluster that the user has named and confirmed', async (t) => {

@@ -7,7 +7,6 @@ import { stackServices } from '../stack-service/stack-service.ts';
 export const electionName = 'flotilla-compose';
 const addon = { name: 'compose', isOffByDefault: true };
 const { group, plural } = stackServices;
-const enableTimeoutMs = 120_000;
 
 /** The resources that the controller writes. */
 const written = [
@@ -73,12 +72,14 @@ export const writersPolicy: Pick<KubeObject, 'metadata'> & { readonly spec: unkn
 /**
  * Enables the add-on unless it is, and waits until StackServices are served. A user who may not see the settings relies on an
  * administrator having done that.
+ * @param enableTimeoutMs how long the add-on may take to start
  * @throws OperatingError `ADDON_DISABLED`
  */
 export async function enableCompose(
   client: ApiClient,
   signal?: AbortSignal,
   clock: Clock = systemClock,
+  enableTimeoutMs = 120_000,
 ): Promise<void> {
   const mayEnable = await enable(client, signal);
   const deadlineMs = clock.monotonicMs() + (mayEnable ? enableTimeoutMs : 0);

@@ -1,6 +1,11 @@
 import { type Clock, OperatingError, sleep, systemClock } from '@flotilla/base';
 
-const timeoutMs = 120_000;
+interface PollOptions {
+  readonly signal: AbortSignal | undefined;
+  readonly clock?: Clock;
+  /** Default: 120 s. */
+  readonly timeoutMs?: number | undefined;
+}
 
 /**
  * Polls until `read` returns a truthy value.
@@ -10,7 +15,7 @@ const timeoutMs = 120_000;
 export async function poll<T>(
   what: string,
   read: () => Promise<T | false | undefined>,
-  { signal, clock = systemClock }: { readonly signal: AbortSignal | undefined; readonly clock?: Clock },
+  { signal, clock = systemClock, timeoutMs = 120_000 }: PollOptions,
 ): Promise<T> {
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   for (let delayMs = 20; clock.monotonicMs() < deadlineMs; delayMs = Math.min(2 * delayMs, 500)) {

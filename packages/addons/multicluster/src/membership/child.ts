@@ -85,11 +85,11 @@ async function setAdminRole(child: ApiClient, role: string | undefined): Promise
 }
 
 /** Resolves when the parent has heard the child's agent. @throws OperatingError `TIMEOUT`, `PARENT_UNREACHABLE` */
-export async function untilConnected(membership: Membership, signal: AbortSignal): Promise<void> {
+export async function untilConnected(membership: Membership, signal: AbortSignal, timeoutMs?: number): Promise<void> {
   await askParent(membership, (parent) => {
     const isReady = async () =>
       readyConditionOf(await parent.resource(managedClusters).get(membership))?.status === 'True';
-    return poll("the agent to connect: see `flotilla status` and the cluster's logs", isReady, { signal });
+    return poll("the agent to connect: see `flotilla status` and the cluster's logs", isReady, { signal, timeoutMs });
   });
 }
 

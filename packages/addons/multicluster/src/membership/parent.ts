@@ -7,14 +7,14 @@ import { hubApis, parentAddon, proxiesApi, requestName } from '../clusters/names
 import { poll } from '../clusters/poll.ts';
 
 /** Resolves when children can join. @throws OperatingError `TIMEOUT` */
-export async function enableParent(admin: ApiClient, signal?: AbortSignal): Promise<void> {
+export async function enableParent(admin: ApiClient, signal?: AbortSignal, timeoutMs?: number): Promise<void> {
   await setAddons(admin, [parentAddon], 'enabled');
   for (const name of hubApis.map(apiServiceName)) {
     const isAvailable = async () => {
       const api = await unlessNotFound(admin.resource(apiServices).get({ name }));
       return api && findAvailableCondition(api)?.status === 'True';
     };
-    await poll(`the ${parentAddon} add-on to start: see \`flotilla status\``, isAvailable, { signal });
+    await poll(`the ${parentAddon} add-on to start: see \`flotilla status\``, isAvailable, { signal, timeoutMs });
   }
 }
 
@@ -41,10 +41,18 @@ export async function findChild(client: ApiClient, name: string): Promise<Manage
 }
 
 /** Resolves when the child's credential is revoked. @throws OperatingError `CLUSTER_NOT_FOUND`, `TIMEOUT` */
-export async function removeChild(admin: ApiClient, name: string, signal?: AbortSignal): Promise<void> {
+export async function removeChild(
+  admin: ApiClient,
+  name: string,
+  signal?: AbortSignal,
+  timeoutMs?: number,
+): Promise<void> {
   const { metadata, spec } = await findChild(admin, name);
   await admin.resource(managedClusters).delete(metadata);
   const request = { name: requestName(spec.clusterId) };
   const isGone = async () => !(await unlessNotFound(admin.resource(registrationRequests).get(request)));
-  await poll(`the ${parentAddon} add-on to revoke the credential: see \`flotilla status\``, isGone, { signal });
+  await poll(`the ${parentAddon} add-on to revoke the credential: see \`flotilla status\``, isGone, {
+    signal,
+    timeoutMs,
+  });
 }

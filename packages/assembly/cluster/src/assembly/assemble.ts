@@ -1,5 +1,5 @@
 /** The one way to run a cluster: plan the components of a spec, and hand them to the component manager. */
-import { type Clock, OperatingError, markHandled, sleep } from '@flotilla/base';
+import { OperatingError, markHandled } from '@flotilla/base';
 import type { Outputs, Shared } from '../manager/component.ts';
 import type { ProcessControl, ProcessEvent } from '../manager/supervised-process.ts';
 import type { Catalog } from '../plan/catalog.ts';
@@ -116,33 +116,4 @@ export function assembleCluster<Spec extends ClusterSpec>(
     },
     close: () => manager.close(),
   };
-}
-
-/** Time limit for each phase of a start. */
-export const startTimeoutMs = 60_000;
-
-interface StartOptions {
-  readonly clock: Clock;
-  /** Path of the logs, for the message. */
-  readonly logs: string;
-  /** Names of the components that have not started yet. */
-  readonly waitingFor: () => readonly string[];
-}
-
-/** Resolves when all have started. @throws OperatingError `NOT_READY`, listing those that have not */
-export async function untilStarted(all: Promise<unknown>, { waitingFor, clock, logs }: StartOptions): Promise<void> {
-  const over = new AbortController();
-  const late = sleep(clock, startTimeoutMs, over.signal).then(() => {
-    if (!over.signal.aborted)
-      throw new OperatingError('NOT_READY', notReady(`${waitingFor().join(', ')} did not start`, logs));
-  });
-  try {
-    await Promise.race([all, late]);
-  } finally {
-    over.abort();
-  }
-}
-
-export function notReady(missing: string, logs: string): string {
-  return `not ready after ${startTimeoutMs / 1000} s: ${missing}; the logs are ${logs}`;
 }

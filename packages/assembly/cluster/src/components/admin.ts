@@ -12,6 +12,7 @@ export interface StoreAccess {
   readonly tls: StoreTlsFiles | undefined;
   /** See `EtcdClientOptions`. */
   readonly prefersFirst?: boolean;
+  readonly timeoutMs?: number;
 }
 
 export interface AdminOptions {

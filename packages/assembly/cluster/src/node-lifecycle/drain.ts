@@ -2,7 +2,7 @@
 import { type Node, type Pod, findCondition, isReady, nodes, pods } from '@flotilla/api';
 import { type ApiClient, evictPod, isTooManyRequests, keyOf, unlessNotFound } from '@flotilla/api-client';
 import { endAfter } from '@flotilla/base';
-import { type CommandContext, waitUntil } from '../wait-until.ts';
+import { type Check, type CommandContext, waitUntil } from '../wait-until.ts';
 
 /** Undefined if there is no such node. */
 export function findNode(api: ApiClient, name: string, signal: AbortSignal): Promise<Node | undefined> {
@@ -28,7 +28,7 @@ async function podsOn(api: ApiClient, nodeName: string, signal: AbortSignal): Pr
  * @throws OperatingError `NOT_READY`, naming the pods that are left
  */
 export async function drainNode(api: ApiClient, name: string, context: CommandContext): Promise<void> {
-  const { signal, report } = context;
+  const { clock, signal, report } = context;
   const node = await findNode(api, name, signal);
   if (whyNotReady(node) !== undefined) return;
   const cordon = async (unschedulable: boolean): Promise<void> => {
@@ -38,9 +38,17 @@ export async function drainNode(api: ApiClient, name: string, context: CommandCo
   };
   report(`draining node ${name}`);
   await cordon(true);
-  const whatIsLeft = async (): Promise<string | undefined> => {
-    if (whyNotReady(await findNode(api, name, signal)) !== undefined) return undefined;
+  /** The end of each terminating pod's grace period, by its uid. Until then the pod counts as making progress. */
+  const graceEndsMs = new Map<string | undefined, number>();
+  const whatIsLeft: Check = async ({ measure, noteProgress }) => {
+    if (whyNotReady(await measure(findNode(api, name, signal))) !== undefined) return undefined;
     const left = (await podsOn(api, name, signal)).filter(isDrained);
+    for (const { uid, deletionGracePeriodSeconds: graceSeconds } of left.map(({ metadata }) => metadata)) {
+      if (graceSeconds === undefined) continue;
+      const endMs = graceEndsMs.get(uid) ?? clock.monotonicMs() + graceSeconds * 1000;
+      graceEndsMs.set(uid, endMs);
+      if (clock.monotonicMs() < endMs) noteProgress();
+    }
     const states = await Promise.all(left.map((pod) => evict(api, pod, signal)));
     return left.length === 0
       ? undefined

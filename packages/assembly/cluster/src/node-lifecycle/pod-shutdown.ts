@@ -11,6 +11,7 @@ import { type Clock, sleep } from '@flotilla/base';
 import type { RunningPod } from '@flotilla/kubelet';
 import { connectIfListening } from '@flotilla/linux';
 import type { StateDirectory } from '../state/state-directory.ts';
+import type { WaitMonitor } from '../wait-until.ts';
 
 /** `kill` starts no shutdown. It makes the present or the next one kill the pods without waiting. */
 export type ShutdownRequest = { readonly type: 'stop'; readonly marksNotReady: boolean } | { readonly type: 'kill' };
@@ -37,6 +38,8 @@ export interface PodWait {
   readonly kill: AbortSignal;
   /** Tells the user how to abort `kill`. It is shown once, if the pods take a while. */
   readonly killHint?: string | undefined;
+  /** For the waits that follow, until the processes have exited. */
+  readonly waits?: WaitMonitor | undefined;
 }
 
 export interface PodShutdown {

@@ -50,6 +50,11 @@ export function isPaused(pid: number): boolean {
   return stateAndParent(pid)?.state.startsWith('T') === true;
 }
 
+/** True if the process is running, or is waiting for a core or a disk, at this moment. */
+export function isBusy(pid: number): boolean {
+  return /^[RDU]/.test(stateAndParent(pid)?.state ?? '');
+}
+
 /** Sends the signal, unless the process has ended or its pid belongs to another one now. @returns whether it was sent */
 export function signalProcess({ pid, identity }: KnownProcess, signal: NodeJS.Signals): boolean {
   try {

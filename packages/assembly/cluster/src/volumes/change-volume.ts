@@ -1,11 +1,10 @@
 /** Changes a PersistentVolume by compare-and-swap, and carries on through an election or the loss of a connection. */
 import { ApiError, type PersistentVolume, persistentVolumes } from '@flotilla/api';
 import { isConflict, isTooManyRequests, isUnreachable } from '@flotilla/api-client';
-import { sleep } from '@flotilla/base';
+import { findLastingProblem } from '../wait-until.ts';
 import type { QuietContext } from './context.ts';
 
-const retryMs = 250;
-const timeoutMs = 60_000;
+const retrying = { pollMs: 250, stallMs: 60_000, retries: isTransient };
 
 /**
  * A write whose answer was lost may have happened, so `change` must recognize its own result.
@@ -13,23 +12,27 @@ const timeoutMs = 60_000;
  * @returns the volume afterwards
  */
 export async function changeVolume(
-  { api, clock, signal }: QuietContext,
+  context: QuietContext,
   name: string,
   change: (volume: PersistentVolume) => PersistentVolume | undefined,
 ): Promise<PersistentVolume> {
+  const { api, signal } = context;
   const volumes = api.resource(persistentVolumes);
-  const deadlineMs = clock.monotonicMs() + timeoutMs;
-  for (;;) {
+  let result: PersistentVolume | undefined;
+  let failure: unknown;
+  const attempt = async (): Promise<undefined> => {
     try {
       const current = await volumes.get({ name }, { signal });
       const changed = change(current);
-      return changed ? await volumes.update(changed, { signal }) : current;
+      result = changed ? await volumes.update(changed, { signal }) : current;
     } catch (error) {
-      signal.throwIfAborted();
-      if (!isTransient(error) || clock.monotonicMs() > deadlineMs) throw error;
+      failure = error;
+      throw error;
     }
-    await sleep(clock, retryMs, signal);
-  }
+  };
+  await findLastingProblem(context, attempt, retrying);
+  if (result) return result;
+  throw failure;
 }
 
 function isTransient(error: unknown): boolean {

@@ -1,11 +1,10 @@
 /** The context of all operations on volumes. They work through the API alone, so an administrator's kubeconfig is enough. */
 import { type ApiClient, nameKey } from '@flotilla/api-client';
-import { type Clock, OperatingError } from '@flotilla/base';
+import { OperatingError } from '@flotilla/base';
+import type { WaitContext } from '../wait-until.ts';
 
-export interface VolumeContext {
+export interface VolumeContext extends WaitContext {
   readonly api: ApiClient;
-  readonly clock: Clock;
-  readonly signal: AbortSignal;
   /** Shows progress or a warning: a sentence without a full stop. */
   readonly report: (text: string) => void;
 }

@@ -21,6 +21,7 @@ import {
 } from '@flotilla/api';
 import { nameKey, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { type Check, findLastingProblem } from '../wait-until.ts';
 import { changeVolume } from './change-volume.ts';
 import { listClaimPods, whyNotReplaceable } from './claim-pods.ts';
 import { getVolume, isDeclaredOff, nodesWithData, surveyNodes } from './claim-state.ts';
@@ -29,8 +30,6 @@ import { askKubelet } from './kubelet-calls.ts';
 
 const renewalMs = 5_000;
 const pollMs = 250;
-/** How long a pod may take to stop after its grace period, on a small machine under load. */
-const stopMarginMs = 120_000;
 const releaseTimeoutMs = 20_000;
 
 export interface Hold {
@@ -186,11 +185,13 @@ async function stopPods(context: VolumeContext, stopping: Stopping): Promise<voi
   const nodes = await nodesToAsk(context, stopping);
   const query = { namespace: claim.namespace, claim: claim.name };
   const stopped = new Set<string | undefined>();
-  let deadlineMs = clock.monotonicMs() + stopMarginMs;
-  for (;;) {
-    const answers = await Promise.all(nodes.map((node) => askKubelet(context, { node, operation: 'users', query })));
+  let graceEndMs = -Infinity;
+  const whatStillRuns: Check = async ({ measure, noteProgress }) => {
+    const answers = await measure(
+      Promise.all(nodes.map((node) => askKubelet(context, { node, operation: 'users', query }))),
+    );
     const uids = answers.flatMap(({ podUids }) => podUids);
-    if (uids.length === 0) return;
+    if (uids.length === 0) return undefined;
     const isNew = ({ metadata: { uid = '' } }: Pod): boolean => uids.includes(uid) && !stopped.has(uid);
     const users = uids.every((uid) => stopped.has(uid)) ? [] : (await listClaimPods(context, claim)).filter(isNew);
     const [refusal] = users.flatMap((pod) => whyNotReplaceable(pod, claim.name) ?? []);
@@ -202,12 +203,13 @@ async function stopPods(context: VolumeContext, stopping: Stopping): Promise<voi
         api.resource(pods).delete(metadata, { preconditions: { uid: metadata.uid ?? '' } }, { signal }),
       );
       stopped.add(metadata.uid);
-      deadlineMs = Math.max(deadlineMs, clock.monotonicMs() + graceSeconds * 1000 + stopMarginMs);
+      graceEndMs = Math.max(graceEndMs, clock.monotonicMs() + graceSeconds * 1000);
     }
-    if (clock.monotonicMs() > deadlineMs)
-      throw unusable(claim, `is still used by the pods with the uids ${uids.join(', ')}`);
-    await sleep(clock, pollMs, signal);
-  }
+    if (clock.monotonicMs() <= graceEndMs) noteProgress();
+    return `claim ${nameKey(claim)} is still used by the pods with the uids ${uids.join(', ')}`;
+  };
+  const problem = await findLastingProblem(context, whatStillRuns, { pollMs, retries: () => false });
+  if (problem !== undefined) throw new OperatingError('VOLUME_UNUSABLE', problem);
 }
 
 /** The nodes on which a pod may have the volume, except those whose machine a person has declared off. */

@@ -16,7 +16,8 @@ import {
   withAnnotations,
 } from '@flotilla/api';
 import { nameKey, unlessNotFound } from '@flotilla/api-client';
-import { errorMessageOf, sleep } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
+import { findLastingProblem } from '../wait-until.ts';
 import { changeVolume } from './change-volume.ts';
 import { listClaims } from './claim-list.ts';
 import { listClaimPods, whyNotSchedulable } from './claim-pods.ts';
@@ -51,9 +52,6 @@ export interface Replaced {
   /** Undefined if all nodes share the directory. */
   readonly node: string | undefined;
 }
-
-const provisionTimeoutMs = 60_000;
-const pollMs = 200;
 
 /** Two blocks of zeros are a tar archive without files. */
 export const emptyArchive = (): readonly Uint8Array[] => [new Uint8Array(1024)];
@@ -192,7 +190,7 @@ async function chooseNode(context: VolumeContext, claim: ClaimName, survey: Surv
 
 /** Selects a node for a claim that waits for its first pod, as the scheduler would. */
 async function provision(context: VolumeContext, claim: ClaimName, asked: string | undefined): Promise<void> {
-  const { api, clock, signal, report } = context;
+  const { api, signal, report } = context;
   const found = await getClaim(context, claim);
   if (found.spec.volumeName) return;
   const name = storageClassNameOf(found);
@@ -206,9 +204,8 @@ async function provision(context: VolumeContext, claim: ClaimName, asked: string
   const body = { metadata: { annotations: { [selectedNodeAnnotation]: node } } };
   await api.resource(persistentVolumeClaims).patch(claim, { type: 'application/merge-patch+json', body }, { signal });
   report(`provisioning a volume for claim ${nameKey(claim)}`);
-  const deadlineMs = clock.monotonicMs() + provisionTimeoutMs;
-  while (!(await getClaim(context, claim)).spec.volumeName) {
-    if (clock.monotonicMs() > deadlineMs) throw unusable(claim, 'has got no volume: its events say why');
-    await sleep(clock, pollMs, signal);
-  }
+  const problem = await findLastingProblem(context, async ({ measure }) =>
+    (await measure(getClaim(context, claim))).spec.volumeName ? undefined : `claim ${nameKey(claim)} has no volume yet`,
+  );
+  if (problem !== undefined) throw unusable(claim, 'has got no volume: its events say why');
 }

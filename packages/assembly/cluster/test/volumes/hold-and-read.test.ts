@@ -91,7 +91,7 @@ void t.test(
     } = await c.api.resource(pods).get({ ...data, name: 'db' });
     c.kubelets.before['users'] = (node) => ({ podUids: node === 'b' ? [uid] : ['gone'] });
     t.equal(await describeFailure(hold(c)), `${unusable} is still used by the pods with the uids gone, ${uid}`);
-    t.strictSame([c.clock.monotonicMs(), c.reports.length], [150_250, 1]);
+    t.strictSame([Math.round(c.clock.monotonicMs() / 10_000), c.reports.length], [15, 1]);
     c.kubelets.before = {};
     await setNodeReady(c.api, 'b', false);
     t.equal(
@@ -108,10 +108,10 @@ void t.test(
 );
 
 void t.test('a change of a volume is retried for a minute, but only after a transient error', async (t) => {
-  for (const [error, ms] of [
-    [apiError(500, 'InternalError'), 60_250],
-    [apiError(409, 'Conflict'), 60_250],
-    [apiError(429, 'TooManyRequests'), 60_250],
+  for (const [error, seconds] of [
+    [apiError(500, 'InternalError'), 60],
+    [apiError(409, 'Conflict'), 60],
+    [apiError(429, 'TooManyRequests'), 60],
     [apiError(403, 'Forbidden'), 0],
   ] as const) {
     const c = await createVolumeCluster();
@@ -120,7 +120,7 @@ void t.test('a change of a volume is retried for a minute, but only after a tran
       changeVolume(c.context, 'pv', () => undefined),
       error,
     );
-    t.equal(c.clock.monotonicMs(), ms);
+    t.equal(Math.floor(c.clock.monotonicMs() / 1000), seconds);
   }
 });
 

@@ -423,7 +423,7 @@ void t.test('an unbound claim is provisioned first, if it is of the built-in pro
     `${unusable} can't go to node x, which is not a Ready node`,
   );
   t.equal(await describeFailure(replace(c)), `${unusable} has got no volume: its events say why`);
-  t.equal(c.clock.monotonicMs(), 60_200);
+  t.equal(Math.floor(c.clock.monotonicMs() / 1000), 120);
   t.strictSame((await c.claims.get(data)).metadata.annotations, { 'volume.kubernetes.io/selected-node': 'a' });
   c.server.interceptAnswer = () => {
     c.server.interceptAnswer = () => undefined;

@@ -4,15 +4,16 @@ import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { checkDocument } from '@flotilla/base/schema';
 import {
-  type CommandContext,
   type PodWait,
   type RunningCluster,
   type RunningProcess,
   type StateDirectory,
+  type WaitContext,
   openPodShutdown,
   processIdentity,
   readRunning,
   stateDirectoryAt,
+  uninterrupted,
   waitUntil,
 } from '@flotilla/cluster';
 import { findNode, whyNotReady } from '@flotilla/cluster/node-lifecycle';
@@ -21,7 +22,7 @@ import { type NodeChanges, nodeChangesSignal, readNodeChanges, writeNodeChanges 
 import { nextName, withNodes } from '../config/resize.ts';
 import { whileLocked } from '../state/records.ts';
 
-export interface LocalNodeContext extends Pick<CommandContext, 'clock' | 'signal'> {
+export interface LocalNodeContext extends WaitContext {
   readonly api: ApiClient;
   readonly running: RunningCluster;
 }
@@ -78,8 +79,8 @@ export async function stopLocalNode(
   const runs = (): boolean =>
     processesOf(running, name).length > 0 || pids.some((pid) => processIdentity(pid) !== undefined);
   // A Ctrl-C has only shortened the wait for the pods.
-  const uninterrupted = { ...context, signal: new AbortController().signal };
-  await waitUntil(uninterrupted, () => Promise.resolve(runs() ? `the kubelet of ${name} has not stopped` : undefined));
+  const whatRuns = () => Promise.resolve(runs() ? `the kubelet of ${name} has not stopped` : undefined);
+  await waitUntil(uninterrupted(context), whatRuns, { pids: () => [running.pid, ...pids] });
 }
 
 /** Resolves when the node is Ready. @throws OperatingError `NODE_NOT_FOUND` */
@@ -145,9 +146,14 @@ function processesOf(running: RunningCluster, node: string): readonly RunningPro
 
 function untilReady(name: string, context: LocalNodeContext): Promise<void> {
   const { api, running, signal } = context;
-  return waitUntil(context, async () => {
-    const ready = processesOf(running, name).filter(({ state }) => state === 'ready');
-    if (ready.length < 2) return `${name} has not started: see \`status\`, and ${stateOf(running).log(name)}`;
-    return whyNotReady(await findNode(api, name, signal));
-  });
+  const pids = () => [running.pid, ...processesOf(running, name).flatMap(({ pid }) => pid ?? [])];
+  return waitUntil(
+    context,
+    async ({ measure }) => {
+      const ready = processesOf(running, name).filter(({ state }) => state === 'ready');
+      if (ready.length < 2) return `${name} has not started: see \`status\`, and ${stateOf(running).log(name)}`;
+      return whyNotReady(await measure(findNode(api, name, signal)));
+    },
+    { pids },
+  );
 }

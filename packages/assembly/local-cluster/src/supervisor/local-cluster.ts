@@ -13,6 +13,7 @@ import {
   type RunningProcess,
   type RuntimeSpec,
   type StateDirectory,
+  type WaitMonitor,
   assembleCluster,
   etcdctlEnvironment,
   loadComponent,
@@ -23,7 +24,6 @@ import {
   replaceFile,
   runningRecord,
   stateDirectory,
-  untilStarted,
 } from '@flotilla/cluster';
 import { removeMemoryDirectoriesBelow } from '@flotilla/linux';
 import type { ClusterConfig } from '../config/cluster-config.ts';
@@ -63,6 +63,8 @@ export interface LocalClusterOptions
   readonly killPods: AbortSignal;
   /** Tells the user how to abort `killPods`. */
   readonly killHint?: string | undefined;
+  /** Present if a person waits for the start. */
+  readonly waits?: WaitMonitor | undefined;
   readonly onProgress?: (progress: Progress) => void;
 }
 
@@ -201,15 +203,15 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
   const summary = await settleRuntime(assembly, { config: cluster.layout().config, configFile, useRuntime });
   status.report({ type: 'runtime', summary });
   // Loaded late, while the processes start.
-  const { untilReady } = await import('./readiness.ts');
-  const waiting = { clock, logs: state.log('*'), waitingFor: () => assembly.starting };
-  await untilStarted(assembly.ready(['apiserver']), waiting);
-  await untilStarted(assembly.ready(['brain', 'admin', 'api-load-balancer']), waiting);
+  const { untilReady, untilStarted } = await import('./readiness.ts');
+  const signal = AbortSignal.any([options.signal, cluster.ended]);
+  const waiting = { assembly, clock, signal, waits: options.waits, logs: state.log('*') };
+  await untilStarted(['apiserver'], waiting);
+  await untilStarted(['brain', 'admin', 'api-load-balancer'], waiting);
   // Only now: a directory of an older version may have been renamed, and must start again under its old name.
   if (!existsSync(state.firstName)) replaceFile(state.firstName, options.config.name, { flush: true });
 
   const admin = provided(assembly.shared.admin, "the administrator's client");
-  const signal = AbortSignal.any([options.signal, cluster.ended]);
   let onLate: (problem: string) => void;
   const late = new Promise<string>((resolve) => {
     onLate = (problem) => {
@@ -221,7 +223,7 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
     const { config, nodeChanges } = cluster.layout();
     const absent = [...nodeChanges.stopped, ...nodeChanges.removed];
     const kubelets = config.kubelets.filter(({ name }) => !absent.includes(name));
-    await untilReady({ ...waiting, assembly, admin, config: { ...config, kubelets }, startedAtMs, signal, onLate });
+    await untilReady({ ...waiting, admin, config: { ...config, kubelets }, startedAtMs, onLate });
     signal.throwIfAborted();
     onProblem('start', undefined);
     status.report({ type: 'ready' });

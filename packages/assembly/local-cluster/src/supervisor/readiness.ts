@@ -1,46 +1,67 @@
 /** Waits until a local cluster is ready for its users: leaders are elected, nodes are Ready, and a first write has succeeded. */
 import { type ConfigMap, configMaps, leases, nodes } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
-import { type Clock, markHandled, errorMessageOf, sleep } from '@flotilla/base';
-import { type AdminClients, type Assembly, notReady, startTimeoutMs } from '@flotilla/cluster';
+import { errorMessageOf, markHandled, sleep } from '@flotilla/base';
+import { type AdminClients, type Assembly, type WaitContext, findLastingProblem, waitFor } from '@flotilla/cluster';
 import { type ReadObjects, nodeView, observeCluster } from '@flotilla/cluster/observe';
 import type { ClusterConfig } from '../config/cluster-config.ts';
 
-export interface ReadinessOptions {
-  readonly assembly: Pick<Assembly, 'ready' | 'starting'>;
+export interface StartOptions extends WaitContext {
+  readonly assembly: Pick<Assembly, 'ready' | 'starting' | 'processes'>;
+  /** The path of the logs, for the message. */
+  readonly logs: string;
+}
+
+export interface ReadinessOptions extends StartOptions {
   readonly admin: AdminClients;
   readonly config: ClusterConfig;
   /** A Lease that was renewed before this is from an earlier run. Milliseconds since the epoch. */
   readonly startedAtMs: number;
-  readonly clock: Clock;
-  readonly signal: AbortSignal;
-  /** The path of the logs, for the message. */
-  readonly logs: string;
-  /** Called once the start has taken too long, and then every few seconds, with what is missing. */
+  /** Called once the start has stalled, and then every few seconds, with what is missing. */
   readonly onLate: (problem: string) => void;
 }
 
 const [pollMs, latePollMs] = [50, 2_000];
+const stallMs = 60_000;
 
 /** The ConfigMap of the first write. */
 const recordName = { namespace: 'kube-system', name: 'flotilla-up' } as const;
 
-/** Waits without a limit: what is missing may be refused by a webhook, which its owner can delete only while the cluster is up. */
+/** Resolves when the components of these kinds have started. @throws OperatingError `NOT_READY`, listing those that have not */
+export function untilStarted(kinds: readonly string[], options: StartOptions): Promise<void> {
+  const { assembly, logs } = options;
+  const describe = (): string => `${notStarted(options)}; the logs are ${logs}`;
+  return waitFor(options, () => assembly.ready(kinds), describe, { stallMs, pids: () => pidsOf(options) });
+}
+
+/**
+ * Waits without a limit: what is missing may be refused by a webhook, which its owner can delete only while the cluster is up.
+ * @throws OperatingError of a component that has failed to start; the signal's reason
+ */
 export async function untilReady(options: ReadinessOptions): Promise<void> {
   const { assembly, clock, signal, logs, onLate } = options;
-  const deadlineMs = clock.monotonicMs() + startTimeoutMs;
-  const starting = new AbortController();
-  const started = assembly.ready().finally(() => starting.abort());
+  let isStarting = true;
+  const started = assembly.ready().finally(() => (isStarting = false));
   markHandled(started);
-  while (!signal.aborted) {
-    const missing = starting.signal.aborted
-      ? await started.then(() => whatIsMissing(options))
-      : `${assembly.starting.join(', ')} did not start`;
-    if (missing === undefined) return;
-    const isLate = clock.monotonicMs() > deadlineMs;
-    if (isLate) onLate(notReady(missing, logs));
-    await sleep(clock, isLate ? latePollMs : pollMs, starting.signal.aborted ? signal : starting.signal);
+  const check = async () => (isStarting ? notStarted(options) : await started.then(() => whatIsMissing(options)));
+  const polling = { stallMs, pollMs, pids: () => pidsOf(options), retries: () => false };
+  for (
+    let missing = await findLastingProblem(options, check, polling);
+    missing !== undefined;
+    missing = await check()
+  ) {
+    onLate(`not ready after ${stallMs / 1000} s without progress: ${missing}; the logs are ${logs}`);
+    await sleep(clock, latePollMs, signal);
+    signal.throwIfAborted();
   }
+}
+
+function notStarted({ assembly }: StartOptions): string {
+  return `${assembly.starting.join(', ') || 'some components'} did not start yet`;
+}
+
+function pidsOf({ assembly }: StartOptions): readonly number[] {
+  return assembly.processes.flatMap(({ pid }) => pid ?? []);
 }
 
 async function whatIsMissing(options: ReadinessOptions): Promise<string | undefined> {

@@ -1,7 +1,7 @@
 /** The clients of a command on a machine. They go directly to a server, because the machine's own processes may not run. */
 import { readFileSync } from 'node:fs';
 import { type ApiClient, createApiClient } from '@flotilla/api-client';
-import { OperatingError, endAll, sleep } from '@flotilla/base';
+import { OperatingError, endAll, sleep, systemClock, unlessAborted } from '@flotilla/base';
 import {
   type AdminClients,
   type MachineRecord,
@@ -18,7 +18,7 @@ import type { MachineContext } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import type { StoreAdmin } from '../membership/members.ts';
 import { machinePorts } from '../spec.ts';
-import { openApiProbe } from './api-probe.ts';
+import { type ApiProbe, openApiProbe } from './api-probe.ts';
 
 export interface ClusterClients {
   /** With the administrator's credential on a server, and the node's on a worker. */
@@ -28,6 +28,8 @@ export interface ClusterClients {
 }
 
 const probeTimeoutMs = 5_000;
+/** The time that a slow server gets from a command that waits. It is the API client's timeout too. */
+const slowAnswerMs = 30_000;
 /** Enough for the store to elect a leader. */
 const probeRounds = 4;
 
@@ -76,24 +78,40 @@ function accessTo(
 }
 
 /** @returns `host:port`. @throws OperatingError `CLUSTER_UNREACHABLE` */
-export async function findServer(
-  { state, clock, signal }: MachineContext,
-  { role, address }: MachineRecord,
-): Promise<string> {
+export async function findServer(context: MachineContext, { role, address }: MachineRecord): Promise<string> {
+  const { state, clock, signal, waits } = context;
+  signal.throwIfAborted();
   const own = role === 'server' ? [`${address}:${machinePorts.api}`] : [];
   const others = readApiServers(state.apiServers).filter((server) => !own.includes(server));
-  const probe = openApiProbe(state, probeTimeoutMs);
+  const text = `no API server is ready (tried ${[...others, ...own].join(', ')})`;
+  const probe = openApiProbe(state, { connectMs: probeTimeoutMs, answerMs: waits ? slowAnswerMs : probeTimeoutMs });
+  const hide = waits?.show(() => text);
   try {
     for (let round = 0; round < probeRounds; round++) {
       if (round > 0) await sleep(clock, 1_000, signal);
-      signal.throwIfAborted();
-      const found = (await probe.firstReady(others)) ?? (await probe.firstReady(own));
+      const found = await unlessAborted(probePreferring(probe, { others, own }), signal);
       if (found !== undefined) return found;
     }
+  } catch (error) {
+    signal.throwIfAborted();
+    throw error;
   } finally {
+    hide?.();
     probe.close();
   }
-  throw new OperatingError('CLUSTER_UNREACHABLE', `no API server is ready (tried ${[...others, ...own].join(', ')})`);
+  throw new OperatingError('CLUSTER_UNREACHABLE', text);
+}
+
+/** Asks the machine's own server only when the others have said that they are not ready, or are late. */
+async function probePreferring(
+  probe: ApiProbe,
+  { others, own }: Record<'others' | 'own', readonly string[]>,
+): Promise<string | undefined> {
+  const other = probe.firstReady(others);
+  const answered = new AbortController();
+  const early = await Promise.race([other, sleep(systemClock, probeTimeoutMs, answered.signal)]);
+  answered.abort();
+  return early ?? (await probe.firstReady(own)) ?? (await other);
 }
 
 /**
@@ -101,7 +119,7 @@ export async function findServer(
  * @returns undefined on a worker, and with a datastore
  */
 export function openStore(
-  { state, clock, signal }: MachineContext,
+  { state, clock, signal, waits }: MachineContext,
   { record, first }: { readonly record: MachineRecord; readonly first: string },
 ): StoreAdmin | undefined {
   if (record.role !== 'server' || readDatastore(state)) return undefined;
@@ -111,5 +129,10 @@ export function openStore(
     authority: certificateFiles(state.storePki, 'ca').certificate,
     ...certificateFiles(state.storePki, 'admin'),
   };
-  return { etcd: openStoreClient({ endpoints, tls, prefersFirst: true }), tls, clock, signal };
+  return {
+    etcd: openStoreClient({ endpoints, tls, prefersFirst: true, ...(waits && { timeoutMs: slowAnswerMs }) }),
+    tls,
+    clock,
+    signal,
+  };
 }

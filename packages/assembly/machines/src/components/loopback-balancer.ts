@@ -13,18 +13,19 @@ export interface LoopbackBalancerOptions {
   readonly stateDirectory: string;
   /** `host:port` of this machine's API server, if it has one. */
   readonly own: string | undefined;
-  /** While the servers in use are ready. With the period of the node's Lease, each renewal has a probe beside it. */
+  /** While the servers in use are ready. If it divides the period of the node's Lease, each renewal has a probe beside it. */
   readonly probePeriodMs: number;
 }
 
 const retryMs = 1_000;
-const probeTimeoutMs = 1_500;
+/** Leaving a server makes all clients of the machine connect and list again. On a slow cluster that only adds to the load. */
+const probeLimits = { connectMs: 1_500, answerMs: 5_000 };
 
 export const loopbackBalancer: Component<LoopbackBalancerOptions> = {
   async start({ port, stateDirectory, own, probePeriodMs }, context) {
     const [logger, clock] = [context.logger(), context.clock];
     const state = stateDirectoryAt(stateDirectory);
-    const probe = openApiProbe(state, probeTimeoutMs);
+    const probe = openApiProbe(state, probeLimits);
     let current = own ?? anyOf(readApiServers(state.apiServers));
     const servers = (): readonly string[] =>
       [...new Set([current, own, ...readApiServers(state.apiServers)])].filter((server) => server !== undefined);

@@ -1,7 +1,7 @@
 /** Provides the node's kubeconfig, which all components of the agent share. A server gets its node's certificate itself. */
 import { readFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';
-import { sleep } from '@flotilla/base';
+import { type Logger, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import { buildKubeconfig } from '@flotilla/base/kubeconfig';
 import {
   type Component,
@@ -14,7 +14,7 @@ import {
   stateDirectoryAt,
 } from '@flotilla/cluster';
 import { openApiProbe } from '../clients/api-probe.ts';
-import { enrollNode } from '../trust/enrollment.ts';
+import { type Enrollment, enrollNode } from '../trust/enrollment.ts';
 
 export interface NodeCredentialOptions {
   readonly nodeName: string;
@@ -29,24 +29,25 @@ export interface NodeCredentialOptions {
 const probeMs = 200;
 
 export const nodeCredential: Component<NodeCredentialOptions> = {
-  async start({ nodeName, stateDirectory, kubeconfig, server, own }, { clock }) {
+  async start({ nodeName, stateDirectory, kubeconfig, server, own }, { clock, logger }) {
     const state = stateDirectoryAt(stateDirectory);
     const authorityFile = certificateFiles(state.pki, 'ca').certificate;
     const authority = readFileSync(authorityFile, 'utf8');
     const file = nodeCertificateFile(state, nodeName);
     if (own !== undefined && !isCertificateValid(file, clock.wallMs())) {
-      const probe = openApiProbe(state, 5_000);
+      const probe = openApiProbe(state, { answerMs: 30_000 });
       while (!(await probe.isReady(own))) await sleep(clock, probeMs);
       probe.close();
       const { signal } = new AbortController();
-      await enrollNode({
+      const enrollment = {
         server: `https://${own}`,
         authority,
         credential: adminCredential(state),
         nodeName,
         state,
         signal,
-      });
+      };
+      await enrollWithoutLimit(enrollment, logger());
     }
     // The kubelet replaces this file when it rotates its certificate.
     const pair = relative(dirname(kubeconfig), file);
@@ -62,3 +63,15 @@ export const nodeCredential: Component<NodeCredentialOptions> = {
     return {};
   },
 };
+
+/** A failure would end the supervisor, and with it the slow control plane that it is waiting for. */
+async function enrollWithoutLimit(enrollment: Enrollment, logger: Logger): Promise<void> {
+  for (;;) {
+    try {
+      return await enrollNode(enrollment);
+    } catch (error) {
+      if (errorCodeOf(error) !== 'NOT_READY') throw error;
+      logger.warn("failed to get the node's certificate; retrying", { reason: errorMessageOf(error) });
+    }
+  }
+}

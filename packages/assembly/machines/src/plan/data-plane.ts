@@ -51,7 +51,7 @@ export function planLoopbackBalancer({
     port: spec.balancerPort,
     stateDirectory: state.root,
     own: ownApiServer(machine),
-    probePeriodMs: (spec.timings.monitorGraceSeconds * 1000) / 4,
+    probePeriodMs: (spec.timings.monitorGraceSeconds * 1000) / 8,
   };
   return [{ waitsFor: ['certificates'], options }];
 }

@@ -6,8 +6,10 @@ import { OperatingError, assert, silentLogger } from '@flotilla/base';
 import {
   type ClusterSettings,
   type MachineRecord,
+  type Round,
   adminCredential,
   certificateFiles,
+  findLastingProblem,
   loadComponent,
   planComponents,
   rememberApiServers,
@@ -17,11 +19,12 @@ import {
   writeMachineRecord,
 } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
-import { withClients, withNodeClient } from '../clients/clients.ts';
+import { type ClusterClients, withClients, withNodeClient } from '../clients/clients.ts';
+import { isTransient, retryWhileUnavailable } from '../clients/retry.ts';
 import { joinDisagreements, sharedSettings } from '../config/agreement.ts';
 import type { MachineContext } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
-import { addLearner, withMembersLock } from '../membership/members.ts';
+import { addLearner, listMembers, withMembersLock } from '../membership/members.ts';
 import { machineCatalog } from '../plan/catalog.ts';
 import { hasNodeRun, ownMember, readMachineSpec } from '../supervisor/read-spec.ts';
 import { overlappingRanges } from '../system/addresses.ts';
@@ -61,10 +64,10 @@ export async function checkJoin(
   earlier?: MachineRecord,
 ): Promise<CheckedJoin> {
   const { clock, signal, report } = context;
-  const cluster = await discoverCluster(request.join, { signal });
+  const cluster = await retryWhileUnavailable(context, () => discoverCluster(request.join, { signal }));
   report(`found the cluster at ${cluster.server}, and verified its CA`);
-  const { dateMs } = await httpsCall({ url: `${cluster.server}/livez`, authority: cluster.authority, signal });
-  refuse(clockProblems(clock.wallMs(), dateMs === undefined ? 0 : clock.wallMs() - dateMs));
+  const skewMs = await retryWhileUnavailable(context, () => measureClockSkew(cluster, context));
+  refuse(clockProblems(clock.wallMs(), skewMs));
   const record = earlier ?? (await newRecord(request, context, new URL(cluster.server).hostname));
   if (record.role === 'server') return { cluster, record };
   const api = createApiClient({
@@ -73,8 +76,18 @@ export async function checkJoin(
     tls: { ca: cluster.authority },
     token: request.join.token,
   });
-  const settings = await checkedSettings(api, context).finally(() => api.close());
+  const settings = await retryWhileUnavailable(context, () => checkedSettings(api, context)).finally(() => api.close());
   return { cluster, record: { ...record, settings } };
+}
+
+/** Returns how far this machine's clock is ahead of the server's. The time that a slow server takes to answer is no skew. */
+async function measureClockSkew(
+  { server, authority }: ClusterInfo,
+  { clock, signal }: MachineContext,
+): Promise<number> {
+  const sentMs = clock.wallMs();
+  const { dateMs = sentMs } = await httpsCall({ url: `${server}/livez`, authority, signal });
+  return Math.min(Math.max(dateMs, sentMs), clock.wallMs()) - dateMs;
 }
 
 async function checkedSettings(api: ApiClient, { state, signal }: MachineContext): Promise<ClusterSettings> {
@@ -98,9 +111,9 @@ export async function obtainCredentials(
   checked: CheckedJoin,
   context: MachineContext,
 ): Promise<MachineRecord> {
-  const { state, signal, report } = context;
+  const { state, signal, waits, report } = context;
   const { cluster, record } = checked;
-  const node = { ...cluster, nodeName: record.nodeName, state, signal };
+  const node = { ...cluster, nodeName: record.nodeName, state, signal, waits };
   rememberApiServers(state.apiServers, join.servers);
   if (record.role === 'worker') {
     await writeKeyFile(certificateFiles(state.pki, 'ca').certificate, cluster.authority);
@@ -108,12 +121,14 @@ export async function obtainCredentials(
     report(`node ${record.nodeName} has its certificate`);
     return record;
   }
-  await fetchClusterKeys({ ...node, join, claimFile });
+  await retryWhileUnavailable(context, () => fetchClusterKeys({ ...node, join, claimFile }));
   report("fetched the cluster's keys");
   if (!readDatastore(state))
     refuse([...(await portProblems(memberPorts)), ...(await storeReachProblems(new URL(cluster.server).hostname))]);
   await issueCertificates(record, context);
-  const settings = await withClients(context, record, ({ api }) => checkedSettings(api, context));
+  const settings = await retryWhileUnavailable(context, () =>
+    withClients(context, record, ({ api }) => checkedSettings(api, context)),
+  );
   await enrollNode({ ...node, credential: adminCredential(state) });
   return { ...record, settings };
 }
@@ -140,15 +155,24 @@ async function issueCertificates(record: MachineRecord, { state, clock, env }: M
 /** Adds a server's member to the store as a learner, and runs `start`, which must wait for that member. */
 export function withLearner(record: MachineRecord, context: MachineContext, start: () => Promise<void>): Promise<void> {
   const { state, signal, report } = context;
-  return withClients(context, record, async ({ store }) => {
+  const addAndStart = async ({ store }: ClusterClients): Promise<void> => {
     assert(store !== undefined, 'the server has a member');
     await withMembersLock(store, async () => {
       const initialCluster = await addLearner(store, ownMember(record));
-      refuse(await peerReachProblems(record.address, signal));
+      const isDialed = async ({ measure }: Round): Promise<string | undefined> => {
+        const [problem] = await peerReachProblems(record.address, signal);
+        // A slow member may dial late.
+        if (problem !== undefined) await measure(listMembers(store));
+        return problem;
+      };
+      const problem = await findLastingProblem(context, isDialed, { stallMs: 5_000, retries: isTransient });
+      refuse(problem === undefined ? [] : [problem]);
       await removeTree(dirname(state.brain(record.nodeName)));
       writeMachineRecord(state, { ...record, initialCluster });
       report('joined the store as a learner');
       await start();
     });
-  });
+  };
+  // No failure of `start` is transient, so it runs only once.
+  return retryWhileUnavailable(context, () => withClients(context, record, addAndStart));
 }

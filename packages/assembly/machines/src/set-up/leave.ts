@@ -1,7 +1,7 @@
 /** `flotilla leave`, and the undoing of a set-up that failed. Both can be repeated after any interruption. */
 import { existsSync, readdirSync } from 'node:fs';
 import { isReason, nodes } from '@flotilla/api';
-import { OperatingError, errorCodeOf, endAll, errorMessageOf, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorCodeOf, endAll, errorMessageOf, systemClock } from '@flotilla/base';
 import {
   type MachineRecord,
   type PodWait,
@@ -9,6 +9,8 @@ import {
   nodeCertificateFile,
   readMachineRecord,
   readRunning,
+  uninterrupted,
+  waitFor,
 } from '@flotilla/cluster';
 import { drainNode, findNode, revokeNode } from '@flotilla/cluster/node-lifecycle';
 import { type Confirm, claimsOnNode, confirmStranding } from '@flotilla/cluster/volumes';
@@ -26,7 +28,8 @@ import { privilegeProblems, refuse } from './preflight.ts';
 
 export const serverLabel = 'node-role.kubernetes.io/control-plane';
 
-const undoTimeoutMs = 20_000;
+/** The machine is cleaned even if its cluster can't be told. */
+const undoStallMs = 20_000;
 
 export interface LeaveOptions {
   /** Skips the drain, and cleans the machine even if the cluster can't be told or ends with it. */
@@ -160,10 +163,15 @@ async function withdrawMember(
  * @returns a sentence about what is left in the cluster, if anything is
  */
 export async function undoSetUp(interrupted: MachineContext): Promise<string | undefined> {
-  const context = { ...interrupted, signal: timeoutSignal(undoTimeoutMs) };
+  const context = uninterrupted(interrupted);
   const record = readMachineRecord(context.state);
   if (!record) return undefined;
-  const undone = record.origin === 'join' ? undoJoin(record, context) : undoInit(context);
+  const undone = waitFor(
+    { ...context, clock: systemClock },
+    (signal) => (record.origin === 'join' ? undoJoin(record, { ...context, signal }) : undoInit(context)),
+    () => 'the cluster has not confirmed that the changes are undone',
+    { stallMs: undoStallMs },
+  );
   const left = await undone.then(
     () => undefined,
     (error: unknown) =>

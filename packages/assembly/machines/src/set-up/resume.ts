@@ -55,7 +55,7 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
 
 /** Enrolls the node again if the cluster rejects its certificate: it has expired, or a restore has lost its identity. */
 async function renewIdentity(request: MachineRequest, authority: string, context: Resuming): Promise<void> {
-  const { state, signal } = context;
+  const { state, signal, waits } = context;
   let server = '';
   await waitUntil(context, async () => void (server = await findServer(context, requireRecord(state))));
   const record = requireRecord(state);
@@ -65,5 +65,5 @@ async function renewIdentity(request: MachineRequest, authority: string, context
   if (record.role === 'server' && !(await withClients(context, record, isMember))) refuse([removedText]);
   const token = request.type === 'join' && request.join.role === 'worker' ? request.join.token : undefined;
   const credential = token === undefined ? adminCredential(state) : { token };
-  await enrollNode({ server: `https://${server}`, authority, credential, nodeName, state, signal });
+  await enrollNode({ server: `https://${server}`, authority, credential, nodeName, state, signal, waits });
 }

@@ -6,12 +6,14 @@
  */
 import { chmodSync, existsSync, rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
-import { OperatingError, errorMessageOf, syncDirectory } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
   type MachineRecord,
+  findLastingProblem,
   prepareStateDirectory,
   readMachineRecord,
+  showWhile,
   waitUntil,
   writeMachineRecord,
 } from '@flotilla/cluster';
@@ -20,7 +22,7 @@ import { checkRunc } from '@flotilla/runtime';
 import { type ClusterClients, withClients } from '../clients/clients.ts';
 import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';
 import { checkMachineConfig } from '../config/check-config.ts';
-import { type MachineContext, refuseCopiedState, requireRecord } from '../context.ts';
+import { type MachineContext, machinePids, refuseCopiedState, requireRecord } from '../context.ts';
 import { readDatastore, saveDatastore } from '../datastore.ts';
 import { learnersDue, listMembers, markCandidate } from '../membership/members.ts';
 import { faultTolerance } from '../membership/voters.ts';
@@ -99,10 +101,14 @@ async function setUp(
     await steps.start();
     await complete(options);
   } catch (cause) {
-    report(signal.aborted ? 'interrupted; undoing all changes' : 'failed; undoing all changes');
+    const isTimedOut = errorCodeOf(signal.reason) === 'TIMED_OUT';
+    const isInterrupted = signal.aborted && !isTimedOut;
+    const reason = isInterrupted
+      ? `${request.type} was interrupted`
+      : errorMessageOf(isTimedOut ? signal.reason : cause);
+    report(isInterrupted ? 'interrupted; undoing all changes' : 'failed; undoing all changes');
     await service.remove();
     const left = await undoSetUp(options);
-    const reason = signal.aborted ? `${request.type} was interrupted` : errorMessageOf(cause);
     throw new OperatingError('SET_UP_FAILED', `${reason}\n${left ?? 'All changes were undone.'}`, { cause });
   }
   await awaitPromotions(options);
@@ -123,7 +129,7 @@ async function takeOver(known: MachineRecord, request: MachineRequest, options: 
   const ports = [...preflight.requiredMachinePorts(record.role), ...preflight.memberPorts].filter(
     ({ protocol }) => protocol === 'tcp',
   );
-  await Promise.allSettled([waitUntil(options, async () => (await preflight.portProblems(ports))[0], 10_000)]);
+  await findLastingProblem(options, async () => (await preflight.portProblems(ports))[0], { stallMs: 10_000 });
   return record;
 }
 
@@ -201,11 +207,11 @@ async function joinSteps(
 }
 
 async function complete(options: SetUpOptions): Promise<void> {
-  const { state, signal } = options;
+  const { state, signal, waits } = options;
   await awaitProcesses(options);
   const record = requireRecord(state);
   await awaitNode(record, options);
-  const node = { kubeconfig: state.kubeconfigOf(nodeCredentialId), nodeName: record.nodeName, signal };
+  const node = { kubeconfig: state.kubeconfigOf(nodeCredentialId), nodeName: record.nodeName, signal, waits };
   if (record.origin === 'join') options.report(await checkPodNetwork(node));
   if (record.role === 'server') {
     const body = { metadata: { labels: { [serverLabel]: '' } } };
@@ -213,7 +219,7 @@ async function complete(options: SetUpOptions): Promise<void> {
     const patch = ({ api }: ClusterClients) => api.resource(nodes).patch({ name: record.nodeName }, label, { signal });
     await waitUntil(options, async () => void (await withClients(options, record, patch)));
   }
-  await syncFileSystems(state.root, '/etc');
+  await showWhile(options, "the disk has not written the machine's files", syncFileSystems(state.root, '/etc'));
   signal.throwIfAborted();
   writeMachineRecord(state, { ...record, isComplete: true, initialCluster: resumedCluster(record) });
   await syncDirectory(state.root);
@@ -244,12 +250,13 @@ async function awaitPromotions(options: SetUpOptions): Promise<void> {
       report(tolerance);
       return undefined;
     });
-  await waitUntil(options, whatIsDue, 30_000).catch((error: unknown) => report(errorMessageOf(error)));
+  const waiting = { stallMs: 30_000, pids: () => machinePids(options) };
+  await waitUntil(options, whatIsDue, waiting).catch((error: unknown) => report(errorMessageOf(error)));
 }
 
 /** Undefined, with the reason reported, if a resumed cluster does not serve yet. */
 function workerJoinString(record: MachineRecord, options: SetUpOptions): Promise<string | undefined> {
-  return withClients(options, record, ({ api }) => createJoinString({ api, role: 'worker' })).catch(
+  return withClients(options, record, ({ api }) => createJoinString({ ...options, api, role: 'worker' })).catch(
     (error: unknown) => {
       options.report(`no token was created (${errorMessageOf(error)}); \`flotilla token create\` makes one`);
       return undefined;

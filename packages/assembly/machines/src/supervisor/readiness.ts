@@ -4,7 +4,7 @@ import { OperatingError, isRecord } from '@flotilla/base';
 import { type MachineRecord, type RunningProcess, readRunning, waitUntil } from '@flotilla/cluster';
 import { findNode, whyNotReady } from '@flotilla/cluster/node-lifecycle';
 import { withNodeClient } from '../clients/clients.ts';
-import { type MachineContext, requireRecord } from '../context.ts';
+import { type MachineContext, machinePids, requireRecord } from '../context.ts';
 import type { MachineService } from './service.ts';
 import { processTitle } from './supervisor.ts';
 
@@ -24,7 +24,7 @@ export async function awaitProcesses(
   const { state, service } = context;
   const record = requireRecord(state);
   let failure: string | undefined;
-  await waitUntil(context, async () => {
+  const whatIsMissing = async (): Promise<string | undefined> => {
     const running = readRunning(state.running);
     const all = running?.processes ?? [];
     const crashing = all.find((one) => one.state !== 'ready' && one.restarts >= maxExits);
@@ -33,9 +33,11 @@ export async function awaitProcesses(
     const waiting = awaited.find((one) => one.state !== 'ready');
     const isDone = isAwaited ? awaited.length > 0 && !waiting : running?.ready === true;
     if (failure !== undefined || isDone) return undefined;
-    if (!waiting) return 'the supervisor has not started';
+    if (!running) return 'the supervisor has not started';
+    if (!waiting) return "the agent has not started: it needs the API server and the node's certificate";
     return `${processTitle(record, waiting.name)} is not ready${lastWarning(context, waiting)}`;
-  });
+  };
+  await waitUntil(context, whatIsMissing, { pids: () => machinePids(context) });
   if (failure !== undefined) throw new OperatingError('COMPONENT_FAILED', failure);
 }
 
@@ -53,8 +55,13 @@ function lastWarning({ state }: MachineContext, { name, component }: RunningProc
 
 export async function awaitNode(record: MachineRecord, context: MachineContext): Promise<void> {
   const { nodeName } = record;
-  await waitUntil(context, () =>
-    withNodeClient(context, record, async (api) => whyNotReady(await findNode(api, nodeName, context.signal))),
+  await waitUntil(
+    context,
+    ({ measure }) =>
+      withNodeClient(context, record, async (api) =>
+        whyNotReady(await measure(findNode(api, nodeName, context.signal))),
+      ),
+    { pids: () => machinePids(context) },
   );
   context.report(`node ${nodeName} is Ready`);
 }

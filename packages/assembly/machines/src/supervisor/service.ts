@@ -8,6 +8,8 @@ import {
   processIdentity,
   readRunning,
   replaceFile,
+  showWhile,
+  uninterrupted,
   waitUntil,
 } from '@flotilla/cluster';
 import { hasSystemd, systemctl, toolEnvironment } from '@flotilla/linux';
@@ -85,8 +87,12 @@ export async function stopMachinePods(state: StateDirectory, wait: PodWait): Pro
 }
 
 /** Stops the supervisor of a state directory, however it was started, and removes its units. */
-export async function stopMachine({ state, clock }: Pick<MachineContext, 'state' | 'clock'>): Promise<void> {
-  if (hasUnit(state)) await removeUnits();
+export async function stopMachine({
+  state,
+  clock,
+  waits,
+}: Pick<MachineContext, 'state' | 'clock' | 'waits'>): Promise<void> {
+  if (hasUnit(state)) await showWhile({ waits }, `${unitName} has not stopped`, removeUnits());
   const running = readRunning(state.running);
   if (!running) return;
   const { pid, identity } = running;
@@ -97,5 +103,6 @@ export async function stopMachine({ state, clock }: Pick<MachineContext, 'state'
   }
   const stillRuns = () =>
     Promise.resolve(processIdentity(pid) === identity ? `the supervisor (process ${pid}) has not stopped` : undefined);
-  await waitUntil({ clock, signal: new AbortController().signal }, stillRuns);
+  // Neither an interrupt nor `--timeout` ends this wait: what follows needs the supervisor gone.
+  await waitUntil(uninterrupted({ clock, waits }), stillRuns, { pids: () => [pid] });
 }

@@ -2,22 +2,20 @@
 import { rmSync } from 'node:fs';
 import { type Node, internalAddressOf, isReady, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
-import { type Dial, OperatingError, sleep, systemClock } from '@flotilla/base';
+import { type Dial, OperatingError, systemClock } from '@flotilla/base';
+import { type Round, type WaitContext, findLastingProblem, waitUntil } from '@flotilla/cluster';
 import { createSocketFactory } from '@flotilla/linux';
 import { answersProbe, cniConfigFile, probeNamespace, removeMachineNetwork } from '@flotilla/network';
 import { cniDirectory, dataPlanePorts, policiesLoadedFile } from '../requirements.ts';
 
-export interface PodNetworkCheck {
+export interface PodNetworkCheck extends Omit<WaitContext, 'clock'> {
   /** Path of the node's kubeconfig. */
   readonly kubeconfig: string;
   readonly nodeName: string;
-  readonly signal: AbortSignal;
 }
 
 /** Long enough for the other nodes to add their routes, and for one that has just died to become NotReady. */
-const timeoutMs = 15_000;
-const apiTimeoutMs = 90_000;
-const retryMs = 100;
+const stallMs = 20_000;
 
 /**
  * Sends a packet from this node's probe namespace to that of every other Ready node, and awaits the answer. Both are wired like pods,
@@ -25,26 +23,25 @@ const retryMs = 100;
  * @returns a line for the user
  * @throws OperatingError `POD_NETWORK_BLOCKED`, which names the nodes and the port
  */
-export async function checkPodNetwork({ kubeconfig, nodeName, signal }: PodNetworkCheck): Promise<string> {
+export async function checkPodNetwork({ kubeconfig, nodeName, ...waiting }: PodNetworkCheck): Promise<string> {
   const foreign = cniConfigFile(cniDirectory);
   if (foreign !== undefined) return `the pod network is left to the CNI plugins of ${foreign}, and was not checked`;
   const client = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest' });
   const sockets = createSocketFactory([`--net=/run/netns/${probeNamespace}`]);
-  // A slow API server must not make the port look blocked, so only the probes count.
-  let probedMs = 0;
+  const context = { ...waiting, clock: systemClock };
+  let peers: readonly Node[] = [];
+  const whoIsSilent = async ({ measure }: Round): Promise<string | undefined> => {
+    // A slow cluster must not make the port look blocked.
+    const all = await measure(listNodes(client, context));
+    peers = all.filter((node) => node.metadata.name !== nodeName && isReadyHost(node));
+    const silent = await silentAmong(peers, sockets.dial);
+    return silent.length === 0 ? undefined : blocked(nodeName, silent);
+  };
   try {
-    for (;;) {
-      const peers = (await listNodes(client, signal)).filter(
-        (node) => node.metadata.name !== nodeName && isReadyHost(node),
-      );
-      if (peers.length === 0) return 'no other node is Ready, so the pod network was not checked';
-      const startMs = systemClock.monotonicMs();
-      const silent = await silentAmong(peers, sockets.dial);
-      probedMs += systemClock.monotonicMs() - startMs + retryMs;
-      if (silent.length === 0) return `pods reach the pods of ${peers.map(({ metadata }) => metadata.name).join(', ')}`;
-      if (probedMs > timeoutMs) throw blocked(nodeName, silent);
-      await sleep(systemClock, retryMs, signal);
-    }
+    const problem = await findLastingProblem(context, whoIsSilent, { stallMs, pollMs: 100, retries: () => false });
+    if (problem !== undefined) throw new OperatingError('POD_NETWORK_BLOCKED', problem);
+    if (peers.length === 0) return 'no other node is Ready, so the pod network was not checked';
+    return `pods reach the pods of ${peers.map(({ metadata }) => metadata.name).join(', ')}`;
   } finally {
     sockets.close();
     client.close();
@@ -52,16 +49,13 @@ export async function checkPodNetwork({ kubeconfig, nodeName, signal }: PodNetwo
 }
 
 /** The API load balancer may be changing its server, and a server that has just started may not be ready. */
-async function listNodes(client: ApiClient, signal: AbortSignal): Promise<readonly Node[]> {
-  const deadlineMs = systemClock.monotonicMs() + apiTimeoutMs;
-  for (;;) {
-    try {
-      return (await client.resource(nodes).list({ signal })).items;
-    } catch (error) {
-      if (signal.aborted || systemClock.monotonicMs() > deadlineMs) throw error;
-    }
-    await sleep(systemClock, retryMs, signal);
-  }
+async function listNodes(client: ApiClient, context: WaitContext): Promise<readonly Node[]> {
+  let items: readonly Node[] = [];
+  await waitUntil(
+    context,
+    async () => void ({ items } = await client.resource(nodes).list({ signal: context.signal })),
+  );
+  return items;
 }
 
 /** A node that kubeadm joined has Kubernetes' kubelet, and no probe namespace. */
@@ -76,12 +70,9 @@ async function silentAmong(peers: readonly Node[], dial: Dial): Promise<readonly
   return peers.filter((_, i) => !answers[i]);
 }
 
-function blocked(nodeName: string, silent: readonly Node[]): OperatingError {
+function blocked(nodeName: string, silent: readonly Node[]): string {
   const names = silent.map((node) => `${node.metadata.name} (${internalAddressOf(node)})`).join(', ');
-  return new OperatingError(
-    'POD_NETWORK_BLOCKED',
-    `pods on ${nodeName} do not reach pods on ${names}: open UDP port ${dataPlanePorts.vxlan} (VXLAN) between the machines, in both directions`,
-  );
+  return `pods on ${nodeName} do not reach pods on ${names}: open UDP port ${dataPlanePorts.vxlan} (VXLAN) between the machines, in both directions`;
 }
 
 /** Removes all that the node added to the machine's network. Call it after the agent and the pods have ended. Idempotent. */

@@ -5,6 +5,7 @@ import { join as joinPath } from 'node:path';
 import { serverTokens } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import { type StateDirectory, clusterKeyFiles, writeKeyFile } from '@flotilla/cluster';
+import { isUnavailableStatus, serverUnavailable } from '../clients/retry.ts';
 import type { ClusterInfo } from './cluster-info.ts';
 import { tokenRejected } from './discovery.ts';
 import { nameTaken } from './enrollment.ts';
@@ -23,7 +24,7 @@ export interface KeysRequest extends ClusterInfo {
 /**
  * Exchanges a server token for the cluster's keys, and writes them into `state.pki`. The token is then bound to the
  * claim: as long as that stays, the call can be repeated.
- * @throws OperatingError `TOKEN_REJECTED`, `NODE_NAME_TAKEN`, `KEYS_UNAVAILABLE`
+ * @throws OperatingError `TOKEN_REJECTED`, `NODE_NAME_TAKEN`, `KEYS_UNAVAILABLE`, `SERVER_UNAVAILABLE`
  */
 export async function fetchClusterKeys({
   server,
@@ -45,8 +46,10 @@ export async function fetchClusterKeys({
     const advice = 'a server token admits one machine: run `flotilla token create --role server` for another';
     throw new OperatingError('TOKEN_REJECTED', `${String(body['message'])}; ${advice}`);
   }
-  if (status !== 200)
-    throw new OperatingError('KEYS_UNAVAILABLE', `${server} answers ${status}: ${String(body['message'])}`);
+  if (status !== 200) {
+    const code = isUnavailableStatus(status) ? serverUnavailable : 'KEYS_UNAVAILABLE';
+    throw new OperatingError(code, `${server} answers ${status}: ${String(body['message'])}`);
+  }
   for (const name of clusterKeyFiles) {
     const text = body[name];
     if (typeof text === 'string') await writeKeyFile(file(name), text);

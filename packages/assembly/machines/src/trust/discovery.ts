@@ -5,6 +5,7 @@
 import { type ConfigMap, clusterInfoSignature } from '@flotilla/api';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { authorityHash } from '@flotilla/cluster';
+import { isUnavailableStatus, serverUnavailable } from '../clients/retry.ts';
 import { type ClusterInfo, clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
 import { httpsCall } from './https-call.ts';
 import type { JoinString } from './join-string.ts';
@@ -51,7 +52,8 @@ async function discoverAt(server: string, join: JoinString, signal: AbortSignal)
   }
   const verified = await fetchClusterInfo({ server, authority }, signal);
   // A server token signs nothing, because a public signature would let anybody guess at it offline.
-  if (join.role === 'worker' && !isSignedWith(join.token, verified)) throw tokenRejected();
+  if (join.role === 'worker' && !isSignedWith(join.token, verified))
+    await checkToken({ server, authority }, join.token, signal);
   // The hash pins only the key: the rest of the first certificate may be forged.
   return { server, authority: readClusterInfo(verified)?.authority ?? authority };
 }
@@ -61,8 +63,21 @@ async function fetchClusterInfo(
   signal: AbortSignal,
 ): Promise<Pick<ConfigMap, 'data'>> {
   const { status, body } = await httpsCall({ url: server + path, authority, signal });
-  if (status !== 200) throw new Error(`it answers ${status} for the ConfigMap kube-public/cluster-info`);
+  if (status !== 200) throw unexpected(status);
   return body;
+}
+
+/** The controllers write a token's signature, and they may be slow or down. Only an API server can say that a token is not valid. */
+async function checkToken({ server, authority }: ClusterInfo, token: string, signal: AbortSignal): Promise<void> {
+  const { status } = await httpsCall({ url: server + path, authority, token, signal });
+  if (status === 401) throw tokenRejected();
+  // A user who is forbidden to read this has been authenticated.
+  if (status !== 200 && status !== 403) throw unexpected(status);
+}
+
+function unexpected(status: number): Error {
+  const text = `it answers ${status} for the ConfigMap kube-public/cluster-info`;
+  return isUnavailableStatus(status) ? new OperatingError(serverUnavailable, text) : new Error(text);
 }
 
 function isSignedWith(token: string, info: Pick<ConfigMap, 'data'>): boolean {

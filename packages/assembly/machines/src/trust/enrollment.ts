@@ -3,11 +3,13 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isReason, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock } from '@flotilla/base';
 import { makeKey } from '@flotilla/base/certificate-signing-request';
-import { type StateDirectory, writeKeyFile } from '@flotilla/cluster';
+import { type StateDirectory, type WaitMonitor, writeKeyFile } from '@flotilla/cluster';
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
+import { waitForControllers } from '@flotilla/cluster/objects';
 import { clientCertificate, readPair, requestCertificate, servingCertificate } from '@flotilla/kubelet';
+import { retryWhileUnavailable } from '../clients/retry.ts';
 import type { ClusterInfo } from './cluster-info.ts';
 import { tokenRejected } from './discovery.ts';
 
@@ -19,9 +21,10 @@ export interface Enrollment extends ClusterInfo {
   readonly nodeName: string;
   readonly state: StateDirectory;
   readonly signal: AbortSignal;
+  readonly waits?: WaitMonitor | undefined;
 }
 
-const approvalTimeoutMs = 60_000;
+const notIssued = "the controllers have not issued the node's certificate: see `flotilla status` and `kubectl get csr`";
 const revokeAttempts = 4;
 const revokePauseMs = 200;
 
@@ -29,9 +32,13 @@ const revokePauseMs = 200;
  * Binds the node's name to a key, and leaves key and certificate in `nodes/NAME/pki/kubelet-client-current.pem`. Does
  * nothing if the API server accepts the certificate that is there. The key is on disk before it is bound, so the call
  * can be repeated after any interruption.
- * @throws OperatingError `NODE_NAME_TAKEN`, `TOKEN_REJECTED`, `CERTIFICATE_DENIED`, `NOT_APPROVED`, `API_UNREACHABLE`
+ * @throws OperatingError `NODE_NAME_TAKEN`, `TOKEN_REJECTED`, `CERTIFICATE_DENIED`, `NOT_READY`
  */
-export async function enrollNode(enrollment: Enrollment): Promise<void> {
+export function enrollNode(enrollment: Enrollment): Promise<void> {
+  return retryWhileUnavailable({ ...enrollment, clock: systemClock }, () => enrollOnce(enrollment));
+}
+
+async function enrollOnce(enrollment: Enrollment): Promise<void> {
   const { nodeName, state, credential, signal } = enrollment;
   const place = { nodeName, directory: join(state.node(nodeName), 'pki') };
   const wanted = clientCertificate(place);
@@ -53,8 +60,11 @@ export async function enrollNode(enrollment: Enrollment): Promise<void> {
       await writeKeyFile(keyFile, makeKey());
     }
     const key = boundKey ?? readFileSync(keyFile, 'utf8');
-    const limited = AbortSignal.any([signal, timeoutSignal(approvalTimeoutMs)]);
-    const { certificate } = await requestCertificate(client, { ...wanted, key }, limited);
+    const { certificate } = await waitForControllers(
+      { ...enrollment, api: client, clock: systemClock },
+      notIssued,
+      (limited) => requestCertificate(client, { ...wanted, key }, limited),
+    );
     await writeKeyFile(wanted.file, certificate + key);
     rmSync(keyFile, { force: true });
   };
@@ -72,11 +82,7 @@ function explained(error: unknown, { nodeName, credential }: Enrollment): unknow
   if (isReason(error, 'Unauthorized') && 'token' in credential) return tokenRejected();
   if (errorCodeOf(error) === 'CERTIFICATE_DENIED' && errorMessageOf(error).includes('NodeNameTaken'))
     return nameTaken(nodeName);
-  if (errorCodeOf(error) !== 'ABORTED') return error;
-  return new OperatingError(
-    'NOT_APPROVED',
-    "the node's certificate was not issued in time: see `flotilla status` and `kubectl get csr`",
-  );
+  return error;
 }
 
 export function nameTaken(name: string): OperatingError {

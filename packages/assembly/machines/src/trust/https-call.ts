@@ -3,11 +3,14 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { OperatingError, isRecord, readBytes } from '@flotilla/base';
+import { serverUnavailable } from '../clients/retry.ts';
 
 export interface HttpsCall {
   readonly url: string;
   /** The CA, as PEM. Undefined: the server is not verified, so the call must carry no secret. */
   readonly authority: string | undefined;
+  /** A bearer token for a GET. */
+  readonly token?: string;
   /** Makes it a POST. */
   readonly post?: { readonly token: string; readonly body: object };
   readonly signal: AbortSignal;
@@ -21,22 +24,34 @@ export interface HttpsResponse {
   readonly body: Readonly<Record<string, unknown>>;
 }
 
-const timeoutMs = 10_000;
+/** A kernel accepts a connection however slow its server is. */
+const connectTimeoutMs = 10_000;
+/** The same as for any other request to an API server. */
+const responseTimeoutMs = 30_000;
 const responseMaxBytes = 2 * 1024 * 1024;
 
-/** @throws Error if there is no whole response in 10 s */
-export async function httpsCall({ url, authority, post, signal }: HttpsCall): Promise<HttpsResponse> {
+/** @throws OperatingError `ETIMEDOUT` without a connection, `SERVER_UNAVAILABLE` without a response; the socket's error */
+export async function httpsCall({ url, authority, token, post, signal }: HttpsCall): Promise<HttpsResponse> {
   const call = request(url, {
     agent: false,
     signal,
-    timeout: timeoutMs,
+    timeout: connectTimeoutMs,
     ...(authority === undefined ? { rejectUnauthorized: false } : { ca: authority }),
+    ...(token !== undefined && { headers: { authorization: `Bearer ${token}` } }),
     ...(post && {
       method: 'POST',
       headers: { authorization: `Bearer ${post.token}`, 'content-type': 'application/json' },
     }),
   });
-  call.on('timeout', () => call.destroy(new OperatingError('ETIMEDOUT', `no response in ${timeoutMs / 1_000} s`)));
+  // This takes effect once the socket is connected.
+  call.setTimeout(responseTimeoutMs);
+  call.on('timeout', () =>
+    call.destroy(
+      call.socket?.connecting === false
+        ? new OperatingError(serverUnavailable, `no response in ${responseTimeoutMs / 1_000} s`)
+        : new OperatingError('ETIMEDOUT', `no connection in ${connectTimeoutMs / 1_000} s`),
+    ),
+  );
   call.end(post && JSON.stringify(post.body));
   const [response] = (await once(call, 'response')) as [IncomingMessage];
   call.on('error', (error) => response.destroy(error));

@@ -11,9 +11,10 @@ import {
   serverTokens,
 } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
-import { authorityHash } from '@flotilla/cluster';
-import { clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
+import { OperatingError, assert, systemClock } from '@flotilla/base';
+import { type Round, type WaitContext, authorityHash, waitUntil } from '@flotilla/cluster';
+import { isTransient } from '../clients/retry.ts';
+import { clusterInfo, readClusterInfo } from './cluster-info.ts';
 import { type MachineRole, formatJoinString } from './join-string.ts';
 
 export type { MachineRole };
@@ -25,10 +26,8 @@ const namespace = 'kube-system';
 const minuteMs = 60_000;
 const defaultTtlMs = { worker: 24 * 60 * minuteMs, server: 15 * minuteMs };
 const serverTtlMaxMs = 60 * minuteMs;
-/** Long enough for a new leader of the controllers. */
-const controllersTimeoutMs = 30_000;
 
-export interface TokenRequest {
+export interface TokenRequest extends Partial<WaitContext> {
   /** With an administrator's rights. */
   readonly api: ApiClient;
   readonly role: MachineRole;
@@ -45,10 +44,11 @@ export async function checkJoinable(api: ApiClient): Promise<void> {
 }
 
 /**
- * Creates a token, and returns its join string as soon as a machine can use it.
- * @throws OperatingError `INVALID_OPTIONS`, `NOT_JOINABLE`; ApiError
+ * Creates a token, and returns its join string at once: a machine needs no controller to have it accepted.
+ * @throws OperatingError `INVALID_OPTIONS`, `NOT_READY`; ApiError
  */
-export async function createJoinString({ api, role, ttlMs = defaultTtlMs[role] }: TokenRequest): Promise<string> {
+export async function createJoinString(request: TokenRequest): Promise<string> {
+  const { api, role, ttlMs = defaultTtlMs[role] } = request;
   if (ttlMs < 1_000) throw new OperatingError('INVALID_OPTIONS', '--ttl must be at least 1s: every token expires');
   if (role === 'server' && ttlMs > serverTtlMaxMs) {
     throw new OperatingError(
@@ -57,19 +57,15 @@ export async function createJoinString({ api, role, ttlMs = defaultTtlMs[role] }
     );
   }
   const readInfo = () => unlessNotFound(api.resource(configMaps).get(clusterInfo));
-  const { authority } = await eventually('the ConfigMap kube-public/cluster-info', async () =>
+  const { authority } = await eventually(request, 'the ConfigMap kube-public/cluster-info', async () =>
     readClusterInfo((await readInfo()) ?? {}),
   );
-  const servers = await eventually('an endpoint of the Service default/kubernetes', () => apiServers(api));
+  const servers = await eventually(request, 'an endpoint of the Service default/kubernetes', () => apiServers(api));
   const [id, secret] = [randomText(6), randomText(role === 'worker' ? 16 : 32)];
   const endMs = Date.now() + ttlMs;
   await api
     .resource(secrets)
     .create(tokenSecret(role, { id, secret, expiration: new Date(endMs).toISOString().replace(/\.\d+/, '') }));
-  if (role === 'worker') {
-    const isSettled = async () => signatureIn((await readInfo()) ?? {}, id) ?? (Date.now() > endMs || undefined);
-    await eventually("the token's signature in kube-public/cluster-info", isSettled);
-  }
   return formatJoinString({ role, token: `${id}.${secret}`, servers, caHash: authorityHash(authority) });
 }
 
@@ -109,15 +105,18 @@ export async function apiServers(api: ApiClient): Promise<readonly string[] | un
   return hosts.length === 0 ? undefined : hosts.map((host) => `${host}:${slice?.ports?.[0]?.port}`);
 }
 
-/** Polls for something that the control plane writes. @throws OperatingError `NOT_JOINABLE` */
-async function eventually<T>(what: string, read: () => Promise<T | undefined>): Promise<T> {
-  const deadlineMs = systemClock.monotonicMs() + controllersTimeoutMs;
-  for (let delayMs = 20; systemClock.monotonicMs() < deadlineMs; delayMs = Math.min(2 * delayMs, 500)) {
-    const value = await read();
-    if (value !== undefined) return value;
-    await sleep(systemClock, delayMs);
-  }
-  throw new OperatingError('NOT_JOINABLE', `timed out waiting for ${what}: see \`flotilla status\``);
+/** Polls for something that the control plane writes. @throws OperatingError `NOT_READY` */
+async function eventually<T>(
+  { clock = systemClock, signal = new AbortController().signal, waits }: TokenRequest,
+  what: string,
+  read: () => Promise<T | undefined>,
+): Promise<T> {
+  let value: T | undefined;
+  const whatIsMissing = async ({ measure }: Round): Promise<string | undefined> =>
+    (value = await measure(read())) === undefined ? `${what} is missing: see \`flotilla status\`` : undefined;
+  await waitUntil({ clock, signal, waits }, whatIsMissing, { pollMs: 50, retries: isTransient });
+  assert(value !== undefined, 'the wait ends only with a value');
+  return value;
 }
 
 export interface TokenSummary {

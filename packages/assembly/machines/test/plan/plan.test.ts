@@ -86,7 +86,7 @@ t.test("the machine's own components get their files and addresses, and wait for
     'flotilla.dev/config-problem': null,
   };
   const cases = [
-    ['loopback-balancer', ['certificates'], { port: 6444, stateDirectory, own, probePeriodMs: 2_250 }],
+    ['loopback-balancer', ['certificates'], { port: 6444, stateDirectory, own, probePeriodMs: 2_000 }],
     ['member-upkeep', ['admin'], { name: 'one', peerUrl: 'https://192.0.2.1:2380', stateDirectory, tls }],
     ['snapshots', ['admin'], { directory: '/s/snapshots' }],
     ['backup-schedule', api, { nodeName, stateDirectory, isDatastore: false }],
@@ -170,7 +170,7 @@ t.test('the standard components get the options of a machine', async (t) => {
       identity: 'scheduler-one',
       'secure-port': 10259,
       'leader-elect-server-state-dir': '/s',
-      'leader-elect-lease-duration': '4s',
+      'leader-elect-lease-duration': '6s',
     },
     controllers: {
       identity: 'controllers-one',

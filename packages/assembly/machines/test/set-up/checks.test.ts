@@ -347,7 +347,7 @@ t.test(
     t.equal((await setUpMachine(init, { ...context, service })).joinString, undefined);
     t.match(context.said(), [
       'resuming server one',
-      /^gave up after 120 s: .*; Flotilla keeps running/,
+      /^gave up after 120 s without progress: .*; Flotilla keeps running/,
       'no token was created (no API server is ready (tried 192.0.2.1:6443)); `flotilla token create` makes one',
     ]);
     const problem = () => Promise.resolve('the unit has failed');

@@ -162,7 +162,7 @@ t.test('a supervisor is stopped with SIGTERM, and one that stays is reported', o
   markRunning(context, {}, deaf.pid);
   t.equal(
     await describeFailure(stopMachine(context)),
-    `NOT_READY: gave up after 120 s: the supervisor (process ${deaf.pid}) has not stopped`,
+    `NOT_READY: gave up after 120 s without progress: the supervisor (process ${deaf.pid}) has not stopped`,
   );
   markRunning(context, {}, polite.pid);
   await stopMachine({ ...context, clock: systemClock });
@@ -198,7 +198,7 @@ t.test('a command that waits for the processes says what the late one has logged
     pid: 1,
     lastExit: 'ended with code 1',
   });
-  const late = 'NOT_READY: gave up after 120 s:';
+  const late = 'NOT_READY: gave up after 120 s without progress:';
   t.equal(await wait(), `${late} the supervisor has not started`);
   t.equal(await wait('brain'), `${late} the supervisor has not started`);
   const member = processIn('brain', 'ready', 5, 'one');

@@ -109,7 +109,7 @@ async function runMachine(context: TestContext) {
     isFounder ? [...memberKinds, ...controlPlaneKinds] : record.role === 'server' ? memberKinds : [],
   ))
     await launch(plan, isFounder ? founderOptions[plan.kind] : undefined);
-  const probe = openApiProbe(state, 60_000);
+  const probe = openApiProbe(state, { answerMs: 60_000 });
   while (!(await probe.isReady('192.0.2.1:6443'))) await setTimeout(20);
   probe.close();
 

@@ -4,14 +4,15 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { configMaps, endpointSlices, secrets } from '@flotilla/api';
+import { configMaps, endpointSlices, secrets, serviceUnavailable, unauthorized } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
-import { systemClock } from '@flotilla/base';
-import { certificateFiles, rememberApiServers } from '@flotilla/cluster';
-import { describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { authorityHash, certificateFiles, rememberApiServers } from '@flotilla/cluster';
+import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import { openApiProbe } from '../../dist/clients/api-probe.js';
 import { findServer } from '../../dist/clients/clients.js';
+import { isTransient, retryWhileUnavailable } from '../../dist/clients/retry.js';
 import { clusterInfoKubeconfig } from '../../dist/trust/cluster-info.js';
 import { fetchClusterKeys } from '../../dist/trust/cluster-keys.js';
 import { discoverCluster } from '../../dist/trust/discovery.js';
@@ -41,16 +42,17 @@ const authority = readFileSync(`${state.pki}/ca.crt`, 'utf8');
 async function serve(t: Test, status: number, id = 'old') {
   const [{ certificate, key }, answer] = [
     certificateFiles(state.pki, id),
-    { status, body: '{"message":"no"}', type: 'application/json; charset=utf-8' },
+    { status, statusWithToken: 0, delayMs: 0, body: '{"message":"no"}', type: 'application/json; charset=utf-8' },
   ];
-  const server = createServer({ cert: readFileSync(certificate), key: readFileSync(key) }, (_, response) =>
-    response
-      .writeHead(answer.status, { 'content-type': answer.type, date: new Date(noon).toUTCString() })
-      .end(answer.body),
-  );
+  const server = createServer({ cert: readFileSync(certificate), key: readFileSync(key) }, ({ headers }, response) => {
+    const code = (headers.authorization !== undefined && answer.statusWithToken) || answer.status;
+    const respond = () =>
+      response.writeHead(code, { 'content-type': answer.type, date: new Date(noon).toUTCString() }).end(answer.body);
+    setTimeout(respond, answer.delayMs).unref();
+  });
   t.teardown(() => server.close().closeAllConnections());
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, answer };
+  return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, answer, server };
 }
 
 t.test('the balancer stays with its server while no other is ready, and probes faster after a failure', async (t) => {
@@ -77,7 +79,7 @@ t.test('a command finds a ready server, and never returns to one from before a r
   const [unready, old, restored] = [await serve(t, 503), await serve(t, 200), await serve(t, 200, 'restored')];
   writeFileSync(state.apiServers, JSON.stringify([unready.address, old.address]));
   t.equal(await findServer(context, workerRecord), old.address);
-  const probe = openApiProbe(state, 60_000);
+  const probe = openApiProbe(state, { answerMs: 60_000 });
   t.teardown(() => probe.close());
   t.strictSame(
     [
@@ -127,7 +129,8 @@ t.test("a server's refusal of the keys is explained", async (t) => {
     401: 'TOKEN_REJECTED: the token has expired, was revoked, or is mistyped: run `flotilla token create` on a server for a new one',
     403: 'TOKEN_REJECTED: no; a server token admits one machine: run `flotilla token create --role server` for another',
     409: 'NODE_NAME_TAKEN: the node name "a" is taken: choose another with --node-name, or, if that machine is gone, run `flotilla node remove a` on a server',
-    500: `KEYS_UNAVAILABLE: ${server} answers 500: no`,
+    404: `KEYS_UNAVAILABLE: ${server} answers 404: no`,
+    500: `SERVER_UNAVAILABLE: ${server} answers 500: no`,
   };
   const fetchInto = (into: typeof state) =>
     describeFailure(fetchClusterKeys({ server, authority, join, nodeName: 'a', state: into, signal }));
@@ -136,7 +139,10 @@ t.test("a server's refusal of the keys is explained", async (t) => {
     t.equal(await fetchInto(createContext(t).state), expected);
   }
   t.equal(await fetchInto(state), 'no failure', 'a server that has the keys does not ask');
-  t.match(await fetchInto(createContext(t, { 'pki/ca.key': '', 'pki/ca.crt': 'another' }).state), /^KEYS_UNAVAILABLE/);
+  t.match(
+    await fetchInto(createContext(t, { 'pki/ca.key': '', 'pki/ca.crt': 'another' }).state),
+    /^SERVER_UNAVAILABLE/,
+  );
   for (const changes of [{ body: '[1]' }, { body: 'text', type: 'text/plain' }]) {
     Object.assign(answer, changes);
     t.strictSame(await httpsCall({ url: server, authority, signal }), { status: 500, dateMs: noon, body: {} });
@@ -163,6 +169,62 @@ t.test('a failed discovery gives the reason for each server', async (t) => {
   );
 });
 
+t.test('a token without a signature is rejected only if the API server says so', async (t) => {
+  const { address, answer } = await serve(t, 200);
+  answer.body = JSON.stringify({
+    data: { kubeconfig: clusterInfoKubeconfig({ server: `https://${address}`, authority }) },
+  });
+  const join = { role: 'worker', token: 'a.b', servers: [address], caHash: authorityHash(authority) } as const;
+  const outcomes = {
+    200: 'valid',
+    403: 'valid',
+    401: 'TOKEN_REJECTED',
+    429: 'ask again',
+    503: 'ask again',
+    400: 'DISCOVERY_FAILED',
+  };
+  for (const [status, expected] of Object.entries(outcomes)) {
+    answer.statusWithToken = Number(status);
+    const outcome = await discoverCluster(join, { signal }).then(
+      () => 'valid',
+      (error: unknown) => (isTransient(error) ? 'ask again' : errorCodeOf(error)),
+    );
+    t.equal(outcome, expected, status);
+  }
+});
+
+t.test('a step is repeated after the errors of a slow cluster, and after no others', async (t) => {
+  const coded = (code: string) => new OperatingError(code, code);
+  const passing = [
+    serviceUnavailable('busy'),
+    ...['API_UNREACHABLE', 'ETCD_TIMEOUT', 'ETCD_UNKNOWN_OUTCOME', 'CLUSTER_UNREACHABLE'].map(coded),
+  ];
+  const lasting = [unauthorized(), ...['ETIMEDOUT', 'ECONNREFUSED', 'NOT_READY', 'MEMBER_EXISTS'].map(coded)];
+  const failOnce = (error: Error) => {
+    const errors = [error];
+    return retryWhileUnavailable(context, () => (errors.pop() ? Promise.reject(error) : Promise.resolve('done')));
+  };
+  for (const error of passing) t.equal(await failOnce(error), 'done', error.message);
+  for (const error of lasting) await t.rejects(failOnce(error), { message: error.message });
+});
+
+t.test('a probe waits for a slow server, whose machine still accepts connections', async (t) => {
+  const { address, answer } = await serve(t, 200, 'restored');
+  answer.delayMs = 700;
+  const probe = openApiProbe(state, { connectMs: 300, answerMs: 60_000 });
+  t.teardown(() => probe.close());
+  t.ok(await probe.isReady(address));
+});
+
+t.test('a probe does not wait for a silent server whose machine accepts no connection', async (t) => {
+  const { address, answer, server } = await serve(t, 200, 'restored');
+  answer.delayMs = 3_600_000;
+  const probe = openApiProbe(state, { connectMs: 60_000, answerMs: 3_600_000 });
+  t.teardown(() => probe.close());
+  server.once('connection', () => server.close());
+  t.notOk(await probe.isReady(address));
+});
+
 t.test('a join string has nothing before or after it, and only valid servers', async (t) => {
   const text = `flotilla-server:abcdef.${'0'.repeat(32)}@a:1,b:2/sha256:${'f'.repeat(64)}`;
   t.strictSame(parseJoinString(` ${text}\n`).servers, ['a:1', 'b:2']);
@@ -175,9 +237,8 @@ t.test('a join string has nothing before or after it, and only valid servers', a
 
 t.test('tokens have a bounded life, and need a cluster of machines', async (t) => {
   const api = createMemoryServer().client();
-  const make = (role: 'server' | 'worker', ttlMs?: number) => createJoinString({ api, role, ttlMs });
-  let nowMs = 0;
-  override(t, systemClock, 'monotonicMs', () => (nowMs += 10_000));
+  const make = (role: 'server' | 'worker', ttlMs?: number) =>
+    createJoinString({ api, role, ttlMs, clock: context.clock });
   t.equal(
     await describeFailure(make('worker', 999)),
     'INVALID_OPTIONS: --ttl must be at least 1s: every token expires',
@@ -190,7 +251,8 @@ t.test('tokens have a bounded life, and need a cluster of machines', async (t) =
     await describeFailure(checkJoinable(api)),
     'NOT_JOINABLE: this cluster has no ConfigMap kube-public/cluster-info: machines can join only a cluster of `flotilla init`',
   );
-  const late = (what: string) => `NOT_JOINABLE: timed out waiting for ${what}: see \`flotilla status\``;
+  const late = (what: string) =>
+    `NOT_READY: gave up after 120 s without progress: ${what} is missing: see \`flotilla status\``;
   t.equal(await describeFailure(make('worker', 1_000)), late('the ConfigMap kube-public/cluster-info'));
   const kubeconfig = clusterInfoKubeconfig({
     server: 'https://a:1',
@@ -205,7 +267,7 @@ t.test('tokens have a bounded life, and need a cluster of machines', async (t) =
     ports: [{ port: 6443 }],
     endpoints: [{ addresses: ['192.0.2.1'] }],
   });
-  t.equal(await describeFailure(make('worker')), late("the token's signature in kube-public/cluster-info"));
+  t.match(await make('worker'), /^flotilla-worker:/, 'no controller has to sign it first');
   const joinString = await make('server');
   t.match(joinString, /^flotilla-server:\w{6}\.\w{32}@192\.0\.2\.1:6443\//);
   const stringData = {

@@ -1,0 +1,120 @@
+/** When a command's wait gives up, and when it goes on. */
+import { createManualClock, sleep } from '@flotilla/base';
+import { describeFailure } from '@flotilla/linux/test/support/bench';
+import t from 'tap';
+import {
+  type Check,
+  type WaitMonitor,
+  findLastingProblem,
+  uninterrupted,
+  waitFor,
+  waitUntil,
+} from '../dist/wait-until.js';
+
+const stallMs = 10_000;
+
+function setUp(monitor: Partial<WaitMonitor> = {}) {
+  const clock = createManualClock(0, () => Promise.resolve().then().then().then().then());
+  const [interrupt, shown] = [new AbortController(), new Set<() => string>()];
+  const waits: WaitMonitor = {
+    hasTimeout: false,
+    isBusy: () => false,
+    show(describe) {
+      shown.add(describe);
+      return () => void shown.delete(describe);
+    },
+    ...monitor,
+  };
+  const context = { clock, signal: interrupt.signal, waits };
+  /** Returns the seconds after which the wait has ended, or Infinity if it lasts 200 s. */
+  const secondsOf = async (wait: Promise<unknown>): Promise<number> => {
+    let endedMs = Infinity;
+    void Promise.allSettled([wait]).then(() => (endedMs = clock.monotonicMs()));
+    while (endedMs === Infinity && clock.monotonicMs() < 200_000) {
+      await new Promise(setImmediate);
+      await clock.advance(100);
+    }
+    return endedMs / 1000;
+  };
+  return { clock, context, interrupt, shown, secondsOf };
+}
+
+type Bench = ReturnType<typeof setUp>;
+const stuck: Check = () => Promise.resolve('stuck');
+const second = ({ clock }: Bench): number => Math.floor(clock.monotonicMs() / 1000);
+
+const cases: readonly (readonly [string, Partial<WaitMonitor>, (bench: Bench) => Check, number])[] = [
+  ['nothing changes', {}, () => stuck, 10],
+  ['the clause changes for a minute', {}, (b) => () => Promise.resolve(`step ${Math.min(second(b), 60)}`), 70],
+  ['two clauses take turns', {}, (b) => () => Promise.resolve(`step ${second(b) % 2}`), 11],
+  ['each error is another one', {}, (b) => () => Promise.reject(new Error(`port ${second(b)}`)), 10],
+  [
+    'the check declares progress for a minute',
+    {},
+    (b) => (round) => Promise.resolve(second(b) < 60 ? round.noteProgress() : undefined).then(() => 'stuck'),
+    70,
+  ],
+  ['the machine is busy', { isBusy: (pids) => pids.includes(7) }, () => stuck, 150],
+  ['the server answers slowly', {}, (b) => (round) => round.measure(sleep(b.clock, 800)).then(() => 'stuck'), 150],
+  [
+    'the server is slow to fail',
+    {},
+    (b) => (round) => round.measure(sleep(b.clock, 800).then(() => Promise.reject(new Error('down')))),
+    10,
+  ],
+  ['the user has given --timeout', { hasTimeout: true }, () => stuck, Infinity],
+];
+for (const [situation, monitor, createCheck, expected] of cases) {
+  void t.test(`if ${situation}, a wait of 10 s lasts ${expected} s`, async (t) => {
+    const bench = setUp(monitor);
+    const seconds = await bench.secondsOf(waitUntil(bench.context, createCheck(bench), { stallMs, pids: () => [7] }));
+    t.ok(seconds >= expected - 1 && seconds <= expected + 3, `it lasted ${seconds} s`);
+    bench.interrupt.abort();
+  });
+}
+
+void t.test('a wait shows what is missing while it lasts, and names that when it gives up', async (t) => {
+  const { clock, context, shown, secondsOf } = setUp();
+  const failure = describeFailure(waitUntil(context, () => Promise.reject(new Error('down')), { stallMs }));
+  await clock.advance(1_000);
+  t.strictSame(
+    [...shown].map((describe) => describe()),
+    ['down'],
+  );
+  await secondsOf(failure);
+  t.strictSame([await failure, shown.size], ['NOT_READY: gave up after 10 s without progress: down', 0]);
+});
+
+void t.test('an interrupt, and an error that is not retried, end a wait at once', async (t) => {
+  const { context, interrupt } = setUp();
+  const broken = new Error('broken');
+  await t.rejects(
+    findLastingProblem(context, () => Promise.reject(broken), { retries: () => false }),
+    broken,
+  );
+  interrupt.abort(new Error('interrupted'));
+  await t.rejects(waitUntil(context, stuck), { message: 'interrupted' });
+});
+
+void t.test('a cleanup ignores the interrupt and --timeout, and still gives up', async (t) => {
+  const { context, interrupt, secondsOf } = setUp({ hasTimeout: true });
+  interrupt.abort();
+  const seconds = await secondsOf(waitUntil(uninterrupted(context), stuck, { stallMs }));
+  t.ok(seconds >= 10 && seconds < 12);
+});
+
+void t.test('work that is not polled is aborted when it stalls, and leaves no timer when it ends', async (t) => {
+  const { clock, context, secondsOf } = setUp();
+  let given: AbortSignal | undefined;
+  const endless = (signal: AbortSignal) => new Promise(() => (given = signal));
+  const failure = describeFailure(waitFor(context, endless, () => 'not started', { stallMs }));
+  await secondsOf(failure);
+  t.strictSame([await failure, given?.aborted], ['NOT_READY: gave up after 10 s without progress: not started', true]);
+  const quick = waitFor(
+    context,
+    () => sleep(clock, 1_000).then(() => 'done'),
+    () => 'not started',
+  );
+  await secondsOf(quick);
+  t.strictSame([await quick, clock.pending], ['done', 0]);
+});

@@ -1,0 +1,40 @@
+/** Gives `--timeout` to every command that waits for a cluster, a registry or a repository. */
+import { type Command, InvalidArgumentError } from 'commander';
+import { type TimeoutFlag, parseTimeout } from './terminal/pod-wait.ts';
+import type { CommandWaits } from './terminal/waits.ts';
+
+/** These commands only send requests to an API server. They have nothing to undo, so they are simply left when the time is up. */
+export const requestCommands = 'addons apply clusters delete get simulate status token top url why'.split(' ');
+
+/** These commands end by their signal, as after Ctrl-C. */
+const interruptibleCommands = 'backup compose image init join node recover restore snapshot up volume'.split(' ');
+
+/** These subcommands run until they are stopped, or wait for nothing. */
+const exceptions = /^(clusters agent|compose (config|convert|exec|logs|pull|push|run|watch)|snapshot list)$/;
+
+/** `down`, `destroy`, `node stop` and `stop-pods` have a `--timeout` of their own, after which they kill pods. So has `leave`. */
+export function addTimeoutFlags(program: Command, startTimeout: CommandWaits['startTimeout'] | undefined): void {
+  const visit = (command: Command, path: string): void => {
+    for (const child of command.commands) visit(child, `${path} ${child.name()}`);
+    const hasFlag = command.options.some(({ long }) => long === '--timeout');
+    if (command.commands.length > 0 || hasFlag || exceptions.test(path)) return;
+    command
+      .option(
+        '--timeout <duration>',
+        'give up after this time, such as 90s or 10m (default: wait as long as there is progress)',
+        parseLimit,
+      )
+      .hook('preAction', () => {
+        const { timeout } = command.opts<TimeoutFlag>();
+        if (timeout !== undefined) startTimeout?.(timeout);
+      });
+  };
+  for (const command of program.commands)
+    if ([...requestCommands, ...interruptibleCommands].includes(command.name())) visit(command, command.name());
+}
+
+function parseLimit(text: string): number {
+  const timeoutMs = parseTimeout(text);
+  if (timeoutMs > 0) return timeoutMs;
+  throw new InvalidArgumentError('Give a duration above 0, such as 90s or 10m.');
+}

@@ -1,0 +1,99 @@
+/** What a command says while it waits, and its `--timeout`. */
+import { failure, flotilla } from '../support/flotilla.ts';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { type AddressInfo, type Socket, createServer } from 'node:net';
+import { join } from 'node:path';
+import { createManualClock } from '@flotilla/base';
+import type { Command } from 'commander';
+import t from 'tap';
+
+const { createProgram } = await import('../../dist/program.js');
+const { createCommandWaits } = await import('../../dist/terminal/waits.js');
+
+void t.test('a wait is shown after 5 s, then when it changes or every 30 s, and only the innermost one', async (t) => {
+  const [clock, lines] = [createManualClock(), [] as string[]];
+  const waits = createCommandWaits(clock);
+  waits.printWith((line) => void lines.push(line));
+  let missing = 'no leader';
+  const hide = waits.show(() => missing);
+  await clock.advance(36_000);
+  missing = 'no node';
+  await clock.advance(4_000);
+  const hideInner = waits.show(() => 'no answer');
+  await clock.advance(31_000);
+  hideInner();
+  hide();
+  t.strictSame(lines, [
+    'still waiting after 5 s: no leader',
+    'still waiting after 35 s: no leader',
+    'still waiting after 40 s: no node',
+    'still waiting after 5 s: no answer',
+  ]);
+  t.equal(clock.pending, 0);
+});
+
+void t.test('a timeout names what was missing, unless it is canceled', async (t) => {
+  const clock = createManualClock();
+  const [late, done] = [createCommandWaits(clock), createCommandWaits(clock)];
+  for (const waits of [late, done]) waits.startTimeout(2_000);
+  late.show(() => 'no leader');
+  done.cancelTimeout();
+  t.strictSame([late.hasTimeout, done.hasTimeout], [true, false]);
+  await clock.advance(2_000);
+  t.match(late.timedOut.reason, { code: 'TIMED_OUT', message: 'timed out after 2 s: no leader' });
+  t.strictSame([late.hasTimeout, done.timedOut.aborted], [false, false]);
+});
+
+void t.test('only commands that never wait, or that run until they are stopped, lack --timeout', async (t) => {
+  const lacking = (command: Command, path: string): readonly string[] => {
+    if (command.commands.length > 0) return command.commands.flatMap((one) => lacking(one, `${path} ${one.name()}`));
+    return command.options.some(({ long }) => long === '--timeout') ? [] : [path.trim()];
+  };
+  const paths = lacking(createProgram({ screen: {}, env: {} } as never), '');
+  t.strictSame(
+    paths.filter((path) =>
+      /^(up|down|destroy|init|join|leave|restore|recover|node|token|backup|volume|image|addons|apply|delete|status)\b/.test(
+        path,
+      ),
+    ),
+    [],
+  );
+  t.strictSame(paths.filter((path) => /^(compose|clusters) /.test(path)).toSorted(), [
+    'clusters agent',
+    ...['config', 'convert', 'exec', 'logs', 'pull', 'push', 'run', 'watch'].map((one) => `compose ${one}`),
+  ]);
+  t.match(await flotilla('get pods --timeout 0'), { code: 1, stderr: /Give a duration above 0/ });
+});
+
+void t.test('commands that talk to a silent server end when their time is up', async (t) => {
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => void sockets.push(socket.resume())).listen(0, '127.0.0.1');
+  t.teardown(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  await once(server, 'listening');
+  const kubeconfig = join(t.testdir(), 'kubeconfig');
+  const cluster = { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+  writeFileSync(
+    kubeconfig,
+    JSON.stringify({
+      clusters: [{ name: 'a', cluster }],
+      users: [{ name: 'a', user: { token: 'a' } }],
+      contexts: [{ name: 'a', context: { cluster: 'a', user: 'a' } }],
+      'current-context': 'a',
+    }),
+  );
+  for (const line of [
+    'get pods',
+    'token create',
+    'addons enable compose',
+    'volume list',
+    'node remove a',
+    'clusters list',
+  ]) {
+    const args = [...line.split(' '), '--kubeconfig', kubeconfig, '--timeout', '300ms'];
+    t.match(await failure(args), /^timed out after 0\.3 s: /, line);
+  }
+});
