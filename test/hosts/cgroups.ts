@@ -44,6 +44,16 @@ export function weighForHosts(directory: string): void {
   }
 }
 
+/** Limits a cgroup to a share of one core, or lifts the limit for `Infinity`. Does nothing in a hierarchy without the cpu controller. */
+export function setCpuLimit(directory: string, cores: number): void {
+  // The default period is 100 ms.
+  const quotaUs = Math.round(cores * 100_000);
+  for (const [file, unlimited] of Object.entries({ 'cpu.cfs_quota_us': '-1', 'cpu.max': 'max' })) {
+    if (existsSync(join(directory, file)))
+      writeFileSync(join(directory, file), cores === Infinity ? unlimited : `${quotaUs}`);
+  }
+}
+
 /** A prefix of an argv that runs the rest in these cgroups. */
 export function inCgroups(directories: readonly string[]): readonly string[] {
   const script = 'while [ "$1" != -- ]; do echo $$ >"$1/cgroup.procs" || exit; shift; done; shift; exec "$@"';

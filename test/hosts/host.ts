@@ -17,6 +17,8 @@ export interface HostOptions {
   readonly diskMegabytes?: number;
   /** Allows {@link Host.shiftClock}. Needs a C compiler. Default: false. */
   readonly movableClock?: boolean;
+  /** Makes each sync take 500 ms longer, except in statically linked programs. Needs a C compiler. Default: false. */
+  readonly slowSyncs?: boolean;
 }
 
 /** `/etc`, `/var/lib` (with `$HOME`) and `/var/log` are on its disk, `/run` is its own; all else, `/tmp` too, is the machine's. */
@@ -174,17 +176,22 @@ async function makeDisk({ name, directory, outside }: HostPlace, router: string,
     mkdirSync(join(directory, folder), { recursive: true });
   }
   symlinkSync(flotillaCommand, join(directory, 'bin/flotilla'));
-  const library = join(directory, 'shift-clock.so');
+  const preloaded = [
+    ...(options.movableClock === true ? ['shift-clock'] : []),
+    ...(options.slowSyncs === true ? ['slow-syncs'] : []),
+  ];
+  const libraryPath = (name: string): string => join(directory, `${name}.so`);
   const files = {
     hostname: `${name}\n`,
     hosts: `127.0.0.1 localhost\n127.0.1.1 ${name}\n`,
     'machine-id': `${randomBytes(16).toString('hex')}\n`,
     'resolv.conf': `nameserver ${router}\n`,
-    ...(options.movableClock === true && { 'clock-shift': Buffer.alloc(8), 'ld.so.preload': `${library}\n` }),
+    ...(options.movableClock === true && { 'clock-shift': Buffer.alloc(8) }),
+    ...(preloaded.length > 0 && { 'ld.so.preload': `${preloaded.map(libraryPath).join('\n')}\n` }),
   };
   for (const [file, text] of Object.entries(files)) writeFileSync(join(content, 'etc', file), text);
-  if (options.movableClock === true) {
-    await outside.sh('cc -shared -fPIC -O2 -o "$1" "$2" -ldl', library, sourceFile('shift-clock.c'));
+  for (const one of preloaded) {
+    await outside.sh('cc -shared -fPIC -O2 -o "$1" "$2" -ldl', libraryPath(one), sourceFile(`${one}.c`));
   }
   const format = 'mkfs.ext4 -q -m 0 -E lazy_journal_init=1,assume_storage_prezeroed=1 -d "$1" "$2" "$3"';
   await outside.sh(format, content, join(directory, 'disk.img'), `${options.diskMegabytes ?? 2048}M`);

@@ -15,7 +15,7 @@ import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-c
 import { spawn } from '@flotilla/base/child-process';
 import type { Teardown } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
-import { makeCgroup, ownCgroups, weighForHosts } from './cgroups.ts';
+import { makeCgroup, ownCgroups, setCpuLimit, weighForHosts } from './cgroups.ts';
 import { type Daemon, findFirstChild, commandsIn, sourceFile } from './commands.ts';
 import { buildBusyboxArchive, startContainerd } from './containers.ts';
 import { type Host, type HostOptions, createHost } from './host.ts';
@@ -26,6 +26,8 @@ export interface Hosts extends Network {
   readonly directory: string;
   /** Boots a new host. Addresses end in 11, 12, … in the order of the calls. The name has at most 15 characters. */
   add(name: string, options?: HostOptions): Promise<Host>;
+  /** Limits all hosts together to this share of one core. `Infinity` lifts the limit. */
+  limitCpu(cores: number): void;
   /** The path of an archive of `busyboxImage`, built on first use. */
   busyboxArchive(): Promise<string>;
   /** Starts containerd on a host. It has `busyboxImage`, which is also its pause image. */
@@ -81,6 +83,7 @@ export async function openHosts(t: Teardown): Promise<Hosts> {
         },
         options,
       ),
+    limitCpu: (cores) => cgroups.forEach((cgroup) => setCpuLimit(cgroup, cores)),
     busyboxArchive,
     startContainerd: async (host) => startContainerd(host, await busyboxArchive()),
     async apiClient(host, kubeconfig, port = 6443) {

@@ -98,6 +98,13 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'with a dead server, only that one can be removed',
         'a server leaves, and the last one only by force',
       ],
+      'e2e/machines/slow.long.test.ts': [
+        'a server and a worker with 5 % of a core',
+        'three servers and a worker with syncs of 500 ms',
+        'three servers and two workers with a quarter of a core',
+        'up with 5 % of a core',
+        'up with three members and syncs of 500 ms',
+      ],
       'e2e/machines/failover.long.test.ts': ['faults of machines', 'a Swarm of three machines'],
       'e2e/machines/recovery.long.test.ts': ['day two, and disasters, on three servers and a worker'],
       'e2e/machines/set-up.long.test.ts': [
