@@ -100,7 +100,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'e2e/machines/slow.long.test.ts': [
         'a server and a worker with 5 % of a core',
-        'three servers and a worker with syncs of 500 ms',
+        'three servers with syncs of 500 ms',
         'three servers and two workers with a quarter of a core',
         'up with 5 % of a core',
         'up with three members and syncs of 500 ms',

@@ -20,7 +20,7 @@ import {
 } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
 import { type ClusterClients, withClients, withNodeClient } from '../clients/clients.ts';
-import { isTransient, retryWhileUnavailable } from '../clients/retry.ts';
+import { isTransient, retryWhileUnavailable } from '../retry.ts';
 import { joinDisagreements, sharedSettings } from '../config/agreement.ts';
 import type { MachineContext } from '../context.ts';
 import { readDatastore } from '../datastore.ts';

@@ -5,7 +5,7 @@ import { join as joinPath } from 'node:path';
 import { serverTokens } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import { type StateDirectory, clusterKeyFiles, writeKeyFile } from '@flotilla/cluster';
-import { isUnavailableStatus, serverUnavailable } from '../clients/retry.ts';
+import { isUnavailableStatus, serverUnavailable } from '../retry.ts';
 import type { ClusterInfo } from './cluster-info.ts';
 import { tokenRejected } from './discovery.ts';
 import { nameTaken } from './enrollment.ts';

@@ -5,7 +5,7 @@
 import { type ConfigMap, clusterInfoSignature } from '@flotilla/api';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { authorityHash } from '@flotilla/cluster';
-import { isUnavailableStatus, serverUnavailable } from '../clients/retry.ts';
+import { isUnavailableStatus, serverUnavailable } from '../retry.ts';
 import { type ClusterInfo, clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
 import { httpsCall } from './https-call.ts';
 import type { JoinString } from './join-string.ts';

@@ -9,7 +9,7 @@ import { type StateDirectory, type WaitMonitor, writeKeyFile } from '@flotilla/c
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
 import { waitForControllers } from '@flotilla/cluster/objects';
 import { clientCertificate, readPair, requestCertificate, servingCertificate } from '@flotilla/kubelet';
-import { retryWhileUnavailable } from '../clients/retry.ts';
+import { retryWhileUnavailable } from '../retry.ts';
 import type { ClusterInfo } from './cluster-info.ts';
 import { tokenRejected } from './discovery.ts';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { OperatingError, isRecord, readBytes } from '@flotilla/base';
-import { serverUnavailable } from '../clients/retry.ts';
+import { serverUnavailable } from '../retry.ts';
 
 export interface HttpsCall {
   readonly url: string;

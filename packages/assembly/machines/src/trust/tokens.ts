@@ -13,7 +13,7 @@ import {
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, assert, systemClock } from '@flotilla/base';
 import { type Round, type WaitContext, authorityHash, waitUntil } from '@flotilla/cluster';
-import { isTransient } from '../clients/retry.ts';
+import { isTransient } from '../retry.ts';
 import { clusterInfo, readClusterInfo } from './cluster-info.ts';
 import { type MachineRole, formatJoinString } from './join-string.ts';
 

@@ -12,7 +12,7 @@ import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import { openApiProbe } from '../../dist/clients/api-probe.js';
 import { findServer } from '../../dist/clients/clients.js';
-import { isTransient, retryWhileUnavailable } from '../../dist/clients/retry.js';
+import { isTransient, retryWhileUnavailable } from '../../dist/retry.js';
 import { clusterInfoKubeconfig } from '../../dist/trust/cluster-info.js';
 import { fetchClusterKeys } from '../../dist/trust/cluster-keys.js';
 import { discoverCluster } from '../../dist/trust/discovery.js';
