@@ -1,4 +1,4 @@
-/** Reports the child's version and capacity in its ManagedCluster: soon after a change, and otherwise every three minutes. */
+/** Reports the child's version, capacity and node labels in its ManagedCluster: soon after a change, and otherwise every three minutes. */
 import {
   type Amounts,
   type Node,
@@ -14,7 +14,8 @@ import { type ApiClient, type KubeconfigOptions, type ObjectName, isConflict } f
 import { openRestConnection } from '@flotilla/api-client/rest';
 import { type Clock, type Logger, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
 import { readJson } from '../clusters/json-http.ts';
-import { type ClusterReport, managedClusters } from '../clusters/kinds.ts';
+import { type ClusterReport, managedClusters, maxNodeLabels } from '../clusters/kinds.ts';
+import { commonNodeLabels } from './node-labels.ts';
 
 const collectMs = 20_000;
 const reportMs = 180_000;
@@ -52,7 +53,9 @@ export async function runReporter({
   for (; !signal.aborted; await sleep(clock, collectMs, signal)) {
     try {
       const { items } = await child.resource(nodes).list({ resourceVersion: '0', signal });
-      const report = { ...capacityOf(items), ...(access && (await readClusterVersion(access, signal))) };
+      const labels = commonNodeLabels(items);
+      const nodeLabels = labels.length === 0 ? undefined : labels.slice(0, maxNodeLabels);
+      const report = { ...capacityOf(items), nodeLabels, ...(access && (await readClusterVersion(access, signal))) };
       const atMs = clock.monotonicMs();
       if (last && deepEqual(report, last.report) && atMs - last.atMs < reportMs) continue;
       const status = {
@@ -61,6 +64,8 @@ export async function runReporter({
         lastObservedTime: timestamp(clock.wallMs()),
       };
       await send(status);
+      if (labels.length > maxNodeLabels)
+        logger.warn('too many node labels to report to the parent', { firstOmitted: labels[maxNodeLabels] });
       last = { report, atMs };
     } catch (error) {
       if (!signal.aborted) logger.warn('failed to report the status to the parent', { reason: errorMessageOf(error) });

@@ -1,5 +1,5 @@
 /** The CustomResourceDefinitions of `kinds.ts`. All that a child can write is bounded. */
-import { managedClusters, registrationRequests } from './kinds.ts';
+import { managedClusters, maxNodeLabels, nodeLabelPrefix, registrationRequests } from './kinds.ts';
 import {
   column,
   count,
@@ -57,6 +57,8 @@ const condition = objectSchema({
   lastTransitionTime: time,
 });
 const amounts = objectSchema({ cpu: short, memory: short, pods: short });
+const labelPart = '[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?';
+const nodeLabel = { ...short, pattern: `^${nodeLabelPrefix.replaceAll('.', '[.]')}${labelPart}=(${labelPart})?$` };
 const clusterStatus = objectSchema({
   lastObservedTime: time,
   heartbeatFrequencySeconds: count,
@@ -65,6 +67,7 @@ const clusterStatus = objectSchema({
   capacity: amounts,
   allocatable: amounts,
   nodeStatistics: objectSchema({ readyNodes: count, notReadyNodes: count, unknownNodes: count }),
+  nodeLabels: arraySchema(nodeLabel, maxNodeLabels),
   conditions: arraySchema(condition, 1),
 });
 

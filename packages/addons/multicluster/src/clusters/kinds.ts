@@ -41,7 +41,13 @@ export interface ClusterReport {
   readonly capacity?: ResourceList;
   readonly allocatable?: ResourceList;
   readonly nodeStatistics?: Readonly<Record<'readyNodes' | 'notReadyNodes' | 'unknownNodes', number>>;
+  /** The labels that most nodes have, as `KEY=VALUE`. The parent copies them to the ManagedCluster. */
+  readonly nodeLabels?: readonly string[] | undefined;
 }
+
+/** Only node labels with this prefix are lifted to their cluster. */
+export const nodeLabelPrefix = 'node.clusternet.io/';
+export const maxNodeLabels = 256;
 
 export interface ClusterCondition {
   readonly type: 'Ready';

@@ -6,6 +6,7 @@ import { setUpAppsHub } from '../apps/index.ts';
 import { managedClusters } from '../clusters/kinds.ts';
 import { electionName } from './installation.ts';
 import { setUpLivenessMonitor } from './liveness.ts';
+import { setUpNodeLabelLifter } from './node-labels.ts';
 import { followHubs } from './presence.ts';
 import { setUpRegistrar } from './registrar.ts';
 
@@ -37,5 +38,6 @@ function setup(term: ControllerTerm): void {
   const clusters = term.informer(managedClusters);
   setUpRegistrar(term, clusters);
   setUpLivenessMonitor(term, clusters, followHubs(client, { group: tasks, clock, logger }));
+  setUpNodeLabelLifter(term, clusters);
   setUpAppsHub(term, clusters);
 }

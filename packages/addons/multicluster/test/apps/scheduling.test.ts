@@ -1,8 +1,8 @@
-import { deployments, jobs, nodes } from '@flotilla/api';
+import { deployments, jobs, nodes, statefulSets } from '@flotilla/api';
 import { managedClusters } from '@flotilla/multicluster';
-import { subscriptions } from '@flotilla/multicluster/apps';
+import { bases, subscriptions } from '@flotilla/multicluster/apps';
 import t from 'tap';
-import { merge, startFleet, web, workload } from '../support/fleet.ts';
+import { configMap, merge, startFleet, web, workload } from '../support/fleet.ts';
 
 const weighted = (weights: Record<string, number>) => ({
   schedulingStrategy: 'Dividing' as const,
@@ -48,15 +48,76 @@ t.test('replication gives each cluster everything, sums the status, and then res
   t.equal(calls, 0);
 });
 
-t.test('weights divide, and the rest goes to the heaviest', async (t) => {
+t.test('weights divide the replicas', async (t) => {
   const { subscribe, store, replicas, status } = await startFleet(t);
   await subscribe([workload()], weighted({ a: 1, b: 2 }));
   t.strictSame((await status())?.replicas, { 'apps/v1/Deployment/shop/web': [2, 4] });
   await store(workload({ replicas: 8 }));
-  t.strictSame(await replicas(), [2, 6, undefined]);
+  t.strictSame(await replicas(), [3, 5, undefined]);
   await subscribe([workload()], weighted({ b: 0, c: 0 }));
   t.strictSame(await replicas(), [undefined, 6, 6]);
   t.match((await status())?.conditions[1], { type: 'FieldsIgnored', message: 'no subscriber has a weight' });
+});
+
+t.test('the clusters take turns at the remainders, within a Subscription and among several', async (t) => {
+  const { subscribe, status } = await startFleet(t);
+  const named = (name: string) => ({ ...workload({ replicas: 1 }), metadata: { ...web, name } });
+  const counts = async (name: string) => Object.values((await status(name))?.replicas ?? {}).map(String);
+  await subscribe(['1', '2', '3', '4'].map(named), weighted({ a: 1, b: 1 }));
+  const first = await counts('web');
+  t.strictSame(first.toSorted(), ['0,1', '0,1', '1,0', '1,0']);
+  const singles = ['5', '6', '7', '8'];
+  for (const name of singles) await subscribe([named(name)], weighted({ a: 1, b: 1 }), name);
+  t.strictSame((await Promise.all(singles.map(counts))).flat().sort(), ['0,1', '0,1', '1,0', '1,0']);
+  await subscribe(['2', '3', '4'].map(named), weighted({ a: 1, b: 1 }));
+  t.strictSame(await counts('web'), first.slice(1), 'a replica that runs stays');
+});
+
+t.test('a cluster gives replicas up only when they are ready in the next', async (t) => {
+  const { subscribe, replicas, statefulReplicas, images, settle, hub, children } = await startFleet(t);
+  const [a, b, c] = children;
+  const feeds = (image = 'v1') => [workload({ replicas: 4, image }), workload({ kind: 'StatefulSet', replicas: 4 })];
+  await subscribe(feeds(), weighted({ a: 1 }));
+  await b.controller.stop();
+  await subscribe(feeds(), weighted({ a: 1, b: 3 }));
+  await hub.stop().then(hub.start).then(settle);
+  t.strictSame(await replicas(), [4, 3, undefined]);
+  t.strictSame(await statefulReplicas(), [1, 3, undefined], 'stateful replicas do not overlap');
+  await subscribe(feeds('v2'), weighted({ b: 1 }));
+  t.strictSame(await replicas(), [4, 4, undefined], 'a cluster that is no longer chosen waits too');
+  t.strictSame(
+    [await images(), await statefulReplicas()],
+    [
+      ['v1', 'v2', undefined],
+      [0, 4, undefined],
+    ],
+  );
+  b.controller.start();
+  await settle();
+  t.strictSame([await replicas(), await a.get(statefulSets)], [[undefined, 4, undefined], undefined]);
+
+  await c.controller.stop();
+  await c.client.resource(nodes).create(node('1', '8'));
+  await subscribe([workload({ replicas: 4 })], { ...dynamic, subscribers: weighted({ c: 0 }).subscribers });
+  t.strictSame(await replicas(), [undefined, 4, 4], 'so does one under dynamic dividing');
+  await b.taint(evict);
+  t.strictSame(await replicas(), [undefined, undefined, 4], 'NoExecute does not wait');
+});
+
+t.test('the waiting Subscriptions of a namespace are scheduled by falling priority', async (t) => {
+  const { subscribe, hub, settle, parent } = await startFleet(t);
+  await hub.stop();
+  const priorities = { a: { priority: -1 }, b: {}, c: { priority: 100 }, d: { priority: 1 } };
+  for (const [name, priority] of Object.entries(priorities))
+    await subscribe([configMap({}, name)], { subscribers: weighted({ a: 0 }).subscribers, ...priority }, name);
+  hub.start();
+  await settle();
+  const { items } = await parent.resource(bases).list();
+  const inOrder = items.toSorted((a, b) => Number(a.metadata.resourceVersion) - Number(b.metadata.resourceVersion));
+  t.strictSame(
+    inOrder.map(({ spec }) => spec.feeds[0]?.name),
+    ['c', 'd', 'b', 'a'],
+  );
 });
 
 t.test('free capacity divides node by node, and running replicas stay', async (t) => {
@@ -270,7 +331,7 @@ t.test('a subgroup keeps its cluster when that of another matches too', async (t
 t.test('what is not honored is rejected', async (t) => {
   const { apply } = await startFleet(t);
   const write = (spec: object) => apply(subscriptions, web, { spec: { feeds: [], ...evenly, ...spec } });
-  await t.rejects(write({ priority: 1 }), /priority/);
+  await t.rejects(write({ preemptionPolicy: 'PreemptNever' }), /preemptionPolicy/);
   await t.rejects(write({ schedulerName: 'other' }), /Unsupported value/);
   await t.rejects(write({ dividingScheduling: { dynamicDividing: { strategy: 'Binpack' } } }), /Binpack/);
   await t.rejects(write({ schedulingBySubGroup: true }), /needs a subGroupStrategy/);

@@ -20,7 +20,11 @@ const reportDelayPerReleaseMs = 0.2;
 export function setUpAppsHub(term: ControllerTerm, clusters: Informer<ManagedCluster>): void {
   const { client, recorder, clock } = term;
   const caches = createCaches(term);
-  const reconcile = onePerNamespace(subscriptionReconciler({ client, caches, clusters, recorder, clock }), clock);
+  const priorityOf = (key: string): number => caches.subscriptions.get(key)?.spec.priority ?? 0;
+  const reconcile = onePerNamespace(subscriptionReconciler({ client, caches, clusters, recorder, clock }), {
+    clock,
+    priorityOf,
+  });
   const backoff = { initialMs: 100, maxMs: 30_000 };
   const queue = term.queue({ name: 'subscriptions', workers: Infinity, reconcile, backoff });
 
@@ -65,15 +69,32 @@ function follow<T extends KubeObject>(
   });
 }
 
-function onePerNamespace(reconcile: Reconcile, clock: Clock): Reconcile {
-  const latest = new Map<string | undefined, ReturnType<Reconcile>>();
-  return (key, signal) => {
-    const { namespace } = nameOfKey(key);
-    const previous = latest.get(namespace);
-    // A pass that writes nothing never yields, so a long line of them would block the event loop.
-    const turn = previous ? Promise.allSettled([previous]).then(() => sleep(clock, 0, signal)) : Promise.resolve();
-    const pass = turn.then(() => (signal.aborted ? undefined : reconcile(key, signal)));
-    latest.set(namespace, pass);
-    return pass.finally(() => latest.get(namespace) === pass && latest.delete(namespace));
+/** Of the passes that wait in a namespace, the one with the highest priority runs next; among equals, the oldest. */
+function onePerNamespace(
+  reconcile: Reconcile,
+  { clock, priorityOf }: { readonly clock: Clock; readonly priorityOf: (key: string) => number },
+): Reconcile {
+  /** A namespace has a line, which may be empty, as long as one of its passes runs or is about to. */
+  const lines = new Map<string | undefined, { readonly priority: number; readonly start: () => void }[]>();
+  const startNext = async (namespace: string | undefined, signal: AbortSignal): Promise<void> => {
+    if (lines.get(namespace)?.length === 0) return void lines.delete(namespace);
+    // Passes that are due together join the line meanwhile. And a pass that writes nothing never yields to the event loop.
+    await sleep(clock, 0, signal);
+    lines.get(namespace)?.shift()?.start();
+  };
+  return async (key, signal) => {
+    const [{ namespace }, priority] = [nameOfKey(key), priorityOf(key)];
+    const isIdle = !lines.has(namespace);
+    const line = lines.get(namespace) ?? [];
+    lines.set(namespace, line);
+    const place = line.findLastIndex((other) => other.priority >= priority) + 1;
+    const turn = new Promise<void>((start) => line.splice(place, 0, { priority, start }));
+    if (isIdle) await startNext(namespace, signal);
+    await turn;
+    try {
+      return signal.aborted ? undefined : await reconcile(key, signal);
+    } finally {
+      void startNext(namespace, signal);
+    }
   };
 }

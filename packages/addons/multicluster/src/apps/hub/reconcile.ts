@@ -14,6 +14,8 @@ import { type Clock, errorMessageOf } from '@flotilla/base';
 import type { ManagedCluster } from '../../clusters/kinds.ts';
 import { type Feed, feedId, feedText, isChart } from '../kinds/feed.ts';
 import { type HelmChart, type Subscription, type Workload, subscriptions } from '../kinds/objects.ts';
+import { sum } from '../plan/divide.ts';
+import { countRoundedUp } from '../plan/remainder-turns.ts';
 import { type SitePlan, heldBack, lastRolloutStep, planSite } from '../plan/rollout.ts';
 import { type Problem, type Site, predictionTimeoutMs, schedule } from '../plan/schedule.ts';
 import { subscriptionStatus } from '../plan/status.ts';
@@ -77,7 +79,9 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
     const { sources, missing } = await readSources(dependencies, spec.feeds);
     const [sites, nowMs] = [listSites(caches, clusters, key), clock.wallMs()];
     const replicasOf = (feed: Feed) => replicasIn(sources.get(feedId(feed))?.template);
-    const { bindings, problems } = schedule({ spec, sites, replicasOf, nowMs });
+    const roundedUpElsewhere = ({ namespace, base }: Site) =>
+      sum(caches.bases.byIndex('namespace', namespace).map((one) => countRoundedUp(one.spec))) - countRoundedUp(base);
+    const { bindings, leaving, problems } = schedule({ spec, sites, replicasOf, roundedUpElsewhere, nowMs });
     const contentOf = (feed: Feed, site: Site) => {
       const source = sources.get(feedId(feed));
       return source && contentFor(caches, source, site);
@@ -90,8 +94,11 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
       excess || held.has(plan) ? [] : [...writer.update(plan), ...writer.prune(plan)];
     const work = [
       ...plans.map((plan) => [plan.site, [...writer.steer(plan, { mayGrow: !excess }), ...updatesOf(plan)]] as const),
+      ...[...leaving]
+        .map(([site, base]) => planSite(spec, site, base, () => undefined))
+        .map((plan) => [plan.site, [...writer.steer(plan, { mayGrow: false }), ...writer.prune(plan)]] as const),
       ...sites
-        .filter((site) => !bindings.has(site))
+        .filter((site) => !bindings.has(site) && !leaving.has(site))
         .map((site) => [site, writer.unbind(site, { keepsWork: false })] as const),
     ].filter(([, writes]) => writes.length > 0);
     const failures = await write(key, work, signal);

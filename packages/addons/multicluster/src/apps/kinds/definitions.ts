@@ -91,6 +91,7 @@ const subscription = {
           dynamicDividing: objectSchema({ strategy: firstOf('Spread') }),
         }),
         schedulingBySubGroup: flag,
+        priority: { ...count, minimum: -(2 ** 31) },
         clusterTolerations: arraySchema(toleration, 50),
         rollout: objectSchema({ maxConcurrentClusters: { ...count, minimum: 1, default: 1 } }),
         preserveResourcesOnDeletion: flag,

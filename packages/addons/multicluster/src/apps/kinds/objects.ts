@@ -35,6 +35,8 @@ export interface SubscriptionSpec {
   readonly schedulingStrategy?: 'Replication' | 'Dividing';
   readonly dividingScheduling?: { readonly type?: 'Static' | 'Dynamic' };
   readonly schedulingBySubGroup?: boolean;
+  /** Among the waiting Subscriptions of a namespace, the highest is scheduled first. Default: 0. */
+  readonly priority?: number;
   readonly clusterTolerations?: readonly Toleration[];
   readonly rollout?: { readonly maxConcurrentClusters?: number };
   readonly preserveResourcesOnDeletion?: boolean;
@@ -86,7 +88,21 @@ export interface Share {
   readonly failover: number;
   /** True until the first predictions are in. */
   readonly isPending?: boolean;
+  /** True if `replicas` is more than the exact share by weight. The clusters take turns at that. */
+  readonly isRoundedUp?: boolean;
+  /** Further replicas that it keeps until those that replace them in other clusters are ready. */
+  readonly retained?: number;
+  /** The number of its replicas that are not ready yet, and for which another cluster retains its own. */
+  readonly awaited?: number;
 }
+
+export const noShare: Share = { replicas: 0, failover: 0 };
+
+/** The number of replicas that a cluster is to have when no replicas are moving. */
+export const replicasIn = ({ replicas, failover }: Share): number => replicas + failover;
+
+/** The number of replicas that a cluster is told to run now. */
+export const runningIn = (share: Share): number => replicasIn(share) + (share.retained ?? 0);
 
 /** The scheduler's decision for one Subscription and cluster, which is also all its memory. */
 export interface BaseSpec {
@@ -98,7 +114,10 @@ export interface BaseSpec {
   readonly dividedFor?: string;
   /** Digests of the selectors whose subgroups the cluster was chosen for. */
   readonly subgroups?: readonly string[];
-  /** `Away`: lost, or back but not yet ready. `StandIn`: outside the subgroups, and bound only while all others are away. */
+  /**
+   * `Away`: lost, or back but not yet ready. `StandIn`: outside the subgroups, and bound only while all others are away. A cluster that
+   * is no longer chosen has no role.
+   */
   readonly role?: 'Member' | 'Away' | 'StandIn';
   readonly preserveResourcesOnDeletion?: boolean;
 }

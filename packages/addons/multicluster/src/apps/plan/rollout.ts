@@ -12,9 +12,10 @@ import {
   type SubscriptionSpec,
   currentStatus,
   isReady,
+  runningIn,
 } from '../kinds/objects.ts';
 import { sum } from './divide.ts';
-import { type Site, isDynamic, replicasIn } from './schedule.ts';
+import { type Site, isDynamic } from './schedule.ts';
 
 export const revisionAnnotation = 'multicluster.flotilla.dev/revision';
 
@@ -61,7 +62,7 @@ export function planSite(
     const id = feedId(feed);
     const [release, share, content] = [site.releases.get(id), base.shares?.[id], contentOf(feed, site)];
     const directives = share && {
-      ...(!share.isPending && { replicas: replicasIn(share) }),
+      ...(!share.isPending && { replicas: runningIn(share) }),
       ...(isDynamic(spec) && { predict: true }),
       ...(base.role === 'Away' && !site.isLost && isStateless(feed) && { recheck: true }),
     };

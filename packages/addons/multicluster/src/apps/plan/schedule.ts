@@ -9,8 +9,18 @@
  */
 import { type Taint, matchesLabels, compileLabelSelector, tolerates } from '@flotilla/api';
 import { type Feed, shortDigest, feedId, feedText, formatGroupKind, isDivisible, isStateless } from '../kinds/feed.ts';
-import { type BaseSpec, type Release, type Share, type SubscriptionSpec, isReady } from '../kinds/objects.ts';
+import {
+  type BaseSpec,
+  type Release,
+  type Share,
+  type SubscriptionSpec,
+  isReady,
+  noShare,
+  replicasIn,
+} from '../kinds/objects.ts';
 import { byCapacity, byWeight, sum, towards } from './divide.ts';
+import { growFirst } from './grow-first.ts';
+import { type RemainderTurns, remainderTurns } from './remainder-turns.ts';
 
 /** A cluster, with what it has of one Subscription. */
 export interface Site {
@@ -33,6 +43,8 @@ export interface Problem {
 
 export interface Schedule {
   readonly bindings: ReadonlyMap<Site, BaseSpec>;
+  /** Clusters that are no longer chosen, but retain replicas until those are ready elsewhere. They get no new content. */
+  readonly leaving: ReadonlyMap<Site, BaseSpec>;
   readonly problems: readonly Problem[];
 }
 
@@ -42,6 +54,8 @@ export interface ScheduleInput {
   readonly sites: readonly Site[];
   /** Undefined if the template is missing. */
   readonly replicasOf: (feed: Feed) => number | undefined;
+  /** Returns the number of a cluster's shares in other Subscriptions that are rounded up. */
+  readonly roundedUpElsewhere: (site: Site) => number;
   readonly nowMs: number;
 }
 
@@ -77,8 +91,12 @@ export function schedule(input: ScheduleInput): Schedule {
   if (members.length === 0)
     problems.push({ reason: 'NoClusters', message: 'no schedulable cluster matches the subscribers' });
 
+  const chosen = new Set(members.map(({ site }) => site));
+  const dropped = members.length === 0 ? [] : sites.filter((site) => !chosen.has(site) && mayRetain(spec, site));
+  const turns = remainderTurns([...chosen], input.roundedUpElsewhere);
   const divisions = divided.map((feed) => {
-    const shares = divide(feed, members, { ...input, dividedFor });
+    const shares = divide(feed, members, { ...input, dividedFor, turns });
+    turns.record(feed, shares);
     const serving = shares.filter((_, i) => !isStateless(feed) || !members[i]?.site.isLost);
     const missing = (replicasOf(feed) ?? 0) - sum(serving.map(replicasIn));
     if (shares.some(({ isPending }) => isPending))
@@ -91,8 +109,18 @@ export function schedule(input: ScheduleInput): Schedule {
         reason: 'Unschedulable',
         message: `${feedText(feed)}: no cluster can take ${missing} of its replicas`,
       });
-    return { id: feedId(feed), shares };
+    const id = feedId(feed);
+    if (!isStateless(feed)) return { id, shares };
+    const holdings = [...chosen, ...dropped].map((site, i) => ({
+      before: shareBefore(site, id, replicasOf(feed)),
+      wanted: shares[i] ?? noShare,
+      release: site.releases.get(id),
+      isLost: site.isLost,
+    }));
+    return { id, shares: growFirst(holdings, Math.max(0, missing)) };
   });
+  const sharesAt = (i: number) => Object.fromEntries(divisions.map(({ id, shares }) => [id, shares[i] ?? noShare]));
+  const preservation = spec.preserveResourcesOnDeletion && { preserveResourcesOnDeletion: true };
   const bindings = members.map(({ site, role, subgroups }, i): [Site, BaseSpec] => [
     site,
     {
@@ -102,29 +130,40 @@ export function schedule(input: ScheduleInput): Schedule {
           : spec.feeds,
       role,
       ...(spec.schedulingBySubGroup && subgroups && { subgroups }),
-      ...(isDividing && {
-        dividedFor,
-        shares: Object.fromEntries(divisions.map(({ id, shares }) => [id, shares[i] ?? noShare])),
-      }),
-      ...(spec.preserveResourcesOnDeletion && { preserveResourcesOnDeletion: true }),
+      ...(isDividing && { dividedFor, shares: sharesAt(i) }),
+      ...preservation,
     },
   ]);
-  return { bindings: new Map(bindings), problems };
+  const leaving = dropped.flatMap((site, i): [Site, BaseSpec][] => {
+    const shares = sharesAt(members.length + i);
+    if (!Object.values(shares).some(({ retained }) => retained)) return [];
+    const deployed = new Set(site.base?.feeds.map(feedId));
+    return [[site, { feeds: spec.feeds.filter((feed) => deployed.has(feedId(feed))), shares, ...preservation }]];
+  });
+  return { bindings: new Map(bindings), leaving: new Map(leaving), problems };
 }
 
-const noShare: Share = { replicas: 0, failover: 0 };
-export const replicasIn = ({ replicas, failover }: Share): number => replicas + failover;
+function repels(spec: SubscriptionSpec, { taints }: Site, effect: string): boolean {
+  return taints.some((taint) => taint.effect === effect && !tolerates(spec.clusterTolerations ?? [], taint));
+}
+
+/** A `NoExecute` taint withdraws the work at once, so that an administrator can end a move that never finishes. */
+const mayRetain = (spec: SubscriptionSpec, site: Site): boolean =>
+  site.base !== undefined && !repels(spec, site, 'NoExecute');
+
+/** A feed that was replicated until now starts from what runs. */
+function shareBefore({ base, releases }: Site, id: string, total: number | undefined): Share {
+  return base?.shares?.[id] ?? { ...noShare, replicas: base?.role && releases.has(id) ? (total ?? 0) : 0 };
+}
 
 /** @param movable the feeds that fail over */
 function chooseMembers(spec: SubscriptionSpec, sites: readonly Site[], movable: readonly Feed[]): readonly Member[] {
-  const repels = ({ taints }: Site, effect: string): boolean =>
-    taints.some((taint) => taint.effect === effect && !tolerates(spec.clusterTolerations ?? [], taint));
   const rank = (site: Site): number => {
     if (site.base?.role) return site.base.role === 'StandIn' ? 1 : 0;
-    return repels(site, 'PreferNoSchedule') ? 3 : 2;
+    return repels(spec, site, 'PreferNoSchedule') ? 3 : 2;
   };
   const eligible = sites
-    .filter((site) => !repels(site, 'NoExecute') && (site.base?.role || !repels(site, 'NoSchedule')))
+    .filter((site) => !repels(spec, site, 'NoExecute') && (site.base?.role || !repels(spec, site, 'NoSchedule')))
     .sort((a, b) => rank(a) - rank(b));
 
   const chosen = new Map<Site, { readonly weight: number; readonly subgroups: readonly string[] }>();
@@ -168,15 +207,18 @@ function isAway({ isLost, base, releases }: Site, movable: readonly Feed[]): boo
   );
 }
 
+interface DivisionInput extends ScheduleInput {
+  readonly dividedFor: string;
+  readonly turns: RemainderTurns;
+}
+
 function divide(
   feed: Feed,
   members: readonly Member[],
-  { spec, sites, replicasOf, nowMs, dividedFor }: ScheduleInput & { readonly dividedFor: string },
+  { spec, sites, replicasOf, nowMs, dividedFor, turns }: DivisionInput,
 ): readonly Share[] {
   const [id, total] = [feedId(feed), replicasOf(feed)];
-  const before = ({ site }: Member): Share =>
-    // A feed that was replicated until now starts from what runs.
-    site.base?.shares?.[id] ?? { ...noShare, replicas: site.base?.role && site.releases.has(id) ? (total ?? 0) : 0 };
+  const before = ({ site }: Member): Share => shareBefore(site, id, total);
   if (total === undefined) return members.map(before);
   const capacityOf = ({ site }: Member): number => (site.isLost ? 0 : (site.releases.get(id)?.status?.capacity ?? 0));
   const isPredicting = members.some(({ site }) => !site.isLost && awaitsPrediction(site, id, nowMs));
@@ -191,12 +233,11 @@ function divide(
   const dropped = sites.filter((site) => mayRunUnseen(site, feed) && !members.some((member) => member.site === site));
   const stranded = dropped.map(({ releases }) => releases.get(id)?.spec.replicas ?? 0);
   const wanted = Math.max(0, total - sum(pinned) - sum(stranded));
+  const ownWeights = column(isOpen, ({ weight }) => (isDynamic(spec) ? 0 : weight));
+  const rankOf = turns.ranksFor(feed);
   const ownShares = (): readonly number[] => {
     if (isDynamic(spec)) return byCapacity(wanted, present, isPredicting ? [] : column(isOpen, capacityOf));
-    const ideal = byWeight(
-      wanted,
-      column(isOpen, ({ weight }) => weight),
-    );
+    const ideal = byWeight(wanted, ownWeights, { present, rankOf });
     // Only a change of the subscribers takes a stateful replica from one cluster to another.
     const staysPut =
       !isStateless(feed) && members.every(({ site }) => (site.base?.dividedFor ?? dividedFor) === dividedFor);
@@ -212,18 +253,25 @@ function divide(
         (_, i) => own[i] ?? 0,
       ),
     );
+    const presentFailover = column(isHere, (member) => before(member).failover);
     if (isDynamic(spec))
       return byCapacity(
         absent,
-        column(isHere, (member) => before(member).failover),
+        presentFailover,
         column(isHere, (member, i) => capacityOf(member) - (own[i] ?? 0)),
       );
     const weights = column(isHere, ({ weight }) => weight);
-    return byWeight(absent, sum(weights) > 0 ? weights : column(isHere, () => 1));
+    return byWeight(absent, sum(weights) > 0 ? weights : column(isHere, () => 1), { present: presentFailover, rankOf });
   };
   const failover = isStateless(feed) ? failoverShares() : [];
+  const totalWeight = sum(ownWeights);
   return members.map(({ site }, i) => {
-    const share = { replicas: (own[i] ?? 0) + (pinned[i] ?? 0), failover: failover[i] ?? 0 };
+    const isRoundedUp = (own[i] ?? 0) * totalWeight > wanted * (ownWeights[i] ?? 0);
+    const share = {
+      replicas: (own[i] ?? 0) + (pinned[i] ?? 0),
+      failover: failover[i] ?? 0,
+      ...(isRoundedUp && { isRoundedUp }),
+    };
     const isNew = site.releases.get(id)?.spec.replicas === undefined && replicasIn(share) === 0;
     return isDynamic(spec) && isPredicting && isNew ? { ...share, isPending: true } : share;
   });

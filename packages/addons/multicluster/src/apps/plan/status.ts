@@ -10,11 +10,12 @@ import {
   currentStatus,
   isReady,
   replicaCounters,
+  replicasIn,
   textMaxLength,
 } from '../kinds/objects.ts';
 import { sum } from './divide.ts';
 import type { SitePlan } from './rollout.ts';
-import { type Problem, isDynamic, replicasIn } from './schedule.ts';
+import { type Problem, isDynamic } from './schedule.ts';
 
 /** A field that grows with the number of clusters is left out when it has more entries than this. */
 const maxEntries = { feedStatusDetails: 500, replicas: 10_000, bindingClusters: 2000 };

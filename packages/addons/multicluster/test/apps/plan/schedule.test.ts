@@ -1,8 +1,10 @@
 /** Which clusters a Subscription is bound to, and how its replicas are divided among them. */
+import { seededRandomness } from '@flotilla/base';
+import { seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type Feed, feedId } from '../../../dist/apps/kinds/feed.js';
 import type { BaseSpec, SubscriptionSpec } from '../../../dist/apps/kinds/objects.js';
-import { byCapacity, byWeight, towards } from '../../../dist/apps/plan/divide.js';
+import { byCapacity, byWeight, sum, towards } from '../../../dist/apps/plan/divide.js';
 import { type Site, schedule } from '../../../dist/apps/plan/schedule.js';
 import {
   type SiteFields,
@@ -37,7 +39,13 @@ const tainted = (effect: string, key = 'maintenance') => ({ taints: [{ key, effe
 const member: BaseSpec = { feeds: [], role: 'Member' };
 
 const run = (spec: SubscriptionSpec, sites: readonly Site[], total: number | 'unknown' = 6) =>
-  schedule({ spec, sites, nowMs, replicasOf: () => (total === 'unknown' ? undefined : total) });
+  schedule({
+    spec,
+    sites,
+    nowMs,
+    roundedUpElsewhere: () => 0,
+    replicasOf: () => (total === 'unknown' ? undefined : total),
+  });
 
 /** Describes each binding as `NAME[:ROLE][=REPLICAS[+FAILOVER][?]]`, where `?` marks a pending share. */
 function outline(...inputs: Parameters<typeof run>): string {
@@ -70,12 +78,42 @@ function running(
   });
 }
 
-t.test('weights divide in proportion, and the rest goes to the heaviest', async (t) => {
-  t.strictSame(byWeight(7, [1, 2]), [2, 5]);
-  t.strictSame(byWeight(8, [2, 1]), [6, 2]);
-  t.strictSame(byWeight(5, [1, 1, 1]), [2, 2, 1]);
-  t.strictSame(byWeight(1, [0, 3, 5]), [0, 0, 1]);
-  t.strictSame(byWeight(5, [0, 0]), [0, 0]);
+const inOrder = { present: [], rankOf: (cluster: number) => cluster };
+
+t.test('weights divide in proportion, to the nearest replica', async (t) => {
+  const cases: [total: number, weights: number[], shares: number[]][] = [
+    [7, [1, 2], [2, 5]],
+    [8, [2, 1], [5, 3]],
+    [2, [2, 1], [1, 1]],
+    [6, [170, 110, 60], [3, 2, 1]],
+    [1, [0, 3, 5], [0, 0, 1]],
+    [0, [1, 1], [0, 0]],
+    [5, [0, 0], [0, 0]],
+    [2 ** 31 - 1, [1, 1], [2 ** 30, 2 ** 30 - 1]],
+  ];
+  for (const [total, weights, shares] of cases) t.strictSame(byWeight(total, weights, inOrder), shares);
+});
+
+t.test('a tie leaves a replica where it runs, and otherwise goes by rank', async (t) => {
+  t.strictSame(byWeight(5, [1, 1, 1], inOrder), [2, 2, 1]);
+  t.strictSame(byWeight(5, [1, 1, 1], { ...inOrder, rankOf: (cluster) => -cluster }), [1, 2, 2]);
+  t.strictSame(byWeight(5, [1, 1, 1], { ...inOrder, present: [1, 1, 2] }), [2, 1, 2]);
+});
+
+t.test('scaling up never shrinks a cluster, whatever the weights and ranks', async (t) => {
+  const [random, wrong] = [seededRandomness(seed), [] as unknown[]];
+  const draw = (below: number): number => Math.floor(random.next() * below);
+  for (let round = 0; round < 200; round++) {
+    const weights = [1 + draw(200), ...Array.from({ length: draw(8) }, () => draw(round % 2 ? 4 : 200))];
+    let present: readonly number[] = weights.map(() => 0);
+    for (let total = 1; total <= 40; total++) {
+      const ranks = weights.map(() => draw(100));
+      const shares = byWeight(total, weights, { present, rankOf: (cluster) => ranks[cluster] ?? 0 });
+      if (sum(shares) !== total || present.some((count, i) => count > (shares[i] ?? 0))) wrong.push({ weights, total });
+      present = shares;
+    }
+  }
+  t.strictSame(wrong, []);
 });
 
 t.test('capacity divides only the change, and never beyond what is free', async (t) => {

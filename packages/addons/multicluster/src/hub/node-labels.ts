@@ -1,0 +1,46 @@
+/**
+ * Copies the node labels that a child reports to its ManagedCluster, where Subscriptions can select them. The schema of the report allows
+ * only one prefix. A label that an administrator has set is never changed or removed.
+ */
+import { deepEqual } from '@flotilla/api';
+import { type Informer, keyOf, unlessNotFound } from '@flotilla/api-client';
+import type { ControllerTerm } from '@flotilla/api-client/controller';
+import { type ManagedCluster, managedClusters } from '../clusters/kinds.ts';
+
+/** The keys of the labels that came from the child, separated by commas. */
+const liftedAnnotation = 'multicluster.flotilla.dev/lifted-labels';
+/** A change of labels reschedules all Subscriptions, so a child may cause one only this often. */
+const liftDelayMs = 5000;
+
+/** Returns a merge patch for the cluster's metadata, or undefined if its labels are up to date. */
+function metadataPatch({ metadata, status }: ManagedCluster): object | undefined {
+  const { labels = {}, annotations, resourceVersion } = metadata;
+  const before = annotations?.[liftedAnnotation]?.split(',') ?? [];
+  const reported = Object.fromEntries(
+    (status?.nodeLabels ?? [])
+      .map((label) => label.split('=') as [string, string])
+      .filter(([key]) => before.includes(key) || labels[key] === undefined),
+  );
+  if (deepEqual(reported, Object.fromEntries(before.map((key) => [key, labels[key] ?? null])))) return undefined;
+  return {
+    resourceVersion,
+    labels: { ...Object.fromEntries(before.map((key) => [key, null])), ...reported },
+    annotations: { [liftedAnnotation]: Object.keys(reported).join() || null },
+  };
+}
+
+export function setUpNodeLabelLifter(term: ControllerTerm, clusters: Informer<ManagedCluster>): void {
+  const { client, signal } = term;
+  const reconcile = async (key: string): Promise<void> => {
+    const cluster = clusters.get(key);
+    const metadata = cluster && metadataPatch(cluster);
+    if (!cluster || !metadata) return;
+    const patch = { type: 'application/merge-patch+json', body: { metadata } } as const;
+    await unlessNotFound(client.resource(managedClusters).patch(cluster.metadata, patch, { signal }));
+  };
+  const queue = term.queue({ name: 'node-labels', workers: 4, reconcile });
+  const enqueue = (cluster: ManagedCluster): void => {
+    if (metadataPatch(cluster)) queue.addAfter(keyOf(cluster), liftDelayMs);
+  };
+  clusters.onChange({ added: enqueue, updated: (_, cluster) => enqueue(cluster) });
+}
