@@ -5,7 +5,7 @@
 import { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { WebSocket } from 'ws';
-import { errorMessageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { SpdySession, SpdyStream } from '@flotilla/cri';
 
 /** Connects to a port of the pod. */
@@ -34,23 +34,30 @@ export async function forwardOverSpdy(session: SpdySession, dial: DialPort): Pro
   }
 }
 
-async function forward(stream: Duplex, port: number, dial: DialPort): Promise<void> {
+/** Resolves when both directions have ended, with the errors that broke them. Rejects if the port can't be dialed. */
+async function forward(stream: Duplex, port: number, dial: DialPort): Promise<readonly unknown[]> {
   const connection = await dial(port);
-  await Promise.allSettled([pipeline(stream, connection), pipeline(connection, stream)]);
+  const outcomes = await Promise.allSettled([pipeline(stream, connection), pipeline(connection, stream)]);
+  return outcomes.flatMap((outcome): unknown[] => (outcome.status === 'rejected' ? [outcome.reason] : []));
 }
 
 function problemText(port: number, problem: unknown): string {
   return `an error occurred forwarding ${port}: ${errorMessageOf(problem)}`;
 }
 
-/** Ports of the query, in order: the data of port i comes on channel 2i, its errors on 2i + 1; each begins with the port. */
+/**
+ * Ports of the query, in order: the data of port i comes on channel 2i, its errors on 2i + 1; each begins with the port. The WebSocket
+ * closes when the last port has ended.
+ */
 export function forwardOverChannels(socket: WebSocket, ports: readonly number[], dial: DialPort): void {
   const send = (number: number, bytes: Buffer, done?: () => void): void => {
     if (socket.readyState === socket.OPEN)
       socket.send(Buffer.concat([Buffer.of(number), bytes]), { binary: true }, done);
     else done?.();
   };
-  const connections = ports.map((port, index) => {
+  /** The streams of the ports that have not ended, by their data channel. */
+  const open = new Map<number, Duplex>();
+  for (const [index, port] of ports.entries()) {
     const named = Buffer.alloc(2);
     named.writeUInt16LE(port);
     send(2 * index, named);
@@ -60,15 +67,22 @@ export function forwardOverChannels(socket: WebSocket, ports: readonly number[],
       write: (chunk: Buffer, _encoding, done) => send(2 * index, chunk, done),
     });
     const fail = (problem: unknown): void => send(2 * index + 1, Buffer.from(problemText(port, problem)));
+    open.set(2 * index, stream);
     forward(stream, port, dial)
-      .catch(fail)
-      .finally(() => socket.close(1000));
-    return stream;
-  });
+      .then((errors) => {
+        // containerd reports a refused port only after it has opened the stream.
+        const refusal = errors.find((error) => errorCodeOf(error) === 'DIAL_FAILED');
+        if (refusal) fail(refusal);
+      }, fail)
+      .finally(() => {
+        open.delete(2 * index);
+        // Unread data for this port may have paused the WebSocket.
+        socket.resume();
+        if (open.size === 0) socket.close(1000);
+      });
+  }
   socket.on('message', (data: Buffer) => {
-    const number = data[0] ?? 0;
-    const stream = number % 2 === 0 ? connections[number / 2] : undefined;
-    if (stream?.push(data.subarray(1)) === false) socket.pause();
+    if (open.get(data[0] ?? 0)?.push(data.subarray(1)) === false) socket.pause();
   });
-  socket.on('close', () => connections.forEach((stream) => stream.push(null)));
+  socket.on('close', () => open.forEach((stream) => stream.push(null)));
 }
