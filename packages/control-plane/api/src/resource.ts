@@ -84,6 +84,8 @@ export interface Strategy<T extends KubeObject = KubeObject> {
   readonly dependents: 'deleted' | 'orphaned' | 'none';
   /** The response to a delete that removes the object. Typed clients expect the same as from Kubernetes. */
   readonly deleteAnswer: 'status' | 'object';
+  /** Warnings about a new object, for what `prepareForCreate` is going to change. */
+  preparationWarnings?(object: T): readonly string[];
   /** Warnings for the caller of a delete. */
   deleteWarnings?(options: DeleteOptions): readonly string[];
   /** Fills in the fields whose default is the time of the write. `now` is RFC 3339. */

@@ -1,5 +1,7 @@
 /** Objects that are accepted with a warning. The texts are those of Kubernetes' `pkg/api/KIND/warnings.go` and of its strategies. */
+import { createPrivateKey, generateKeyPairSync } from 'node:crypto';
 import { type KubeObject, builtinKinds, decodeObject } from '@flotilla/api';
+import { makeCertificate } from '@flotilla/base/certificate';
 import t from 'tap';
 
 /** @param generations of the old and the new object, for an update. */
@@ -132,4 +134,60 @@ void t.test('a pod that the scheduler will not place is warned of', (t) => {
   t.match(ofPod(needs), [/^spec.resourceClaims: .* stay Pending/u, /^spec.schedulingGroup: .* stay Pending/u]);
   t.same(ofPod({ ...needs, schedulerName: 'another' }), []);
   t.end();
+});
+
+void t.test('a TLS Secret is warned of unless it has a certificate and its key', async (t) => {
+  const { certificate, key } = await makeCertificate({
+    subject: { commonName: 'a' },
+    purpose: { type: 'self-signed-server', hosts: ['a'] },
+    notBefore: new Date('2020-01-01'),
+    notAfter: new Date('2049-01-01'),
+  });
+  const pkcs8 = { type: 'pkcs8', format: 'pem' } as const;
+  const block = (type: string) => `-----BEGIN ${type}-----\nAAAA\n-----END ${type}-----\n`;
+  const rsa = generateKeyPairSync('rsa', { modulusLength: 1024 }).privateKey;
+  const cases: readonly (readonly [string, string | Buffer, string?])[] = [
+    [certificate, key],
+    [
+      `${certificate}\n${certificate}`,
+      block('EC PARAMETERS') + String(createPrivateKey(key).export({ ...pkcs8, type: 'sec1' })),
+    ],
+    ['nothing', 'nothing', 'tls: failed to find any PEM data in certificate input'],
+    [
+      key,
+      certificate,
+      'tls: failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been switched',
+    ],
+    [
+      block('X509 CRL'),
+      key,
+      'tls: failed to find "CERTIFICATE" PEM block in certificate input after skipping PEM blocks of the following types: [X509 CRL]',
+    ],
+    [certificate, '', 'tls: failed to find any PEM data in key input'],
+    [certificate, certificate, 'tls: found a certificate rather than a key in the PEM for the private key'],
+    [block('CERTIFICATE'), key, 'x509: malformed certificate'],
+    [certificate, block('PRIVATE KEY'), 'tls: failed to parse private key'],
+    [certificate, generateKeyPairSync('x25519').privateKey.export(pkcs8), 'tls: failed to parse private key'],
+    [certificate, rsa.export(pkcs8), 'tls: private key type does not match public key type'],
+    [certificate, rsa.export({ ...pkcs8, type: 'pkcs1' }), 'tls: private key type does not match public key type'],
+    [
+      certificate,
+      generateKeyPairSync('ed25519').privateKey.export(pkcs8),
+      'tls: private key type does not match public key type',
+    ],
+    [
+      certificate,
+      generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export(pkcs8),
+      'tls: private key does not match public key',
+    ],
+  ];
+  for (const [crt, its, warning] of cases) {
+    const secret = { type: 'kubernetes.io/tls', stringData: { 'tls.crt': crt, 'tls.key': String(its) } };
+    t.same(warningsOf('v1 Secret', secret), warning === undefined ? [] : [warning]);
+  }
+  t.same(warningsOf('v1 Secret', { stringData: { 'tls.crt': 'nothing' } }), []);
+});
+
+void t.test('a StorageClass may name any provisioner', async (t) => {
+  t.same(warningsOf('storage.k8s.io/v1 StorageClass', { provisioner: 'csi.example.com' }), []);
 });

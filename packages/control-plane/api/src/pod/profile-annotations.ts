@@ -9,6 +9,7 @@ export const appArmorPrefix = 'container.apparmor.security.beta.kubernetes.io/';
 const seccompPrefix = 'container.seccomp.security.alpha.kubernetes.io/';
 const seccompOfPod = 'seccomp.security.alpha.kubernetes.io/pod';
 const localPrefix = 'localhost/';
+const useAppArmor = 'deprecated since v1.30; use the "appArmorProfile" field instead';
 
 /** Both kinds of profile have this shape. */
 type Profile = AppArmorProfile;
@@ -99,6 +100,16 @@ export function withAppArmorFields(pod: Pod): Pod {
   };
 }
 
+/** Warns of each annotation that `withAppArmorFields` copies to a field. Afterwards, nothing shows that the field was missing. */
+export function copiedAppArmorWarnings(pod: Pod): readonly string[] {
+  const prepared = withAppArmorFields(pod);
+  if (prepared === pod) return [];
+  const unchanged = new Set(allContainers(pod.spec, '').map(([container]) => container));
+  return allContainers(prepared.spec, '')
+    .filter(([container]) => !unchanged.has(container))
+    .map(([{ name }]) => `metadata.annotations[${appArmorPrefix}${name}]: ${useAppArmor}`);
+}
+
 /** @param path of the annotations. */
 export function profileAnnotationWarnings({ metadata, spec }: PodTemplateSpec, path: string): readonly string[] {
   const { annotations } = metadata ?? {};
@@ -106,7 +117,6 @@ export function profileAnnotationWarnings({ metadata, spec }: PodTemplateSpec, p
   const warned = (key: string, isReplaced: boolean, advice: string): readonly string[] =>
     isReplaced || annotations[key] === undefined ? [] : [`${path}[${key}]: ${advice}`];
   const useSeccomp = 'non-functional in v1.27+; use the "seccompProfile" field instead';
-  const useAppArmor = 'deprecated since v1.30; use the "appArmorProfile" field instead';
   const { seccompProfile, appArmorProfile } = spec.securityContext ?? {};
   return [
     ...warned(seccompOfPod, seccompProfile !== undefined, useSeccomp),

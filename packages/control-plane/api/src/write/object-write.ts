@@ -166,12 +166,12 @@ function creation(
       yield;
       const { name: given, generateName = '' } = object.metadata;
       const name = isNameless(object.metadata) ? generatedName(generateName, () => randomness.next()) : given;
-      return resource.strategy.prepareForCreate(withMetadata(object, { name, ...identity }));
+      return prepareForCreate(request, withMetadata(object, { name, ...identity }));
     },
     *settle(_stored, proposed) {
       const completed = withDefaults(request, withDistinctOwners(withMetadata(proposed, identity), request), clock);
       yield;
-      const object = resource.strategy.prepareForCreate(completed);
+      const object = prepareForCreate(request, completed);
       yield;
       check(target, object, [
         ...resource.validate(object),
@@ -297,6 +297,12 @@ function withDefaults(request: WriteRequest, object: KubeObject, clock: Clock): 
   const { resource } = request.target.kind;
   const completed = resource.defaults(object);
   return resource.strategy.defaultTimes?.(completed, timestamp(clock.wallMs())) ?? completed;
+}
+
+function prepareForCreate({ target, isQuiet, warn }: WriteRequest, object: KubeObject): KubeObject {
+  const { strategy } = target.kind.resource;
+  if (isQuiet !== true) for (const warning of strategy.preparationWarnings?.(object) ?? []) warn(warning);
+  return strategy.prepareForCreate(object);
 }
 
 function warnOf({ target, isQuiet, warn }: WriteRequest, object: KubeObject, stored: KubeObject | undefined): void {

@@ -18,7 +18,7 @@ import { resizePart } from './resize-part.ts';
 import type { Part, Subresource } from '../../resource.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { fixedAnnotationErrors, validatePodAnnotations } from '../../pod/annotations.ts';
-import { profileMismatchErrors, withAppArmorFields } from '../../pod/profile-annotations.ts';
+import { copiedAppArmorWarnings, profileMismatchErrors, withAppArmorFields } from '../../pod/profile-annotations.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { hostNameWarnings } from '../../validation/warnings.ts';
 import { podWarnings } from '../../pod/warnings.ts';
@@ -146,6 +146,7 @@ export const pods = defineKind<Pod>({
   raisesGeneration: changed('spec'),
   strategy: {
     deleteAnswer: 'object',
+    preparationWarnings: copiedAppArmorWarnings,
     prepareForCreate: (object) => ({ ...withAppArmorFields(withSelectedLabels(object)), status: firstStatus(object) }),
     // A status write, such as a kubelet's, cannot change owner references or begin a deletion.
     statusKeeps: [

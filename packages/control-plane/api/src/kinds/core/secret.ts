@@ -5,6 +5,7 @@ import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
 import { collect, invalid, missing, tooLong, type FieldError } from '../../field-error.ts';
 import { notEmpty } from '../../validation/checks.ts';
+import { keyPairProblem } from '../../validation/key-pair.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
 import { dataMaxBytes, immutableDataErrors } from './config-map.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -79,6 +80,13 @@ function validateSecret(secret: Secret): readonly FieldError[] {
   ];
 }
 
+function secretWarnings({ type, data = {} }: Secret): readonly string[] {
+  if (type !== 'kubernetes.io/tls') return [];
+  const decode = (key: string): string => Buffer.from(data[key] ?? '', 'base64').toString();
+  const problem = keyPairProblem({ certificate: decode('tls.crt'), key: decode('tls.key') });
+  return problem === undefined ? [] : [problem];
+}
+
 export const secrets = defineKind<Secret>({
   group: '',
   version: 'v1',
@@ -96,6 +104,7 @@ export const secrets = defineKind<Secret>({
   ],
   defaults: defaultSecret,
   validate: validateSecret,
+  warnings: secretWarnings,
   validateUpdate: (object, old) => [
     ...immutable('type', object.type, old.type),
     ...immutableDataErrors(object, old, ['data']),

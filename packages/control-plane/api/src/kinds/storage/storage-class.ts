@@ -8,7 +8,6 @@ import { loadModel } from '../../schema/model-of.ts';
 import { each, knownValue, repeated } from '../../validation/checks.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
-import { localProvisioner } from '../../volume/local-provisioner.ts';
 import { driverErrors, parameterErrors } from './drivers.ts';
 
 const defaultMark = 'storageclass.kubernetes.io/is-default-class';
@@ -59,10 +58,6 @@ export const storageClasses = defineKind<StorageClass>({
   namespaced: false,
   model: loadModel('storage/v1', 'StorageClass'),
   nameRule: dnsSubdomainProblems,
-  warnings: ({ provisioner }, old) =>
-    old || provisioner === localProvisioner
-      ? []
-      : [`volumes of this class come from the provisioner ${provisioner}, if that runs`],
   columns: [
     {
       ...nameColumn,
