@@ -4,7 +4,7 @@ import { badRequest } from '@flotilla/api';
 import { errorMessageOf, readBytes } from '@flotilla/base';
 
 export function sendJson(response: ServerResponse, code: number, body: unknown): void {
-  const text = JSON.stringify(body);
+  const text = `${JSON.stringify(body)}\n`;
   response.writeHead(code, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) }).end(text);
 }
 

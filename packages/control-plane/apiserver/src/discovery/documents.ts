@@ -11,9 +11,9 @@ import {
 } from '@flotilla/api';
 import type { AggregatedApis } from '../aggregation/aggregated-apis.ts';
 import type { ApiView } from '../aggregation/api-view.ts';
-import { type Answer, type Exchange, jsonAnswer, jsonType } from '../http/exchange.ts';
+import { type Answer, type Exchange, apiObjectAnswer, apiObjectJson, jsonType } from '../http/exchange.ts';
 import { type MediaType, isJson, parseAccept } from '../http/negotiate.ts';
-import { type Document, documentAnswer, jsonDocument } from './document.ts';
+import { type Document, createDocument, documentAnswer } from './document.ts';
 import { servedGroups } from './served-groups.ts';
 import { type OpenApiV2, createOpenApiV2 } from './openapi-v2.ts';
 import { type OpenApiV3, createOpenApiV3 } from './openapi-v3.ts';
@@ -68,7 +68,9 @@ function createDocuments(
 
   function groupDiscovery(which: 'core' | 'named', version: string): Document {
     const items = which === 'named' ? named : groupDiscoveryList(kinds, 'core').items;
-    return jsonDocument({ ...groupDiscoveryList([], which), items, apiVersion: `apidiscovery.k8s.io/${version}` });
+    return createDocument(
+      apiObjectJson({ ...groupDiscoveryList([], which), items, apiVersion: `apidiscovery.k8s.io/${version}` }),
+    );
   }
 
   const root = (exchange: Exchange, path: '/api' | '/apis'): Answer => {
@@ -80,7 +82,7 @@ function createDocuments(
       if (document) return documentAnswer(document, exchange, type);
       if (accepted.parameters['as'] === undefined) break;
     }
-    return jsonAnswer(200, path === '/api' ? apiVersions(address()) : apiGroupList(named), { vary: 'Accept' });
+    return apiObjectAnswer(path === '/api' ? apiVersions(address()) : apiGroupList(named), { vary: 'Accept' });
   };
 
   return {
@@ -101,6 +103,6 @@ function createDocuments(
       version === undefined
         ? apiGroup(named, group)
         : apiResourceList(kinds, group === '' ? version : `${group}/${version}`);
-    return document ? jsonAnswer(200, document) : undefined;
+    return document ? apiObjectAnswer(document) : undefined;
   }
 }

@@ -23,7 +23,8 @@ export interface Parts {
   parts(): Iterable<Buffer>;
 }
 
-export type Body = Buffer | string | Parts;
+/** The buffers of an array are sent together, without being copied into one. */
+export type Body = Buffer | string | readonly Buffer[] | Parts;
 
 /** A whole answer. */
 export interface Answer {
@@ -43,6 +44,13 @@ export const jsonType = 'application/json';
 
 export function jsonAnswer(code: number, value: unknown, headers: Headers = {}): Answer {
   return { code, headers: { 'content-type': jsonType, ...headers }, body: JSON.stringify(value) };
+}
+
+/** Kubernetes ends the JSON of an API object with a newline, but not that of other documents, such as `/version`. */
+export const apiObjectJson = (value: unknown): string => `${JSON.stringify(value)}\n`;
+
+export function apiObjectAnswer(value: unknown, headers: Headers = {}): Answer {
+  return { code: 200, headers: { 'content-type': jsonType, ...headers }, body: apiObjectJson(value) };
 }
 
 export function textAnswer(code: number, body: string): Answer {

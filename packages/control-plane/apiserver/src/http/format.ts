@@ -25,7 +25,7 @@ export const json: Format = {
   contentType: jsonType,
   streamType: jsonType,
   has: () => true,
-  encode: objectJson,
+  encode: (value) => `${objectJson(value)}\n`,
   frame: (type, object) => Buffer.from(`${JSON.stringify({ type, object })}\n`),
 };
 

@@ -28,7 +28,7 @@ export interface Rendering extends Negotiated {
 
 /** An object of the rendering's kind. @param bytes its JSON, where it is at hand. */
 export function renderObject(rendering: Rendering, objectOf: () => KubeObject, bytes?: Buffer): Body {
-  if (bytes && rendering.shape === 'object' && rendering.format === json) return bytes;
+  if (bytes && rendering.shape === 'object' && rendering.format === json) return [bytes, newline];
   const object = objectOf();
   const { resourceVersion } = object.metadata;
   return rendering.format.encode(shaped(rendering, object, { resourceVersion }, true));
@@ -85,7 +85,8 @@ function listMeta({ revision, continue: token, remainingItemCount }: ListResult)
 }
 
 const comma = Buffer.from(',');
-const listEnd = Buffer.from(']}');
+const listEnd = Buffer.from(']}\n');
+const newline = Buffer.from('\n');
 
 /** The cache holds objects as they are stored; other versions are made when they are asked for. */
 export function objectIn(kind: Kind, version: Version): KubeObject {

@@ -23,15 +23,20 @@ export async function sendWhole(
   clock: Clock,
 ): Promise<void> {
   const head = headOf(headers);
-  if (code !== 304) head['content-length'] = String(bodyByteLength(body));
+  const size = bodyByteLength(body);
+  if (code !== 304) head['content-length'] = String(size);
   // A body that was not read to its end leaves the connection unusable.
   if (!request.complete) head['connection'] = 'close';
   response.writeHead(code, head);
   const taken = waiter(response, clock);
+  const isSmall = size < pieceBytes;
+  // The buffers of a small body leave in one write, when `end` uncorks the response.
+  if (isSmall && isBuffers(body)) response.cork();
   let last: Buffer | string | undefined;
   for (const piece of request.method === 'HEAD' || code === 304 ? [] : piecesOf(body)) {
+    if (last !== undefined && isSmall) response.write(last);
     // A client that reads as fast as the pieces are made must not have the event loop to itself.
-    if (last !== undefined) await (response.write(last) ? nextTurn() : taken('drain').then(() => nextTurn()));
+    else if (last !== undefined) await (response.write(last) ? nextTurn() : taken('drain').then(() => nextTurn()));
     if (response.destroyed) return;
     last = piece;
   }
@@ -69,23 +74,30 @@ function writeTogether(response: HttpResponse, pieces: readonly Buffer[]): boole
 
 /** Bytes that are kept for this answer alone, until it has left. */
 export function ownBytes(body: Body): number {
-  return isWhole(body) ? bodyByteLength(body) : 0;
+  return isWhole(body) || isBuffers(body) ? bodyByteLength(body) : 0;
 }
 
 function isWhole(body: Body): body is Buffer | string {
   return typeof body === 'string' || Buffer.isBuffer(body);
 }
 
+function isBuffers(body: Body): body is readonly Buffer[] {
+  return Array.isArray(body);
+}
+
 export function bodyByteLength(body: Body): number {
+  if (isBuffers(body)) return body.reduce((sum, { length }) => sum + length, 0);
   return isWhole(body) ? Buffer.byteLength(body) : body.size;
 }
 
 function partsOf(body: Body): Iterable<Buffer> {
   if (typeof body === 'string') return [Buffer.from(body)];
+  if (isBuffers(body)) return body;
   return Buffer.isBuffer(body) ? [body] : body.parts();
 }
 
 function piecesOf(body: Body): Iterable<Buffer | string> {
+  if (isBuffers(body) && bodyByteLength(body) < pieceBytes) return body;
   if (!isWhole(body) || body.length >= pieceBytes) return slicesOf(body);
   return body.length === 0 ? [] : [body];
 }

@@ -171,3 +171,45 @@ function sendBytes(method: string, path: string, type: string, body: Buffer): Pr
     call.end(body);
   });
 }
+
+t.test(
+  'the JSON of objects, lists, tables, errors and discovery ends with one newline, as in Kubernetes',
+  async (t) => {
+    const [small, large] = [`${configMaps}/line`, `${configMaps}/long-line`];
+    const answers = {
+      create: await client.create(configMaps, configMap('line')),
+      'large create': await client.create(configMaps, { ...configMap('long-line'), data: { a: 'x'.repeat(300_000) } }),
+      conflict: await client.create(configMaps, configMap('line')),
+      get: await client.get(small),
+      'large get': await client.get(large),
+      list: await client.get(configMaps),
+      table: await client.send(small, accept('application/json;as=Table;g=meta.k8s.io;v=v1')),
+      delete: await client.remove(small),
+      groups: await client.get('/apis'),
+      resources: await client.get('/api/v1'),
+      aggregated: await client.send(
+        '/api',
+        accept('application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList'),
+      ),
+    };
+    for (const [name, { bytes, headers }] of Object.entries(answers))
+      t.same([bytes.subarray(-2).toString(), headers['content-length']], ['}\n', String(bytes.length)], name);
+  },
+);
+
+t.test('the writer of a pod is warned of an AppArmor annotation that has no field', async (t) => {
+  const annotations = { 'container.apparmor.security.beta.kubernetes.io/c': 'localhost/mine' };
+  const warningFor = async (container: object, spec: object = {}) => {
+    const containers = [{ name: 'c', image: 'i', ...container }];
+    const body = { metadata: { name: 'annotated', annotations }, spec: { containers, ...spec } };
+    const { code, headers } = await client.create(`${pods}?dryRun=All`, body);
+    return [code, headers.warning];
+  };
+  const securityContext = { appArmorProfile: { type: 'Localhost', localhostProfile: 'mine' } };
+  t.same(await warningFor({}), [
+    201,
+    String.raw`299 - "metadata.annotations[container.apparmor.security.beta.kubernetes.io/c]: deprecated since v1.30; use the \"appArmorProfile\" field instead"`,
+  ]);
+  t.same(await warningFor({ securityContext }), [201, undefined]);
+  t.same(await warningFor({}, { securityContext }), [201, undefined]);
+});
