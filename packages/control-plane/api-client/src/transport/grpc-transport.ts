@@ -100,7 +100,12 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
         limit: options.limit ?? 0,
         continue: options.continue ?? '',
       };
-      const response = await calls.unary(options, true, (rpc) => resources.List(request, rpc));
+      const response = await calls.unary(options, true, (rpc) =>
+        resources.List(
+          request,
+          hints?.wantsBookmarks ? { ...rpc, metadata: { ...rpc.metadata, 'flotilla-bookmarks': 'true' } } : rpc,
+        ),
+      );
       // Further pages would be read from the store, and the stream comes from the watch cache.
       if (response.continue !== '' && hints?.wantsAllPages) return await streamedList(ref, options);
       const remainingItemCount = Number(response.remaining_item_count);

@@ -53,6 +53,8 @@ export interface ReadHints {
   readonly omitManagedFields?: boolean | undefined;
   /** The caller of a list wants all pages. They may be streamed, and returned as one page regardless of `limit`. */
   readonly wantsAllPages?: boolean | undefined;
+  /** Before a list returns, the same user's watches get a bookmark at its version or later. Only gRPC can ask for that. */
+  readonly wantsBookmarks?: boolean | undefined;
   /** The events of a busy watch may wait this long, to arrive together. */
   readonly coalesceMs?: number | undefined;
 }

@@ -40,6 +40,8 @@ export interface ServedResources {
   readonly registry: Registry;
   /** The error for a resource that is not served. */
   missing(): Error;
+  /** Whether an APIService gives this group version to another server, which is reached only over REST. */
+  isAggregated(api: { readonly group: string; readonly version: string }): boolean;
 }
 
 /** @param width the seats to take, for all verbs but `list`. */
@@ -78,8 +80,13 @@ export function resourceResolver(
 }
 
 /** @throws ApiError NotFound for a kind or subresource that is not served, BadRequest for an invalid reference. */
-function locate({ registry, missing }: ServedResources, ref: Ref): Pick<ResourceInfo, 'target' | 'subresource'> {
+function locate(
+  { registry, missing, isAggregated }: ServedResources,
+  ref: Ref,
+): Pick<ResourceInfo, 'target' | 'subresource'> {
   const { group, version, resource, subresource, namespace, name } = partsOf(ref);
+  // Also for a group that this server could serve itself. On this error, Flotilla's client repeats the call over REST.
+  if (isAggregated({ group, version })) throw unknownResource();
   const kind = registry.kinds.current.byResource({ group, version, resource });
   if (!kind) throw missing();
   if (subresource !== '' && !kind.resource.subresources.some((known) => known.name === subresource)) {

@@ -36,6 +36,7 @@ import { bookmarkObject, bytesIn } from '../http/render.ts';
 import { listObject } from '../registry/list.ts';
 import { type Write, type WriteContext, givenOptions, parseDeleteOptions } from '../registry/request.ts';
 import type { RequestVerb } from '../request/attributes.ts';
+import { electionIdentity } from '../request/user.ts';
 import type { Dispatch } from '../subresources/dispatch.ts';
 import { errorToStatus } from './errors.ts';
 import type { FilteredCalls } from './filtered-calls.ts';
@@ -46,14 +47,18 @@ export interface ResourcesService extends ServedResources {
   readonly dispatch: Dispatch;
   /** The API groups other than core, including aggregated ones, which clients reach over REST. */
   namedGroups(): readonly GroupDiscovery[];
+  /** Sends a bookmark at this revision or later to each gRPC watch of a user. */
+  bookmarkWatches(user: string, revision: number, signal: AbortSignal): Promise<void>;
   /** Timeout of every call but a watch. */
   readonly requestTimeoutMs: number;
 }
 
 export function resourcesHandlers(service: ResourcesService): Handlers<typeof resourcesService> {
+  const [listOnly, listAndBookmark] = [unary(service, 'list', list), unary(service, 'list', listWithBookmarks)];
   return {
     Get: unary(service, 'get', get),
-    List: unary(service, 'list', list),
+    List: (message, context) =>
+      (context.metadata('flotilla-bookmarks') === 'true' ? listAndBookmark : listOnly)(message, context),
     Watch: (message, context) => watch(service, message, context),
     Create: unary(service, 'create', create),
     CreateMany: many(service, 'create', create),
@@ -199,6 +204,13 @@ async function list(
     },
   };
 }
+
+/** Tells the caller that its idle caches are as new as the list, which it could otherwise learn only from new watches. */
+const listWithBookmarks: typeof list = async (service, message, call) => {
+  const result = await list(service, message, call);
+  await service.bookmarkWatches(electionIdentity(call), Number(result.response.resource_version), call.signal);
+  return result;
+};
 
 /** Does not use `calls.stream`: a second generator would add promises to each event of each watcher. */
 async function* watch(

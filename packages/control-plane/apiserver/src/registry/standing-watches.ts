@@ -1,7 +1,7 @@
 /**
  * The open watches of each user, so that they can be sent a bookmark on demand. The winner of an election must bring
  * each of its caches to the revision of its victory. Without a bookmark it would have to open dozens of watches anew to
- * learn that nothing has changed.
+ * learn that nothing has changed. So would the garbage collector, before it orphans the dependents of an object.
  */
 import { queueWake } from '../cache/wake-queue.ts';
 

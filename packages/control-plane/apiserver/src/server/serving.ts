@@ -1,6 +1,6 @@
 /** The secure port and what it serves: REST and gRPC, behind one filter chain and in front of one dispatcher. */
 import { setMaxListeners } from 'node:events';
-import { gitVersion } from '@flotilla/api';
+import { apiServiceName, gitVersion } from '@flotilla/api';
 import { isLoopbackAddress } from '@flotilla/base';
 import { buildInfo, processMetrics } from '@flotilla/base/metrics';
 import {
@@ -218,7 +218,11 @@ function grpcServer(core: Core, { filters, dispatch }: Pipeline, rest: HttpHandl
       registry,
       dispatch,
       missing: core.customResources.missing,
+      isAggregated: (api) => aggregation.find(apiServiceName(api)) !== undefined,
       namedGroups: () => servedGroups(kinds.current.kinds, aggregation.view),
+      async bookmarkWatches(user, revision, signal) {
+        if (await storeWatch.reached(revision, signal)) await standing.bookmark(user);
+      },
       requestTimeoutMs,
     }),
   );

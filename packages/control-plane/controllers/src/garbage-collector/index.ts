@@ -85,12 +85,13 @@ function propagationOf(object: KubeObject): 'Background' | 'Foreground' | 'Orpha
 
 /** Resolves when the caches show everything that was written before the call. */
 async function untilCachesAreNew(
-  { client, caches, everyResource }: ControllerContext,
+  { manager, caches, everyResource }: ControllerContext,
   signal: AbortSignal,
 ): Promise<void> {
   // An object's resourceVersion may come from the store of an aggregated server. This list's version comes from the
-  // cluster's store.
-  const { resourceVersion } = await client.resource(namespaces).list({ limit: 1, signal });
+  // cluster's store. The watches are the manager's, and without a bookmark each idle one would be opened anew.
+  const hints = { wantsBookmarks: true };
+  const { resourceVersion } = await manager.resource(namespaces).list({ limit: 1, hints, signal });
   const revision = Number(resourceVersion);
   await Promise.all([caches.waitForRevision(revision, signal), everyResource.waitForRevision(revision, signal)]);
 }
