@@ -4,6 +4,7 @@
  */
 import {
   type ControllerRevision,
+  type Deployment,
   type Event,
   type KubeObject,
   type PersistentVolumeClaim,
@@ -36,12 +37,18 @@ const chance: readonly (readonly [RegExp, string])[] = [
   [/(zone":|"forZones":\[\{"name":|"forNodes":\[\{"name":)"[^"]+"/g, '$1"PLACE"'],
   // kube-scheduler's plugin for device claims, which ours lacks, adds this to every rejection.
   [/no new claims to deallocate, /g, ''],
-  // A stalled rollout keeps its first reason if no status was written before its pods appeared.
+  // The name of a pod that was rejected.
+  [/(pods \\"[^"]*-)\w{5}(\\" is forbidden)/g, '$1*$2'],
+];
+
+/** A stalled rollout keeps its first reason if no status was written before its pods appeared. */
+const rolloutChance: typeof chance = [
   [/"reason":"(NewReplicaSetCreated|FoundNewReplicaSet|ReplicaSetUpdated)"/g, '"reason":"PROGRESS"'],
   [/(?:(?:Created|Found) new replica set (\\"[^"]+")|ReplicaSet (\\"[^"]+") is progressing\.)/g, 'PROGRESS of $1$2'],
-  // The name of a pod that was rejected.
-  [/(pods \\"[^"]*-)(?:\w{5})?(\\" is forbidden)/g, '$1*$2'],
 ];
+
+const isFirstRolloutWithoutPods = (object: KubeObject): boolean =>
+  object.kind === 'Deployment' && object.metadata.generation === 1 && !(object as Deployment).status?.replicas;
 
 /** Lists whose order means nothing. */
 const sets = /^(endpoints|subsets|ports|status\.active|metadata\.finalizers)$|^subsets\[\d+\]\.\w+$/;
@@ -70,7 +77,8 @@ export function viewer(plane: Plane, namespace: string): () => View {
       let text = JSON.stringify(object)
         .replace(/[\da-z-]+/g, (word) => generated.get(word) ?? word)
         .replace(/[\da-z]{6,}/g, (word) => hashes.get(word) ?? word);
-      for (const [pattern, replacement] of chance) text = text.replace(pattern, replacement);
+      for (const [pattern, replacement] of [...chance, ...(isFirstRolloutWithoutPods(object) ? [] : rolloutChance)])
+        text = text.replace(pattern, replacement);
       // A budget that cannot be counted keeps the generation of its last count, which may be of a moment without pods.
       if (isUncounted(object)) text = text.replace(/"observedGeneration":\d+/g, '"observedGeneration":null');
       if (isSetDeleted) text = text.replace(/"current(Revision|Replicas)":[^,}]+/g, '"current$1":null');

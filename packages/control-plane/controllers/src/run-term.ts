@@ -88,7 +88,7 @@ async function runController(
   context: LastingContext,
   term: LeaderTerm,
 ): Promise<void> {
-  const { name, serviceAccount, workers, batchesWrites, register } = definition;
+  const { name, eventSource = name, serviceAccount, workers, batchesWrites, register } = definition;
   const { caches, clock, randomness, metrics } = context;
   const logger = context.logger.child({ controller: name });
   const observer = metrics.queues.observer(name);
@@ -98,7 +98,7 @@ async function runController(
   const own = account && context.clientAs?.(account, manager);
   const client = batchesWrites ? (own ?? manager).withBatchedWrites() : (own ?? manager);
   // Some roles do not allow events.
-  const recorder = createEventRecorder({ client: manager, component: name, clock, randomness, logger });
+  const recorder = createEventRecorder({ client: manager, component: eventSource, clock, randomness, logger });
   const undos: (() => void)[] = [];
   // A pod that came and went while its watch was lost concerns its owner, but no event says so. So everything is looked at again.
   const replays: (() => void)[] = [];

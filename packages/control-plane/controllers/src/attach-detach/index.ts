@@ -41,6 +41,7 @@ const attachmentsByNode: Index<VolumeAttachment> = { name: 'node', valuesOf: ({ 
 
 export const attachDetachController: ControllerDefinition = {
   name: 'persistentvolume-attach-detach-controller',
+  eventSource: 'attachdetach-controller',
   serviceAccount: 'attachdetach-controller',
   workers: 5,
   reads: [pods, nodes, persistentVolumeClaims, persistentVolumes, volumeAttachments, csiDrivers],

@@ -73,13 +73,17 @@ export function computeProgressCondition(
     return { condition: progressing('Unknown', 'DeploymentResumed', 'Deployment is resumed'), touched: true };
   }
   if (spec.progressDeadlineSeconds === undefined || spec.progressDeadlineSeconds === noDeadline) return undefined;
-  if (newest && known && isOfAnother(known, newest)) return { condition: begun(newest, known), touched: true };
+  if (newest && known && isOfAnother(known, newest))
+    return { condition: begun(newest, known.lastUpdateTime), touched: true };
   if (status.replicas === status.updatedReplicas && known?.reason === available) return undefined;
   if (isComplete(deployment, status)) {
     const message = `${subject} has successfully progressed.`;
     return { condition: progressing('True', available, message), touched: true };
   }
-  if (!known || hasMoved(deployment.status ?? {}, status)) {
+  const isMoving = hasMoved(deployment.status ?? {}, status);
+  if (newest && !known && !isMoving)
+    return { condition: begun(newest, deployment.metadata.creationTimestamp), touched: true };
+  if (!known || isMoving) {
     const message = `${subject} is progressing.`;
     return { condition: progressing('True', 'ReplicaSetUpdated', message), touched: true };
   }
@@ -99,11 +103,11 @@ function isOfAnother({ reason, message }: DeploymentCondition, { metadata }: Rep
 
 /**
  * The condition of a rollout that has just begun. Its deadline counts from now, whatever happened to the previous
- * rollout.
+ * rollout. A ReplicaSet that is older than `since` was found, not created.
  */
-function begun({ metadata }: ReplicaSet, last: DeploymentCondition): Condition {
+function begun({ metadata }: ReplicaSet, since = ''): Condition {
   const { name, creationTimestamp = '' } = metadata;
-  const isNew = Date.parse(creationTimestamp) >= Date.parse(last.lastUpdateTime ?? '');
+  const isNew = Date.parse(creationTimestamp) >= Date.parse(since);
   const [reason, verb] = isNew ? ['NewReplicaSetCreated', 'Created'] : ['FoundNewReplicaSet', 'Found'];
   return { type: 'Progressing', status: 'True', reason, message: `${verb} new replica set "${name}"` };
 }

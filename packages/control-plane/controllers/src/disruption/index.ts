@@ -47,6 +47,7 @@ const bySelector: Index<PodDisruptionBudget> = {
 
 export const disruptionController: ControllerDefinition = {
   name: 'disruption-controller',
+  eventSource: 'controllermanager',
   serviceAccount: 'disruption-controller',
   workers: 2,
   reads: [podDisruptionBudgets, pods, replicaSets, deployments],

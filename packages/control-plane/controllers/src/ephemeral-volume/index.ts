@@ -20,6 +20,7 @@ function needsClaims(pod: Pod): boolean {
 
 export const ephemeralVolumeController: ControllerDefinition = {
   name: 'ephemeral-volume-controller',
+  eventSource: 'ephemeral_volume',
   serviceAccount: 'ephemeral-volume-controller',
   workers: 5,
   reads: [pods, persistentVolumeClaims],

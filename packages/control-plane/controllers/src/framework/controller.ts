@@ -61,6 +61,8 @@ export interface ControllerDefinition {
   readonly name: string;
   /** The account in kube-system whose stock role `system:controller:…` covers its calls. Default: it acts as the manager. */
   readonly serviceAccount?: string;
+  /** The source that its Events name, as in Kubernetes. Default: its name. */
+  readonly eventSource?: string;
   /** Whether it runs only where `--controllers` names it. */
   readonly isOffByDefault?: boolean;
   readonly workers: number;

@@ -28,6 +28,7 @@ const concurrentChecks = 5;
 
 export const horizontalPodAutoscalerController: ControllerDefinition = {
   name: 'horizontal-pod-autoscaler-controller',
+  eventSource: 'horizontal-pod-autoscaler',
   serviceAccount: 'horizontal-pod-autoscaler',
   // `createTurns` limits how many checks run at a time.
   workers: Infinity,

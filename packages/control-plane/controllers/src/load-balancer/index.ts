@@ -34,6 +34,7 @@ const byService: Index<EndpointSlice> = {
 
 export const loadBalancerController: ControllerDefinition = {
   name: 'service-lb-controller',
+  eventSource: 'service-controller',
   serviceAccount: 'service-controller',
   // The provider's interface guarantees one call at a time.
   workers: 1,

@@ -9,6 +9,7 @@ const retryMs = 30_000;
 
 export const nodeIpamController: ControllerDefinition = {
   name: 'node-ipam-controller',
+  eventSource: 'cidrAllocator',
   serviceAccount: 'node-controller',
   // One node at a time: a range that is given is taken at once.
   workers: 1,

@@ -39,5 +39,6 @@ export function createHeartbeats(clock: Clock): Heartbeats {
 /** Uses only what the node itself writes. This controller's own writes to the status must not look like a heartbeat. */
 function beatOf(node: Node, lease: Lease | undefined): string {
   const ready = findCondition(node, 'Ready');
-  return [node.metadata.uid, lease?.spec?.renewTime, ready?.lastHeartbeatTime].join(' ');
+  const reportedTime = ready?.reason === 'NodeStatusNeverUpdated' ? undefined : ready?.lastHeartbeatTime;
+  return [node.metadata.uid, lease?.spec?.renewTime, reportedTime].join(' ');
 }

@@ -29,6 +29,7 @@ import { type Zones, createZones, zoneKeyOf } from './zones.ts';
 
 export const nodeLifecycleController: ControllerDefinition = {
   name: 'node-lifecycle-controller',
+  eventSource: 'node-controller',
   serviceAccount: 'node-controller',
   workers: 8,
   batchesWrites: true,
@@ -186,17 +187,24 @@ function withArchitectureLabels({ metadata }: Node): StringMap | undefined {
 const reportedConditions = ['Ready', 'MemoryPressure', 'DiskPressure', 'PIDPressure'];
 
 /** Every condition that the node itself reports becomes Unknown once its heartbeats have stopped. */
-function unknownConditions({ status }: Node, now: string): readonly NodeCondition[] {
-  const known = status?.conditions ?? [];
+function unknownConditions(node: Node, now: string): readonly NodeCondition[] {
+  const known = node.status?.conditions ?? [];
   const others = known.filter(({ type }) => !reportedConditions.includes(type));
-  return [...others, ...reportedConditions.map((type) => unknownCondition(known, type, now))];
+  return [...others, ...reportedConditions.map((type) => unknownCondition(node, type, now))];
 }
 
-function unknownCondition(known: readonly NodeCondition[], type: string, now: string): NodeCondition {
-  const old = known.find((condition) => condition.type === type);
+function unknownCondition({ metadata, status }: Node, type: string, now: string): NodeCondition {
+  const old = status?.conditions?.find((condition) => condition.type === type);
   if (old?.status === 'Unknown') return old;
   const [reason, message] = old
     ? ['NodeStatusUnknown', 'Kubelet stopped posting node status.']
     : ['NodeStatusNeverUpdated', 'Kubelet never posted node status.'];
-  return { ...old, type, status: 'Unknown', reason, message, lastTransitionTime: now };
+  return {
+    ...(old ?? { lastHeartbeatTime: metadata.creationTimestamp }),
+    type,
+    status: 'Unknown',
+    reason,
+    message,
+    lastTransitionTime: now,
+  };
 }

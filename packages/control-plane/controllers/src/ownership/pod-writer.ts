@@ -19,6 +19,7 @@ import {
   isControlledBy,
   isTerminating,
   pods,
+  statefulSets,
 } from '@flotilla/api';
 import {
   type ResourceClient,
@@ -68,9 +69,7 @@ export interface PodEventTexts {
 
 const defaultTexts: PodEventTexts = {
   created: (_, name) => `Created pod: ${name}`,
-  // Without the random name, repeated failures raise the count of one event.
-  notCreated: (_, { metadata: { name, generateName = name } }, why) =>
-    `Error creating: ${why.replaceAll(name, generateName)}`,
+  notCreated: (_, __, why) => `Error creating: ${why}`,
   deleted: (_, name) => `Deleted pod: ${name}`,
   notDeleted: (_, __, why) => `Error deleting: ${why}`,
 };
@@ -109,9 +108,10 @@ export function createPodWriter(
       if (isNamespaceTerminating(error)) return undefined;
       // As in Kubernetes, a taken name is no warning: the pod of a previous owner may still be terminating.
       if (isAlreadyExists(error)) throw error;
-      const message = texts.notCreated(owner, pod, errorMessageOf(error));
+      const refusal = owner.kind === statefulSets.kind ? error : withoutRandomName(error, pod);
+      const message = texts.notCreated(owner, pod, errorMessageOf(refusal));
       recorder.record(owner, { type: 'Warning', reason: 'FailedCreate', message });
-      throw error;
+      throw refusal;
     }
   };
   const remove = async (owner: KubeObject, pod: Pod, signal: AbortSignal): Promise<void> => {
@@ -165,6 +165,16 @@ export function createPodWriter(
         generatedName(`${owner.metadata.name}-`, () => randomness.next()),
       ),
   };
+}
+
+/** The refusals of the mutating admission plugins, which run before an API server generates a name. */
+const earlyRefusal =
+  /is forbidden: (error looking up service account|no PriorityClass with name|the \w+ value of (priority|PreemptionPolicy)|pod rejected: )/;
+
+/** Kubernetes leaves the name to the API server, so its early refusals name only the prefix. Ours read the same. */
+function withoutRandomName(error: unknown, { metadata: { name, generateName = name } }: Pod): unknown {
+  const message = errorMessageOf(error);
+  return earlyRefusal.test(message) ? new Error(message.replace(name, generateName), { cause: error }) : error;
 }
 
 function uidOf({ metadata }: KubeObject): string {

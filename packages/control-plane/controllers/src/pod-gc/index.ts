@@ -106,7 +106,13 @@ async function removeLost(
   { pod, message }: { readonly pod: Pod; readonly message: string },
   signal: AbortSignal,
 ): Promise<void> {
-  const condition = { type: 'DisruptionTarget', status: 'True', reason: 'DeletionByPodGC', message } as const;
+  const condition = {
+    type: 'DisruptionTarget',
+    status: 'True',
+    reason: 'DeletionByPodGC',
+    message,
+    observedGeneration: pod.metadata.generation,
+  } as const;
   const phase = isFinished(pod) ? undefined : 'Failed';
   await markPod(client, { pod, condition, phase, nowMs: clock.wallMs() }, signal);
   await removePod(client, pod, { graceSeconds: 0, signal });

@@ -3,7 +3,7 @@ import { type Pod, type PodCondition, findCondition, pods, timestamp } from '@fl
 import { type ApiClient, isNotFound } from '@flotilla/api-client';
 import { patchCached } from '../caches/patch-cached.ts';
 
-export type NewCondition = Pick<PodCondition, 'type' | 'status' | 'reason' | 'message'>;
+export type NewCondition = Pick<PodCondition, 'type' | 'status' | 'reason' | 'message' | 'observedGeneration'>;
 
 export interface PodMark {
   readonly pod: Pod;

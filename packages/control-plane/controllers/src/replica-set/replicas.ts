@@ -26,7 +26,7 @@ const recheckMs = 1000;
 const noTemplate: PodTemplateSpec = { metadata: { name: '' }, spec: { containers: [] } };
 
 export function replicasController<T extends Replicated>(
-  names: Pick<ControllerDefinition, 'name' | 'serviceAccount'>,
+  names: Pick<ControllerDefinition, 'name' | 'eventSource' | 'serviceAccount'>,
   ownerKind: OwnerKind<T>,
 ): ControllerDefinition {
   const { type } = ownerKind;

@@ -3,7 +3,11 @@ import { replicationControllers, requirementsOfMap } from '@flotilla/api';
 import { replicasController } from '../replica-set/replicas.ts';
 
 export const replicationController = replicasController(
-  { name: 'replicationcontroller-controller', serviceAccount: 'replication-controller' },
+  {
+    name: 'replicationcontroller-controller',
+    eventSource: 'replication-controller',
+    serviceAccount: 'replication-controller',
+  },
   {
     type: replicationControllers,
     selectorOf: ({ spec }) => requirementsOfMap(spec.selector),

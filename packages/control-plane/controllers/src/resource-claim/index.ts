@@ -44,6 +44,7 @@ const byKeeper: Index<ResourceClaim> = {
 
 export const resourceClaimController: ControllerDefinition = {
   name: 'resourceclaim-controller',
+  eventSource: 'resource_claim',
   serviceAccount: 'resource-claim-controller',
   workers: 10,
   reads: [pods, resourceClaims, resourceClaimTemplates],

@@ -79,7 +79,13 @@ async function evict(
   signal: AbortSignal,
 ): Promise<void> {
   const message = 'Taint manager: deleting due to NoExecute taint';
-  const condition = { type: 'DisruptionTarget', status: 'True', reason: 'DeletionByTaintManager', message } as const;
+  const condition = {
+    type: 'DisruptionTarget',
+    status: 'True',
+    reason: 'DeletionByTaintManager',
+    message,
+    observedGeneration: pod.metadata.generation,
+  } as const;
   await markPod(client, { pod, condition, nowMs: clock.wallMs() }, signal);
   if (!isTerminating(pod)) {
     const text = `Marking for deletion Pod ${keyOf(pod)}`;

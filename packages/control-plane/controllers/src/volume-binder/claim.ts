@@ -49,7 +49,7 @@ export async function bindClaim(
       ? ['ClaimMisbound', 'Two claims are bound to the same volume, this one is bound incorrectly']
       : ['ClaimLost', 'Bound claim has lost its PersistentVolume. Data on the volume is lost!'];
     if (claim.status?.phase !== 'Lost') recorder.record(claim, { type: 'Warning', reason, message });
-    return await writePhase(context, claim, { phase: 'Lost' }, signal);
+    return await writePhase(context, claim, { phase: 'Lost', capacity: undefined, accessModes: undefined }, signal);
   }
   if (named !== '') {
     const mismatch = isFree ? volumeMismatch(volume, claim) : undefined;

@@ -17,6 +17,7 @@ const byClaimUid: Index<PersistentVolume> = {
 
 export const volumeBinder: ControllerDefinition = {
   name: 'persistentvolume-binder-controller',
+  eventSource: 'persistentvolume-controller',
   serviceAccount: 'persistent-volume-binder',
   workers: 1,
   reads: [persistentVolumes, persistentVolumeClaims, storageClasses, pods],

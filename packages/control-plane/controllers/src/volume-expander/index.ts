@@ -18,6 +18,7 @@ import type { ControllerContext, ControllerDefinition } from '../framework/contr
 
 export const volumeExpander: ControllerDefinition = {
   name: 'persistentvolume-expander-controller',
+  eventSource: 'volume_expand',
   serviceAccount: 'expand-controller',
   workers: 2,
   reads: [persistentVolumeClaims, persistentVolumes],

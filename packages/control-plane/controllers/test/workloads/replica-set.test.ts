@@ -61,14 +61,24 @@ t.test('pods have a generateName, and count as terminating until they are gone',
   t.equal(await terminatingAfter([]), 0);
 });
 
-t.test('pods that are refused again and again make one event', async (t) => {
-  const cluster = await clusterWith(t, ['replicaset-controller']);
-  cluster.server.intercept = ({ verb, ref, body }) => {
-    if (verb === 'create' && ref.resource === 'pods') throw new Error(`"${(body as Pod).metadata.name}" is forbidden`);
-  };
-  await cluster.client.resource(replicaSets).create(webReplicaSet(1));
-  await cluster.clock.advance(5000);
-  t.same(await readEvents(cluster, 'FailedCreate'), ['ReplicaSet web: Error creating: "web-" is forbidden']);
+t.test('a refusal names the pod as in Kubernetes, where a name is generated after mutating admission', async (t) => {
+  for (const [why, name] of [
+    ['exceeded quota: pods', /pods "web-\w{5}" is/],
+    ['error looking up service account default/absent', /pods "web-" is/],
+    ['no PriorityClass with name absent was found', /pods "web-" is/],
+  ] as const) {
+    const cluster = await clusterWith(t, ['replicaset-controller']);
+    cluster.server.intercept = ({ verb, ref, body }) => {
+      if (verb === 'create' && ref.resource === 'pods')
+        throw new Error(`pods "${(body as Pod).metadata.name}" is forbidden: ${why}`);
+    };
+    const { metadata } = await cluster.client.resource(replicaSets).create(webReplicaSet(1));
+    await cluster.clock.advance(60_000);
+    const messages = await readEvents(cluster, 'FailedCreate');
+    t.match(messages[0], name);
+    t.ok(messages.length <= 10, 'similar events are combined');
+    t.match((await cluster.client.resource(replicaSets).get(metadata)).status?.conditions?.[0]?.message, name);
+  }
 });
 
 t.test('a new Deployment costs four writes besides its pods, and its first pods are reported at once', async (t) => {
