@@ -1,4 +1,4 @@
-/** What controllers need from a real API server over gRPC: the answers of aggregated servers, and bookmarks on demand. */
+/** Controllers on a real API server over gRPC get the answers of aggregated servers, and bookmarks on demand. */
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';

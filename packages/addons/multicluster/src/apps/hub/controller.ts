@@ -69,7 +69,7 @@ function follow<T extends KubeObject>(
   });
 }
 
-/** Of the passes that wait in a namespace, the one with the highest priority runs next; among equals, the oldest. */
+/** Runs one pass at a time in each namespace. The waiting pass with the highest priority is next; among equals, the oldest. */
 function onePerNamespace(
   reconcile: Reconcile,
   { clock, priorityOf }: { readonly clock: Clock; readonly priorityOf: (key: string) => number },
