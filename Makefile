@@ -136,7 +136,7 @@ chaos: build ## kill, pause and cut off real members under load (MINUTES=2)
 	MINUTES=$(or $(MINUTES),2) node dist-test/chaos/main.js
 
 # Three servers and two workers on test hosts, as root; a failing round prints how to replay it, and keeps the machines' logs.
-chaos-cluster: build ## put a cluster of five machines through faults (ROUNDS=12 SEED=1 RUNTIME=containerd)
+chaos-cluster: build ## put a cluster of five machines through faults (ROUNDS=19 SEED=1 RUNTIME=containerd)
 	node dist-test/chaos/cluster/main.js
 
 # As root, after `make tools`. docs/developing.md has the other variables.

@@ -6,7 +6,7 @@ import { assert } from '@flotilla/base';
 import type { ProgramResult } from '@flotilla/base/child-process';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
 import { until } from '../e2e/support/until.ts';
-import { cpuSecondsIn, inCgroups, makeCgroup, pidsIn } from './cgroups.ts';
+import { cpuSecondsIn, inCgroups, makeCgroup, pidsIn, setCpuLimit } from './cgroups.ts';
 import { type Commands, type Daemon, findFirstChild, commandsIn, sourceFile } from './commands.ts';
 import { type Heal, segments } from './network.ts';
 
@@ -43,6 +43,8 @@ export interface Host extends Commands {
   /** Freezes all processes and cuts the cable, as the pause of a virtual machine does. */
   pause(): Promise<Heal>;
   fillDisk(): Promise<Heal>;
+  /** Limits the host to this share of one core. `Infinity` lifts the limit. */
+  limitCpu(cores: number): void;
   /** Sets the wall clock this far from the true time, also in running programs. Statically linked ones keep the true time. */
   shiftClock(seconds: number): void;
   /** Replaces the address by another of its segment. Works on a host that is off, too. */
@@ -154,6 +156,7 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
       );
       return async () => void (await commands.sh('rm /var/lib/ballast'));
     },
+    limitCpu: (cores) => cgroups.forEach((cgroup) => setCpuLimit(cgroup, cores)),
     shiftClock(seconds) {
       assert(options.movableClock === true, `host ${name} has a movable clock`);
       writeFileSync(path('/etc/clock-shift'), BigInt64Array.of(BigInt(seconds)), { flag: 'r+' });

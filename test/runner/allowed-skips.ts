@@ -120,6 +120,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'keeps loaded images under disk pressure',
         'a machine on containerd, without systemd',
       ],
+      'e2e/machines/status.long.test.ts': ['status on sick machines'],
       'e2e/machines/volumes.long.test.ts': [
         'after the source loses power during a move, the database starts there again',
         'a move whose target loses power leaves the database where it was',

@@ -13,7 +13,7 @@ import { createCommandWaits } from './terminal/waits.ts';
 import { requestCommands } from './timeout-flag.ts';
 
 /** When one of these is cut short, that must not look like a success. */
-const mustFinish = ['chaos', 'image', 'volume', 'compose', 'clusters'];
+const mustFinish = ['chaos', 'image', 'volume', 'compose', 'clusters', 'status'];
 
 /** Commands of minikube, kind and k3d → ours. By spelling alone, `stop` would lead to `top`. */
 const counterparts = new Map([

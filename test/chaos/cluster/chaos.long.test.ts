@@ -7,6 +7,7 @@ import { deposedWrites, lostWrites } from './history.ts';
 import { duplicates } from './instances.ts';
 import { faultKinds, faultKindForSeed, planRound } from './plan.ts';
 import { chaosMissing, runRounds } from './rounds.ts';
+import { type Observation, unnamedCauses } from './sickness.ts';
 
 void t.test('a write that is missing, and a revision that is given twice, are found', (t) => {
   const write = (key: string, revision: number) => ({ configMap: 'm', key, revision, atMs: 0 });
@@ -46,6 +47,33 @@ void t.test('a pod that runs twice is found', (t) => {
   ];
   t.same(duplicates(once), []);
   t.same(duplicates([...once, { pod: 'db-0', machine: 'w' }]), ['db-0 runs on a and on w']);
+  t.end();
+});
+
+void t.test('a status that does not name the sickness is found, after 30 s of failures and at the end', (t) => {
+  const finding = (code: 'disk-full' | 'workload-down', subject: string) => ({
+    code,
+    subject,
+    cause: code,
+    remedy: '',
+  });
+  const named = [finding('disk-full', 'node/w')];
+  const at = (seconds: number, isWorkloadFailing: boolean, findings?: Observation['findings']): Observation => ({
+    atMs: seconds * 1_000,
+    isWorkloadFailing,
+    findings,
+  });
+  const check = (...observations: readonly Observation[]) =>
+    unnamedCauses({ kind: 'full', machine: 'w' }, observations);
+  t.same(check(at(0, true), at(29, true, []), at(30, true, named), at(45, true, named)), []);
+  t.same(check(at(0, true), at(10, false), at(20, true), at(40, true, []), at(45, true, named)), []);
+  const start = 'it does not report disk-full of node/w';
+  t.same(check(at(0, true), at(30, true, []), at(32, true), at(45, true, named)), [
+    `after 30 s ${start}: all is well`,
+    `after 32 s ${start}: it was not run`,
+  ]);
+  const others = [finding('disk-full', 'node/v'), finding('workload-down', 'node/w')];
+  t.same(check(at(0, false), at(45, false, others)), [`after 45 s ${start}: disk-full; workload-down`]);
   t.end();
 });
 

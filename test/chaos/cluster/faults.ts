@@ -6,12 +6,27 @@ import { until } from '../../e2e/support/until.ts';
 import type { Daemon } from '../../hosts/commands.ts';
 import { type ChaosMachine, type Fleet, joinAll, tokenFor } from './fleet.ts';
 import { beginOutage, boot, cutPower } from './outages.ts';
-import { type Disaster, type Interruption, type Outage, type Replacement, planRound } from './plan.ts';
+import { type Disaster, type Interruption, type Outage, type Plan, type Replacement, planRound } from './plan.ts';
+import { beginSickness, observeSickness, unnamedCauses } from './sickness.ts';
 import { operateOnVolume } from './volume-operations.ts';
 import { type Workload, loadImage } from './workload.ts';
 
-export async function inject(seed: number, fleet: Fleet, workload: Workload): Promise<void> {
+/** @returns what `flotilla status` has got wrong meanwhile */
+export async function inject(seed: number, fleet: Fleet, workload: Workload): Promise<readonly string[]> {
   const plan = planRound(seed);
+  if (plan.kind !== 'sickness') return await carryOut(plan, { seed, fleet, workload }).then(() => []);
+  const machine = fleet.machine(plan.sickness.machine);
+  const heal = await beginSickness(plan.sickness, machine.host, fleet.hosts);
+  const observations = await observeSickness(fleet.serverBesides(machine).host, () => workload.isFailing()).finally(
+    heal,
+  );
+  return unnamedCauses(plan.sickness, observations);
+}
+
+async function carryOut(
+  plan: Exclude<Plan, { readonly kind: 'sickness' }>,
+  { seed, fleet, workload }: { readonly seed: number; readonly fleet: Fleet; readonly workload: Workload },
+): Promise<void> {
   if ('fault' in plan) return await operateOnVolume(plan, fleet, workload.database);
   if (plan.kind !== 'outages') return await ('join' in plan ? replace(plan, fleet) : startOver(plan, fleet, workload));
   const suffer = async (outage: Outage, index: number): Promise<void> => {

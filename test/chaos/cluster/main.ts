@@ -1,5 +1,5 @@
 /**
- * `make chaos-cluster`: `ROUNDS` rounds (default: fifteen, one for each kind of fault) with the seeds from `SEED` on, or one for each
+ * `make chaos-cluster`: `ROUNDS` rounds (default: nineteen, one for each kind of fault) with the seeds from `SEED` on, or one for each
  * of `SEEDS` (with commas between them). `RUNTIME` is `sandbox` or `containerd`. A seed fixes the faults, but not their timing.
  */
 import { endWithScopes } from '../../e2e/support/scope.ts';

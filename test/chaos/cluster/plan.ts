@@ -1,6 +1,7 @@
 /** Draws the faults of a round from its seed. */
 import { type Randomness, assert, seededRandomness } from '@flotilla/base';
 import { type MachineName, machineNames, serverNames } from './fleet.ts';
+import type { Sickness } from './sickness.ts';
 
 /** These last for a time and are then healed. Two can overlap. */
 const outageKinds = ['power', 'partition', 'kill', 'pause', 'disk', 'one-way', 'clock', 'blackout'] as const;
@@ -10,7 +11,10 @@ const operationKinds = ['leave', 'remove', 'restore', 'recover'] as const;
 /** An administrator works on the database's volume, and a fault hits while the command runs. */
 const volumeKinds = ['move', 'backup', 'destroy'] as const;
 
-export const faultKinds = [...outageKinds, ...operationKinds, ...volumeKinds];
+/** A machine stays up, but is sick for long enough that `flotilla status` must say why. */
+const sicknessKinds = ['slow', 'full', 'flush', 'port'] as const;
+
+export const faultKinds = [...outageKinds, ...operationKinds, ...volumeKinds, ...sicknessKinds];
 export type FaultKind = (typeof faultKinds)[number];
 
 export type Component = 'supervisor' | 'agent' | 'control-plane' | 'brain';
@@ -71,17 +75,25 @@ export type Plan =
   | Replacement
   | Disaster
   | VolumeOperation
+  | { readonly kind: 'sickness'; readonly sickness: Sickness & { readonly machine: MachineName } }
   | { readonly kind: 'outages'; readonly outages: readonly Outage[] };
 
 const day = 86_400;
 
-/** Consecutive seeds take the kinds in turn, so that fifteen rounds have them all. */
+/** Consecutive seeds take the kinds in turn, so that nineteen rounds have them all. */
 export function planRound(seed: number): Plan {
   const random = seededRandomness(seed);
   const kind = faultKindForSeed(seed);
   if (kind === 'restore' || kind === 'recover') return { kind, machine: pick(random, serverNames) };
   if (kind === 'move' || kind === 'backup' || kind === 'destroy') return drawVolumeOperation(random, kind);
   const machine = pick(random, machineNames);
+  if (kind === 'slow' || kind === 'full' || kind === 'flush') return { kind: 'sickness', sickness: { kind, machine } };
+  if (kind === 'port') {
+    const ports = serverNames.some((name) => name === machine)
+      ? ([4789, 6443, 10250] as const)
+      : ([4789, 10250] as const);
+    return { kind: 'sickness', sickness: { kind, port: pick(random, ports), machine } };
+  }
   if (kind === 'leave' || kind === 'remove') {
     const removal = drawInterruption(random, kind === 'leave' ? 4 : 1);
     return { kind, machine, removal, join: drawInterruption(random, 9), undoesJoin: random.next() < 0.3 };
@@ -162,6 +174,7 @@ export function pick<T>(random: Randomness, choices: readonly T[]): T {
 
 export function planText(plan: Plan): string {
   if (plan.kind === 'outages') return plan.outages.map(outageText).join(' + ');
+  if (plan.kind === 'sickness') return Object.values(plan.sickness).join(' ');
   if ('fault' in plan) {
     const fault = plan.fault.startsWith('SIG')
       ? plan.fault

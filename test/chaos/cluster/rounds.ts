@@ -13,6 +13,7 @@ import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { inject } from './faults.ts';
 import { type Fleet, type Runtime, startFleet } from './fleet.ts';
 import { planRound, planText } from './plan.ts';
+import { readFindings } from './sickness.ts';
 import { Workload } from './workload.ts';
 
 export interface RoundsOptions {
@@ -68,11 +69,14 @@ async function runRound(
       requests: load.requests(),
       failures: load.failures.length,
     };
-    await inject(seed, fleet, workload);
+    check('status', await inject(seed, fleet, workload));
     const convergence = await converge(fleet, workload);
+    // It runs beside the other checks, so that the round takes no longer.
+    const lastingFindings = awaitHealthyStatus(fleet);
     check('lost write', await writers.lost());
     check('lost data', await workload.lostData(`${seed}`));
     check('lost row', await database.lostRows());
+    check('status of the healed cluster', await lastingFindings);
     const { writes, terms } = writers.counts();
     const requests = `${load.failures.length - before.failures} of ${load.requests() - before.requests} requests failed`;
     figures = `; ${writes - before.writes} writes, ${database.acknowledged().length - before.rows} rows, ${terms - before.terms} new leaders, ${requests}, ${convergence}`;
@@ -98,6 +102,18 @@ async function converge({ machines }: Fleet, workload: Workload): Promise<string
     if (problems.length === 0) return `converged in ${(tookMs / 1_000).toFixed(0)} s (last: ${last})`;
     last = problems.at(-1) ?? '';
     if (tookMs > timeoutMs) throw new Error(problems.map((line) => `not converged: ${line}`).join('\n'));
+  }
+}
+
+/** Returns what `status` still reports after two minutes. Never rejects. */
+async function awaitHealthyStatus(fleet: Fleet): Promise<readonly string[]> {
+  const endMs = performance.now() + timeoutMs;
+  for (; ; await delay(3_000)) {
+    const causes = await readFindings(fleet.machine('a').host).then(
+      (findings) => findings.map(({ cause }) => cause),
+      (error: unknown) => [errorMessageOf(error)],
+    );
+    if (causes.length === 0 || performance.now() > endMs) return causes;
   }
 }
 

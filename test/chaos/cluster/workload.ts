@@ -74,6 +74,12 @@ export class Workload {
     await Promise.allSettled(this.#fleet.servers.map(attempt));
   }
 
+  /** True if a request has failed, or a writer has had no write acknowledged, in the last few seconds. */
+  isFailing(): boolean {
+    const sinceMs = performance.now() - 2 * calmMs;
+    return this.load.failures.some(({ atMs }) => atMs > sinceMs) || this.writers.stalledSince(sinceMs).length > 0;
+  }
+
   /** The pods that were seen to run twice. */
   duplicates(): readonly string[] {
     return [...this.#duplicates];

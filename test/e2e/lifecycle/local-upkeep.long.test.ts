@@ -45,7 +45,7 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     await sh('cd $state/pki; cat kubelet-node-2.crt kubelet-node-2.key >~/removed.pem');
     t.match(await sh('flotilla node remove node-2'), /node node-2 is removed/);
     t.match(await asRemovedNode(), /Unauthorized/);
-    t.notMatch(await sh('flotilla status'), 'node-2');
+    t.match(await sh('flotilla status || true'), /^cluster(?![^]*node-2)/);
     await sh('flotilla down; flotilla up --config upkeep.yaml --detach');
     t.equal(await sh('flotilla get nodes | cut -d " " -f 1'), 'NAME\nnode-1');
   });
@@ -69,7 +69,7 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     await until('the kubelet has a new serving certificate', () => servingCertificate() !== before);
     await eventually('logs are served again', async () => (await sh('flotilla logs old')) === log);
     await runPod('new');
-    t.match(await sh('flotilla status'), /leader/);
+    t.match(await sh('flotilla status || true'), /\nMEMBER.*\n\S+ +leader/);
     t.match(await sh('flotilla get nodes --kubeconfig copied'), /node-1/);
   });
 
@@ -80,6 +80,6 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     await eventually('logs are served again', async () => (await sh('flotilla logs old --kubeconfig copied')) !== '');
     await eventually("a pod's token is valid again", async () => (await sh(asPod)) !== '');
     await runPod('earlier');
-    t.match(await sh('flotilla status'), /leader/);
+    t.match(await sh('flotilla status || true'), /\nMEMBER.*\n\S+ +leader/);
   });
 });

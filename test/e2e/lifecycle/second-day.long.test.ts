@@ -111,12 +111,12 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
       stdout: stuck,
       stderr: /is up, but applying map\.yaml failed/,
     });
-    t.match(await flotilla('status'), stuck);
+    t.match((await run('status')).stdout, stuck);
     await untilStart(2);
     t.notOk(existsSync(join(home, 'old')));
 
     await flotilla('delete validatingwebhookconfiguration left-over');
-    await until('nothing is stuck', async () => !stuck.test(await flotilla('status')));
+    await until('nothing is stuck', async () => !stuck.test((await run('status')).stdout));
     t.match(await flotilla('get service kube-dns -n kube-system'), /kube-dns/);
   });
 
@@ -141,9 +141,10 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
       ?.replace('name: db }', 'name: other }')
       .replace('claimName: data', 'claimName: restored');
     await flotilla('apply -f -', pod);
-    const remedy = /restored has lost its data.*flotilla volume import restored FILE.*flotilla volume reset restored/;
+    const remedy =
+      /restored has lost its data.*\n?.*flotilla volume import restored FILE.*flotilla volume reset restored/;
     await until('the pod has an event', async () => remedy.test(await flotilla('get events')));
-    t.match(await flotilla('status'), remedy);
+    t.match((await run('status')).stdout, remedy);
     t.match(await flotilla('volume list'), /data +- +present +[\d.]+ kB +never\n.*restored +- +missing/);
     await flotilla('volume reset restored');
     await until('the pod starts on an empty volume', async () => (await run('logs other')).stdout === '1\n');
@@ -155,7 +156,7 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     await flotilla('down');
     t.match(await flotilla('up --detach'), /! not ready after 60 s without progress: [^]*is up but not ready/);
     await flotilla('delete validatingwebhookconfiguration left-over');
-    await until('it is ready', async () => /^cluster single .* is up: /.test(await flotilla('status')));
+    await until('it is ready', async () => /^cluster single .* is up: /.test((await run('status')).stdout));
     await untilStart(3);
   });
 
@@ -165,7 +166,7 @@ await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuid
     const network = { podRange: '172.22.0.0/16', serviceRange: '172.20.0.0/24' };
     writeFileSync(join(project, 'single.yaml'), JSON.stringify({ network }));
     await flotilla('up --detach --config ./single.yaml');
-    await until('the Node is refused', async () => /a Node can't be made to match/.test(await flotilla('status')));
+    await until('the Node is refused', async () => /a Node can't be made to match/.test((await run('status')).stdout));
     t.match(await flotilla('get nodes,pods'), /node-1[^]*db/);
     await until('the API has moved', async () => (await flotilla('get services')).includes('172.20.0.1'));
     await flotilla('delete validatingwebhookconfiguration left-over');

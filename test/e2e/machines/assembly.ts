@@ -71,7 +71,7 @@ export async function testAssembly(t: Test, { hosts, servers, worker, api }: Mac
     const unblock = await hosts.blockPort(worker.host, 'tcp', 10_250);
     t.teardown(unblock);
     await eventually('status names the port', async () =>
-      /^! the kubelet of w .* open TCP port 10250 of 192\.0\.2\.14/m.test(await a.host.sh('flotilla status')),
+      /^! the kubelet of w .*\n.* open TCP port 10250 of 192\.0\.2\.14/m.test((await a.host.flotilla('status')).stdout),
     );
     const proxy = ['--kubeconfig', `${stateDirectory}/kubeconfig`, 'get', '--raw', '/api/v1/nodes/w/proxy/healthz'];
     t.match((await a.host.run(['kubectl', ...proxy])).stderr, 'dial tcp 192.0.2.14:10250: i/o timeout');

@@ -20,6 +20,7 @@ import {
   startMachineCluster,
   stateDirectory,
 } from './machines.ts';
+import { untilFindings } from './status.ts';
 
 const password = 'only-servers-know-this';
 const skip = hostsMissing() || missingTools('restic', 'sqlite3', 'kubectl') || postgresMissing;
@@ -162,7 +163,8 @@ async function testBackups(t: Test): Promise<void> {
       await awaitRunState(api, 'running');
       await a.sh('flotilla backup schedule --interval 24h');
       await awaitRunState(api, 'finished');
-      t.match(await status(a), /^All is well[^]*Last backup: \d/);
+      await untilFindings(a);
+      t.match(await status(a), /\nLast backup: \d/);
       t.equal(await takeHookLog(), 'pre post');
     },
   );
@@ -253,7 +255,7 @@ async function testBackups(t: Test): Promise<void> {
     const [integrity, rows] = (await inPod(onN, 'app-0', countSqlite)).split('\n');
     t.same([integrity, Number(rows) >= sqliteRows], ['ok', true]);
     t.equal(await inPod(onN, 'stopped-0', 'cat /stopped/file /hooked/file | xargs'), 'second first');
-    t.match(await status(n), /^All is well/);
+    await untilFindings(n);
   });
 }
 

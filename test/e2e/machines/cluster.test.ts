@@ -5,6 +5,7 @@ import { testAssembly } from './assembly.ts';
 import { testDataPlane } from './data-plane.ts';
 import { deployOnAllMachines, testPowerLoss } from './failover.ts';
 import { adminClient, startMachineCluster } from './machines.ts';
+import { testStatus } from './status.ts';
 import { testTrust } from './trust.ts';
 import { testOperations } from './operations.ts';
 import { kubectlOn } from './web-workload.ts';
@@ -12,6 +13,7 @@ import { kubectlOn } from './web-workload.ts';
 void t.test('three servers and a worker', { skip: hostsMissing() }, async (t) => {
   const cluster = await startMachineCluster(await openHosts(t));
   await testAssembly(t, cluster);
+  await testStatus(t, cluster.servers[0], cluster.worker);
   await testDataPlane(t, cluster);
   await testTrust(t, cluster);
   await t.test("the leader's machine loses power: its work moves, and returns with it", async (t) => {

@@ -111,5 +111,5 @@ void t.test('a database survives the loss of its machine, and then of all machin
   t.comment(restored.daemon.output());
   t.equal(await revived.summary(), '2000|1|2000', 'a new machine gets objects, image and rows from the repository');
   t.notMatch(await revived.log(), emptyDatabaseLine, 'the restored database has not started empty');
-  await eventually('status finds no problem', async () => (await flotilla(d, 'status')).startsWith('All is well'));
+  await eventually('status finds no problem', async () => (await d.flotilla('status')).code === 0);
 });

@@ -31,7 +31,8 @@ async function testOneServer(t: Test): Promise<void> {
   t.match((await host.flotilla('status')).stdout, /^! claim default\/data has lost its data/m);
   await host.sh('flotilla volume reset data');
   // The leases of the leaders in the backup have to expire first.
-  const isWell = async (): Promise<boolean> => /^All is well[^]*voter +leader/.test(await host.sh('flotilla status'));
+  const isWell = async (): Promise<boolean> =>
+    /^All is well[^]*voter +leader/.test((await host.flotilla('status')).stdout);
   await t.resolves(until('status says that all is well', isWell));
 }
 

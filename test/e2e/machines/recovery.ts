@@ -108,7 +108,7 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
       ),
     );
     await Promise.all([b.host.powerOff(), c.host.powerOff()]);
-    await statusShows(a, /^! the store has lost its quorum \(1 of 3 voters answer\).*flotilla recover/);
+    await statusShows(a, /^! the store has lost its quorum \(1 of 3 voters answer\)\n.*flotilla recover/m);
 
     const recover = a.host.start(['flotilla', 'recover', '--foreground']);
     const [, keptIn = ''] = await recover.printed(/revocations included[^]*Its old data is in (\S+)\.\n/);
@@ -155,7 +155,7 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
     t.same((await api.resource(secrets).get(at('password'))).data, { password });
     t.notOk(await has(api, 'after-the-backup'));
     t.not(await clusterId(restored), firstId);
-    await statusShows(restored, /^! node b: .*`flotilla node remove b`/m);
+    await statusShows(restored, /^! node b .*\n.*`flotilla node remove b`/m);
 
     await worker.daemon.stop();
     await startMachine(worker.host, 'join', joinString).ready();

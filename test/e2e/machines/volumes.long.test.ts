@@ -218,7 +218,10 @@ void t.test('the volume of a database', { skip: hostsMissing() || postgresMissin
     t.ok(await isReadyOn('w'));
     await w.sh('flotilla leave --yes');
     t.match(await w.sh(`ls ${volumes}/*/pgdata`), /PG_VERSION/);
-    t.match((await a.flotilla('status')).stdout, /^! claim default\/data-db-0 is stranded on node w.*volume restore/m);
+    t.match(
+      (await a.flotilla('status')).stdout,
+      /^! claim default\/data-db-0 is stranded on node w.*\n.*volume restore/m,
+    );
   });
 
   await t.test('a stranded claim is filled on another node, and its old copy is kept but never mounted', async (t) => {

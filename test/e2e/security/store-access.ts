@@ -53,10 +53,17 @@ export async function testStoreAccess(t: Test, cluster: Cluster): Promise<void> 
   await t.test('npm etcd3: put, get, transaction, lease, watch and lock', (t) => testEtcd3(t, cluster));
 
   await t.test('flotilla status sees the members', async (t) => {
-    const { code, stdout } = await runCommand(process.execPath, [flotillaCommand, 'status'], {
-      cwd: cluster.directory,
-    });
-    t.equal(code, 0);
+    let stdout = '';
+    await until(
+      'status exits with 0',
+      async () => {
+        const result = await runCommand(process.execPath, [flotillaCommand, 'status'], { cwd: cluster.directory });
+        stdout = result.stdout;
+        return result.code === 0;
+      },
+      1_000,
+    );
+    t.match(stdout, '\nAll is well.\n');
     t.match(stdout, /leader/);
     t.notMatch(stdout, /down/);
   });

@@ -62,6 +62,8 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
     await shows(t, rows('Needs attention'), /picky.*Unschedulable.*didn't match Pod's node affinity/);
     await kubectl('run crashing --image=none --image-pull-policy=Never --command -- false');
     await shows(t, rows('Needs attention'), /CrashLoopBackOff.*Container crashing exited with code 1/);
+    await page.reload();
+    await shows(t, rows('Findings'), /workload-down.*pod picky is Pending.*flotilla why picky/);
     await fitsScreens(t, page, 'overview');
     await kubectl('delete pod crashing');
     await kubectl('delete pod picky --wait=false');

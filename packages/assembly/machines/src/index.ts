@@ -12,3 +12,4 @@ export type { MachineContext } from './context.ts';
 export type { MachineRole } from './trust/join-string.ts';
 export { machineTimings } from './spec.ts';
 export { machineCatalog } from './plan/catalog.ts';
+export { checkWholeCluster } from './set-up/final-checks.ts';

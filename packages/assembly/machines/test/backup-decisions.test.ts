@@ -7,7 +7,7 @@ import { planUnlock } from '../dist/backup/repository/locks.js';
 import { planRetention } from '../dist/backup/repository/retention.js';
 import { groupBySharedPods, parseClaimOptions, parseHook } from '../dist/backup/schedule/hooks.js';
 import type { BackupHistory, BackupRun } from '../dist/backup/schedule/records.js';
-import { backupProblems, msUntilDue } from '../dist/backup/schedule/timing.js';
+import { backupFindings, msUntilDue } from '../dist/backup/schedule/timing.js';
 
 const [minute, hour] = [60_000, 3_600_000];
 const claim = (name: string, uid = name): Subject => ({ kind: 'claim', namespace: 'default', name, uid });
@@ -142,7 +142,9 @@ void t.test('a backup is due', async (t) => {
 
 void t.test('status reports', async (t) => {
   const problems = (history: BackupHistory, nowMs: number): string =>
-    backupProblems({ schedule, podsAwaitingHook: [], ...history }, nowMs).join('\n');
+    backupFindings({ schedule, podsAwaitingHook: [], ...history }, nowMs)
+      .map(({ cause }) => cause)
+      .join('\n');
   t.equal(problems({ lastSuccessMs: hour }, 25.5 * hour), '', 'nothing while a backup is just due');
   t.match(problems({ lastSuccessMs: hour }, 27 * hour), /^a backup is overdue \(the last complete one is of 1970/);
   t.match(problems({}, 27 * hour), /overdue \(none was complete yet/);

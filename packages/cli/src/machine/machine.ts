@@ -14,6 +14,7 @@ import {
   chooseMachine,
   stateOfKubeconfig,
 } from '../cluster-choice/choose-cluster.ts';
+import { renderFindings } from '../view/findings.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { writeReport } from '../terminal/screen.ts';
 
@@ -103,8 +104,12 @@ export async function join(text: string, flags: SetUpFlags, program: ProgramCont
 }
 
 async function setUp(request: MachineRequest, flags: SetUpFlags, program: ProgramContext): Promise<void> {
-  const { setUpMachine } = await load();
-  await withService(flags, program, async (options) => nextSteps(await setUpMachine(request, options), options));
+  const { checkWholeCluster, setUpMachine } = await load();
+  await withService(flags, program, async (options) => {
+    const result = await setUpMachine(request, options);
+    options.report('checking the cluster');
+    return ['', renderFindings(await checkWholeCluster(options)), ...nextSteps(result, options)];
+  });
 }
 
 /** Runs a command that starts the machine, and prints the lines that it returns. With `--foreground` it then stays. */

@@ -1,13 +1,14 @@
 /** `flotilla status` for a cluster of machines: what is wrong comes first. */
 import { faultTolerance } from '@flotilla/machines';
 import type { ClusterStatus } from '@flotilla/machines/maintenance';
-import { printable, textTable } from '../terminal/text-table.ts';
+import { textTable } from '../terminal/text-table.ts';
 import { timeText } from '../terminal/units.ts';
 import { electionTable } from '../view/elections.ts';
+import { renderFindings } from '../view/findings.ts';
 import { processTable } from '../view/render.ts';
 
 export function renderMachines({
-  problems,
+  findings,
   members,
   elections,
   nodes,
@@ -22,7 +23,7 @@ export function renderMachines({
     ? `With all servers up, ${faultTolerance(members)}`
     : faultTolerance(members).replace(/^the/, 'The');
   const sections = [
-    problems.length === 0 ? 'All is well.' : problems.map((problem) => `! ${printable(problem)}`).join('\n'),
+    renderFindings(findings),
     table(
       ['MEMBER', 'ADDRESS', 'ROLE', 'STATE', 'LAG'],
       members.map(({ name, address, isLearner, state, lag }) => [
@@ -36,11 +37,11 @@ export function renderMachines({
     electionTable(elections),
     table(
       ['NODE', 'ADDRESS', 'ROLE', 'STATE', 'VERSION', 'CERTIFICATES EXPIRE', 'LAST SNAPSHOT'],
-      nodes.map(({ name, address, role, problem, version, certificatesExpireMs, lastSnapshotMs }) => [
+      nodes.map(({ name, address, role, isReady, version, certificatesExpireMs, lastSnapshotMs }) => [
         name,
         address,
         role,
-        problem === undefined ? 'Ready' : 'NotReady',
+        isReady ? 'Ready' : 'NotReady',
         version,
         time(certificatesExpireMs).slice(0, 10),
         time(lastSnapshotMs),

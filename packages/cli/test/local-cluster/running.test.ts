@@ -66,14 +66,20 @@ void t.test('a second up says how to stop, show or grow the cluster', async (t) 
 void t.test('status shows the problems first, and then the members', async (t) => {
   write('manifests/broken.yaml', '{');
   await up.printed(/s {2}! .*broken\.yaml/);
-  const status = await output('status');
+  const { code, stdout: status } = await flotilla('status');
+  t.equal(code, 1);
   t.match(
     status,
     new RegExp(
-      `^cluster dev \\(\\S*dev\\.json\\) is up: https://\\S+, supervisor process ${process.pid}\nimages will not run.*\n(! .*\n)*! .*broken\\.yaml.*\n\nMEMBER `,
+      `^cluster dev \\(\\S*dev\\.json\\) is up: https://\\S+, supervisor process ${process.pid}\nimages will not run.*\n(! .*\n  To do: .*\n)*! .*broken\\.yaml.*\n  To do: .*\n! Deployment default/web has 0 of 1 pods ready.*\n  To do: .*\n\nMEMBER `,
     ),
   );
-  t.match(await output(`status --kubeconfig ${root}/kubeconfig`), /\nELECTION +LEADER/);
+  const remote = await flotilla(`status --kubeconfig ${root}/kubeconfig`);
+  t.match(remote, { code: 1, stdout: /^! Deployment default\/web has 0 of 1[^]*\nELECTION +LEADER/ });
+  const json = await flotilla('status -o json');
+  t.hasStrict(JSON.parse(json.stdout), { healthy: false, cluster: 'dev' });
+  t.match(json.stdout, /"code": "workload-down",\s+"subject": "deployment\/default\/web"/);
+  t.not((await flotilla('status --timeout 0')).stderr, '');
 });
 
 void t.test('deleting a Deployment removes its pods', async (t) => {

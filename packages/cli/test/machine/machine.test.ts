@@ -1,5 +1,5 @@
 /** The commands for a cluster of machines, as far as they can run without changing this machine: their requests, refusals and reports. */
-import { type Options, failure, output, rows, withStreams } from '../support/flotilla.ts';
+import { type Options, failure, flotilla, output, rows, withStreams } from '../support/flotilla.ts';
 import { copyFileSync } from 'node:fs';
 import type { OperatingError } from '@flotilla/base';
 import { stateDirectoryAt } from '@flotilla/cluster';
@@ -284,23 +284,29 @@ void t.test(
       address: '10.0.0.1',
       role: 'server',
       version: 'v1',
+      isReady: true,
       certificatesExpireMs: 0,
       lastSnapshotMs: 1000,
     };
     const render = (fields: object) =>
-      rows(renderMachines({ problems: [], members: [], elections: [], nodes: [], processes: [], ...fields } as never));
+      rows(renderMachines({ findings: [], members: [], elections: [], nodes: [], processes: [], ...fields } as never));
     t.strictSame(render({}), ['All is well.']);
     t.strictSame(
       render({
-        problems: ['b is\x07down', 'more'],
+        findings: [
+          { code: 'node-down', cause: 'b is\x07down', remedy: 'start\nit' },
+          { code: 'not-checked', cause: 'more', remedy: 'wait' },
+        ],
         members: [member, { ...member, name: 'b', isLearner: true, state: 'down' }],
-        nodes: [node, { name: 'b', address: '10.0.0.2', role: 'worker', version: 'v1', problem: 'silent' }],
+        nodes: [node, { name: 'b', address: '10.0.0.2', role: 'worker', version: 'v1', isReady: false }],
         processes: [{ name: 'a', component: 'agent', state: 'waiting', restarts: 2 }],
         lastBackupMs: 2000,
       }),
       [
         '! b is down',
-        '! more',
+        '  To do: start it',
+        '? more',
+        '  To do: wait',
         '',
         'MEMBER | ADDRESS | ROLE | STATE | LAG',
         'a | 10.0.0.1 | voter | leader | 0',
@@ -323,9 +329,13 @@ void t.test(
     ]);
     for (const half of [{ members: [member] }, { nodes: [node] }]) t.notMatch(render(half).join(), 'Last backup');
     await serveApi(t);
-    t.equal(await output('status'), 'All is well.\n', 'the cluster of $KUBECONFIG');
     t.match(
-      await output(`status --state-dir ${addMachine('worker').root}`),
+      await flotilla('status'),
+      { code: 1, stdout: /^\? did not check the leaders: / },
+      'the cluster of $KUBECONFIG',
+    );
+    t.match(
+      (await flotilla(`status --state-dir ${addMachine('worker').root}`)).stdout,
       /^! Flotilla does not run on this machine/,
     );
   },

@@ -302,6 +302,7 @@ export { kinds, builtinKinds } from './kinds/index.ts';
 export type * from './stats-summary.ts';
 export type * from './store-members.ts';
 export * from './elections.ts';
+export { type Finding, type FindingCode, type StatusReport, findingCodes, statusPath } from './findings.ts';
 export { formatDate, microTimestamp, timestamp } from './units/time.ts';
 export { checkDeleteOptions, deletion, isTerminating, livesOn } from './write/deletion.ts';
 export type { Deletion } from './write/deletion.ts';

@@ -7,7 +7,7 @@ export { requestCertificate } from './certificates/request-certificate.ts';
 export { type Kubelet, type KubeletOptions, startKubelet } from './kubelet.ts';
 export { Pressure } from './eviction/pressure.ts';
 export { evictionOrder } from './eviction/order.ts';
-export { evictionSettings, type EvictionSettings } from './eviction/thresholds.ts';
+export { amountIn, evictionSettings, type EvictionSettings } from './eviction/thresholds.ts';
 export { computeAllocatable, parseReserved } from './node/allocatable.ts';
 export { createImageGc, defaultImageGcLimits, imageGcLimits, planRemoval } from './node/image-gc.ts';
 export { type ShutdownPeriod, shutdownPeriods } from './shutdown/node-shutdown.ts';

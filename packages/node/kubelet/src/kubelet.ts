@@ -89,6 +89,8 @@ export interface KubeletOptions {
     readonly authorizationMode?: AuthorizationMode;
     /** Default: false. */
     readonly anonymousAuth?: boolean;
+    /** Measures the node for `/flotilla/report`. Default: that path is not served. */
+    readonly report?: (query: URLSearchParams) => Promise<object>;
   };
   /** The certificates that the kubelet requests and rotates itself. Default: none; it keeps those that it is given. */
   readonly ownCertificates?: {

@@ -1,8 +1,15 @@
 /** The pod network: CNI plugins, routes and VXLAN between nodes, egress, and forwarders. */
 export { type Cni, type CniSettings, cniConfigFile, openCni } from './machine/cni.ts';
-export { probeNamespace, removeMachineNetwork, writeCniConfig } from './machine/managed-network.ts';
+export {
+  findMissingTables,
+  probeNamespace,
+  probeNamespaceScript,
+  removeMachineNetwork,
+  writeCniConfig,
+} from './machine/managed-network.ts';
 export { podLinkSysctls } from './machine/sysctls.ts';
 export { answersProbe, placeOnly, watchPeers } from './peer-health.ts';
+export { type ProbeFailure, type ProbeTargets, probePodNetwork } from './pod-probe.ts';
 export { chooseNetwork, type NetworkChoice } from './network-choice.ts';
 export { createPodRoutes, type PodRouteSettings } from './pod-routes.ts';
 export type { NodeIpv6 } from './machine/route-plan.ts';

@@ -8,7 +8,8 @@ import { createDirectory, createRecordingLogger, until } from '@flotilla/linux/t
 import t from 'tap';
 import { addonWatch, isAddonOff } from '../../dist/components/addon-watch.js';
 import { logRotation } from '../../dist/components/log-rotation.js';
-import { networkReport, startNetworkReport } from '../../dist/components/node/network-report.js';
+import { startNetworkReport } from '../../dist/components/node/network-report.js';
+import { networkReport } from '../../dist/status/network-findings.js';
 import { addonRights } from '../../dist/objects/addon-rights.js';
 import { defaultStorageClass, ensure, groupSubject, keepObjects, keepReconciled } from '../../dist/objects/index.js';
 import { defaultIngressClass } from '../../dist/objects/ingress-class.js';

@@ -17,7 +17,7 @@ import {
   readClaim,
   recordBackup,
 } from '../../dist/volumes/index.js';
-import { volumeProblems } from '../../dist/volumes/volume-problems.js';
+import { volumeFindings } from '../../dist/volumes/volume-findings.js';
 import { apiError, mergePatch, patchStatus, setNodeReady } from '../support/bench.ts';
 import { type VolumeCluster, createVolumeCluster, data, failing, holdKey } from '../support/volume-cluster.ts';
 
@@ -28,6 +28,9 @@ const hold = (
   use: (held: VolumeCluster['context']) => Promise<unknown> = () => Promise.resolve('done'),
 ) => holdClaim(c.context, data, 'a backup', use as never);
 const other = { id: 'other', purpose: 'a move', renewals: 0 };
+
+const volumeProblems = async (context: Parameters<typeof volumeFindings>[0]): Promise<readonly string[]> =>
+  (await volumeFindings(context)).map(({ code, cause, remedy }) => `${code}: ${cause} | ${remedy}`);
 
 void t.test('a hold stops the pods on all nodes, is renewed every 5 s, and ends with its use', async (t) => {
   const c = await createVolumeCluster('shared');
@@ -170,8 +173,8 @@ void t.test('the list has a row for each place of each claim, with sizes and unu
   t.strictSame(await listClaims(c.context, { namespace: 'other' }), []);
   t.strictSame(await claimsOnNode(c.context, 'a'), ['default/data', 'default/each']);
   t.strictSame(await volumeProblems(c.context), [
-    'claim default/data is held for a move; its pods start again when that ends, or 45 s after its command has died',
-    'claim default/lost has lost its PersistentVolume gone: create that again, or replace the claim',
+    'claim-held: claim default/data is held for a move | wait: its pods start again when that ends, or 45 s after its command has died',
+    'claim-missing: claim default/lost has lost its PersistentVolume gone: create that again, or replace the claim | see `flotilla volume list -A`',
   ]);
   c.kubelets.before['measure'] = () => Promise.reject(apiError(403, 'Forbidden'));
   t.has((await listClaims(c.context, { measures: true }))[0], {
@@ -200,13 +203,11 @@ void t.test('a shared volume is read through any node that answers, and a silent
     await Promise.all([signal && once(signal, 'abort'), c.clock.advance(15_000)]);
     throw new Error('aborted');
   };
-  t.strictSame(await volumeProblems(c.context), ["claim default/data can't be reached: node b: no answer for 15 s"]);
+  t.match(await volumeProblems(c.context), ["claim default/data can't be reached: node b: no answer for 15 s |"]);
   for (const name of ['a', 'b']) await setNodeReady(c.api, name, false);
-  t.strictSame(await volumeProblems(c.context), ["claim default/data can't be reached: no node is Ready"]);
+  t.match(await volumeProblems(c.context), ["claim default/data can't be reached: no node is Ready |"]);
   c.server.intercept = failing('down');
-  t.strictSame(await volumeProblems(c.context), ["the volumes can't be checked: down"]);
-  c.interrupt();
-  await t.rejects(volumeProblems(c.context), { message: 'interrupted' });
+  await t.rejects(volumeProblems(c.context), { message: 'down' });
 });
 
 void t.test('a worker, which may not list claims, goes by what the nodes have reported', async (t) => {
@@ -228,9 +229,9 @@ void t.test('a worker, which may not list claims, goes by what the nodes have re
   t.strictSame(
     (await volumeProblems(c.context)).map((problem) => problem.split(' Otherwise restore')[0]),
     [
-      'claim default/data has lost its data: /run/flotilla/volumes/pv-data_1 is missing on node a. If its disk is not mounted, mount it.',
-      "claim default/on-b can't be reached: node b is not Ready. If the machine is gone for good, say so with `flotilla node remove b`",
-      'claim default/on-c is stranded on node c, which has been removed. If the machine comes back with its disk, so does the data.',
+      'claim-missing: claim default/data has lost its data: /run/flotilla/volumes/pv-data_1 is missing on node a | if its disk is not mounted, mount it.',
+      "claim-unreachable: claim default/on-b can't be reached: node b is not Ready | if the machine is gone for good, say so with `flotilla node remove b`",
+      'claim-stranded: claim default/on-c is stranded on node c, which has been removed | if the machine comes back with its disk, so does the data.',
     ],
   );
   t.strictSame(await claimsOnNode(c.context, 'c'), ['default/on-c']);

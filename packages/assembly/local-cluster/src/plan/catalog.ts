@@ -32,7 +32,10 @@ export const localCatalog: Catalog<LocalSpec> = {
       plan: localhost.planApiLoadBalancer,
     }),
     standard.brain,
-    extendEntry(standard.apiServer, afterNamespaces),
+    extendEntry(standard.apiServer, ({ state }) => ({
+      ...afterNamespaces(),
+      options: { 'cluster-state-dir': state.root },
+    })),
     standard.scheduler,
     extendEntry(standard.controllers, ({ state }) => ({ options: { 'local-volume-directory': state.volumes } })),
     { ...standard.dns, identities: () => [localhost.dnsIdentity], plan: localhost.planDns },

@@ -30,4 +30,4 @@ export { type Restic, withRestic } from './repository/restic.ts';
 export { planRetention } from './repository/retention.ts';
 export { groupBySharedPods, parseClaimOptions, parseHook } from './schedule/hooks.ts';
 export type { BackupHistory, BackupRun } from './schedule/records.ts';
-export { backupProblems, msUntilDue } from './schedule/timing.ts';
+export { backupFindings, msUntilDue } from './schedule/timing.ts';

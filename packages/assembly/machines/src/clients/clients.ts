@@ -119,7 +119,7 @@ async function probePreferring(
  * @returns undefined on a worker, and with a datastore
  */
 export function openStore(
-  { state, clock, signal, waits }: MachineContext,
+  { state, clock, signal, waits }: Pick<MachineContext, 'state' | 'clock' | 'signal' | 'waits'>,
   { record, first }: { readonly record: MachineRecord; readonly first: string },
 ): StoreAdmin | undefined {
   if (record.role !== 'server' || readDatastore(state)) return undefined;

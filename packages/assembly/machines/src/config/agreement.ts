@@ -3,7 +3,7 @@
  * `join` refuses a machine whose values are those of no server, and `flotilla status` reports a difference that arises later.
  */
 import { createHash } from 'node:crypto';
-import type { Node } from '@flotilla/api';
+import type { Finding, Node } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import type { ClusterSpec } from '@flotilla/cluster';
 import { machineConfigFile } from './machine-config.ts';
@@ -94,23 +94,29 @@ export function joinDisagreements(own: SharedSettings, servers: readonly Node[])
   });
 }
 
-/** Returns a sentence for each rejected config, each setting on which machines disagree, and each server whose manifests fail. */
-export function configProblems(all: readonly Node[]): readonly string[] {
-  const reported = (annotation: string, describe: (name: string, problem: string) => string): readonly string[] =>
-    all.flatMap(({ metadata: { name, annotations } }) => {
+/** Returns a finding for each rejected config, each setting on which machines disagree, and each server whose manifests fail. */
+export function configFindings(all: readonly Node[]): readonly Finding[] {
+  const code = 'config-problem';
+  const reported = (annotation: string, describe: (name: string, problem: string) => string, remedy: string) =>
+    all.flatMap(({ metadata: { name, annotations } }): Finding | [] => {
       const problem = annotations?.[annotation];
-      return problem === undefined ? [] : describe(name, problem);
+      return problem === undefined ? [] : { code, subject: `node/${name}`, cause: describe(name, problem), remedy };
     });
   return [
     ...reported(
       configReport.problem,
-      (name, problem) =>
-        `${name} has rejected its config, and runs with its previous settings (${problem}): correct it, and restart Flotilla there`,
+      (name, problem) => `${name} has rejected its config, and runs with its previous settings (${problem})`,
+      'correct it, and restart Flotilla there',
     ),
-    ...[...groupSettings(all)].flatMap(([key, values]) => {
+    ...[...groupSettings(all)].flatMap(([key, values]): Finding | [] => {
       if (values.size < 2) return [];
-      return `${key} is ${describeValues(values)}: give them ${remedyFor(key)} in ${machineConfigFile}, and restart Flotilla where it has changed`;
+      const remedy = `give them ${remedyFor(key)} in ${machineConfigFile}, and restart Flotilla where it has changed`;
+      return { code, subject: 'cluster', cause: `${key} is ${describeValues(values)}`, remedy };
     }),
-    ...reported(configReport.manifestsProblem, (name, problem) => `${name} can't apply its manifests: ${problem}`),
+    ...reported(
+      configReport.manifestsProblem,
+      (name, problem) => `${name} can't apply its manifests: ${problem}`,
+      'correct the files there; the server keeps trying',
+    ),
   ];
 }

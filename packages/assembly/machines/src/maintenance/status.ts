@@ -1,25 +1,25 @@
-/** Gathers what `flotilla status` shows of a cluster of machines, and says what is wrong with it. */
-import { type ElectionStatus, type Node, configMaps, electionProblem, findCondition, nodes } from '@flotilla/api';
-import { unlessNotFound } from '@flotilla/api-client';
-import { durationMs, errorMessageOf, timeoutSignal } from '@flotilla/base';
-import { type AdminClients, type MachineRecord, type RunningProcess, readRunning } from '@flotilla/cluster';
-import { networkReport } from '@flotilla/cluster/network-report';
-import { whyNotReady } from '@flotilla/cluster/node-lifecycle';
+/** Gathers what `flotilla status` shows of a cluster of machines. Every wait has a limit, because the cluster may be sick. */
+import { dirname } from 'node:path';
+import { type ElectionStatus, type Finding, type Node, internalAddressOf, isReady, nodes } from '@flotilla/api';
+import { errorMessageOf, timeoutSignal, unlessAborted } from '@flotilla/base';
+import { type MachineRecord, type RunningProcess, readRunning } from '@flotilla/cluster';
 import { readElections } from '@flotilla/cluster/observe';
-import { volumeProblems } from '@flotilla/cluster/volume-problems';
-import { type BackupReport, backupProblems } from '../backup/schedule/timing.ts';
-import { readSchedule } from '../backup/snapshots.ts';
-import { openStore, withClients } from '../clients/clients.ts';
-import { type MemberReport, nodeReport } from '../components/reports.ts';
-import { observeMembers } from '../components/store-report.ts';
-import { configProblems } from '../config/agreement.ts';
+import {
+  type CheckContext,
+  diskFindings,
+  fetchFindings,
+  measureDisks,
+  runChecks,
+  sortFindings,
+} from '@flotilla/cluster/status';
+import { withClients } from '../clients/clients.ts';
+import type { MemberReport } from '../components/reports.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { serverLabel } from '../set-up/leave.ts';
-import { connectProblem } from '../set-up/preflight.ts';
-import { machinePorts } from '../spec.ts';
+import { askMembers, checkMachines, memberFindings, readPublished, reportedTimeMs } from '../status/cluster-checks.ts';
+import { addFirewallCommands } from '../status/firewall-remedies.ts';
 import { processTitle } from '../supervisor/supervisor.ts';
 import { newestGeneration, ownGeneration } from '../trust/generation.ts';
-import { statusReport } from '../trust/objects.ts';
 import { readRestoreProgress } from './restore-progress.ts';
 
 export interface NodeStatus {
@@ -27,15 +27,14 @@ export interface NodeStatus {
   readonly role: MachineRecord['role'];
   readonly address: string;
   readonly version: string;
-  /** Undefined if it is Ready. */
-  readonly problem: string | undefined;
+  readonly isReady: boolean;
   readonly certificatesExpireMs: number | undefined;
   readonly lastSnapshotMs: number | undefined;
 }
 
 export interface ClusterStatus {
-  /** A sentence each, causes before their effects. */
-  readonly problems: readonly string[];
+  /** Causes before their effects. Empty only if every check was made and has passed. */
+  readonly findings: readonly Finding[];
   readonly members: readonly MemberReport[];
   readonly elections: readonly ElectionStatus[];
   readonly nodes: readonly NodeStatus[];
@@ -44,190 +43,165 @@ export interface ClusterStatus {
   readonly processes: readonly RunningProcess[];
 }
 
-const electionsTimeoutMs = 10_000;
-const dayMs = 86_400_000;
-/** A certificate of one year is renewed with 120 days left. */
-const expiryWarningMs = 30 * dayMs;
+type StatusContext = Omit<CheckContext, 'clusterType' | 'triesKubeletPorts'>;
 
-const timeOf = (text: string | undefined): number | undefined => Date.parse(text ?? '') || undefined;
+const nothingRead = { findings: [], members: [], elections: [], nodes: [], lastBackupMs: undefined, processes: [] };
 
-/** @param observed the members as they answer now. Default: as the leading server last published them. */
+/**
+ * A server checks the cluster itself. Every other client lets an API server do that, and checks what it may if that server is too old.
+ * @param observed on a server, the members as they answer now. Default: as the leading server last published them.
+ */
 export async function clusterStatus(
-  { api, access }: Pick<AdminClients, 'api' | 'access'>,
-  { clock, signal }: Pick<MachineContext, 'clock' | 'signal'>,
-  observed?: readonly MemberReport[],
+  context: StatusContext,
+  observed?: Promise<readonly MemberReport[]>,
 ): Promise<ClusterStatus> {
-  const [{ items }, report, schedule, ofVolumes, asked] = await Promise.all([
-    api.resource(nodes).list({ signal }),
-    unlessNotFound(api.resource(configMaps).get(statusReport, { signal })),
-    readSchedule(api, signal).catch(errorMessageOf),
-    volumeProblems({ api, clock, signal }),
-    readElections(access, AbortSignal.any([signal, timeoutSignal(electionsTimeoutMs)])).catch(errorMessageOf),
+  const { api, access, timeoutMs, signal } = context;
+  const limit = AbortSignal.any([signal, timeoutSignal(timeoutMs)]);
+  const published = readPublished(api, limit);
+  const getMembers = async (): Promise<readonly MemberReport[]> =>
+    observed ?? (JSON.parse((await published)['members'] ?? '[]') as readonly MemberReport[]);
+  // The findings say why a table could not be read.
+  const tables = Promise.allSettled([
+    published,
+    getMembers(),
+    readElections(access, limit),
+    api.resource(nodes).list({ signal: limit }),
   ]);
-  const members = observed ?? (JSON.parse(report?.data?.['members'] ?? '[]') as readonly MemberReport[]);
-  const elections = typeof asked === 'string' ? [] : asked;
-  const all = items.map(nodeStatus);
-  const backups = JSON.parse(report?.data?.['backups'] ?? 'null') as BackupReport | null;
-  const times = {
-    nowMs: clock.wallMs(),
-    snapshotIntervalMs: typeof schedule === 'string' ? 0 : (durationMs(schedule.interval) ?? 0),
-  };
-  const problems = [
-    ...memberProblems(members),
-    ...(typeof asked === 'string' ? [asked] : elections.flatMap((election) => electionProblem(election) ?? [])),
-    ...nodeProblems(all, times),
-    ...items.flatMap(networkProblems),
-    ...configProblems(items),
-    ...ofVolumes,
-    ...(typeof schedule === 'string' ? [schedule] : []),
-    ...(backups ? backupProblems(backups, times.nowMs) : []),
-  ];
+  const findings =
+    (observed ? undefined : await askServer(context)) ??
+    (await checkMachines({ ...context, triesKubeletPorts: observed !== undefined }, getMembers));
+  const [report, members, elections, all] = await tables;
   return {
-    problems,
-    members,
-    elections,
-    nodes: all,
-    lastBackupMs: timeOf(report?.data?.['lastBackup']),
+    findings,
+    members: valueOf(members) ?? [],
+    elections: valueOf(elections) ?? [],
+    nodes: valueOf(all)?.items.map(nodeStatus) ?? [],
+    lastBackupMs: Date.parse(valueOf(report)?.['lastBackup'] ?? '') || undefined,
     processes: [],
   };
 }
 
-/** Also works while no API server answers. A server asks the members itself. */
-export async function machineStatus(context: MachineContext): Promise<ClusterStatus> {
+function valueOf<T>(result: PromiseSettledResult<T>): T | undefined {
+  return result.status === 'fulfilled' ? result.value : undefined;
+}
+
+/** Undefined if the server does not check the cluster, or not for this client. */
+async function askServer({ access, timeoutMs, signal }: StatusContext): Promise<readonly Finding[] | undefined> {
+  const late = timeoutSignal(timeoutMs);
+  return await fetchFindings(access, AbortSignal.any([signal, late])).catch((error: unknown) => {
+    signal.throwIfAborted();
+    const reason = late.aborted ? `no answer within ${timeoutMs / 1000} s` : errorMessageOf(error);
+    return [apiUnavailable(`the API server at ${access.server} did not check the cluster: ${reason}`)];
+  });
+}
+
+function apiUnavailable(cause: string): Finding {
+  const remedy = 'run `flotilla status` on each server, and check that its TCP port 6443 is open';
+  return { code: 'api-unavailable', subject: 'cluster', cause, remedy };
+}
+
+/**
+ * Also works while no API server answers. A server asks the members itself.
+ * @param timeoutMs limits the search for an API server, and then the checks
+ */
+export async function machineStatus(context: MachineContext, timeoutMs: number): Promise<ClusterStatus> {
   const { state } = context;
   const record = requireRecord(state);
   const isReplaced = record.role === 'server' && newestGeneration(state) > ownGeneration(state);
-  const observed = isReplaced ? undefined : await askMembers(record, context);
-  const status = await askCluster(record, context, observed);
-  const blocked = record.role === 'server' ? await kubeletProblems(status.nodes, record) : [];
+  const checkOwnDisks = async (): Promise<readonly Finding[]> => {
+    const paths = [state.root, dirname(state.brain(record.nodeName)), state.volumes];
+    const disks = await measureDisks(paths.map((path) => ({ path })));
+    return disks.flatMap((disk) => diskFindings(record.nodeName, disk));
+  };
+  const [status, ofDisks] = await Promise.all([
+    askCluster(record, context, { isMember: record.role === 'server' && !isReplaced, timeoutMs }),
+    runChecks({ "this machine's disks": checkOwnDisks }, { ...context, timeoutMs }),
+  ]);
+  const subject = `node/${record.nodeName}`;
+  // The kubelet's report knows the eviction thresholds, but a full disk may keep it from answering.
+  const hasKubeletReported = status.findings.some((one) => one.subject === subject && one.code.startsWith('disk-'));
   const processes = readRunning(state.running)?.processes;
-  const own = [
-    ...(readRestoreProgress(state)?.isFinished === false
-      ? ['`flotilla restore` has not brought back everything yet: unless it still runs, run it again']
-      : []),
-    ...(isReplaced
-      ? ['the cluster was restored or recovered without this server: run `flotilla leave --force`, and join again']
-      : []),
-    ...(processes
-      ? []
-      : [
-          'Flotilla does not run on this machine: start it with `systemctl start flotilla`, or without systemd `flotilla resume`',
-        ]),
+  const findings = [
+    ...ownFindings(record, context, { isReplaced, processes }),
+    ...(hasKubeletReported ? [] : ofDisks),
+    ...(await addFirewallCommands(status.findings, { nodeName: record.nodeName, nodes: status.nodes })),
   ];
-  const failing = (processes ?? [])
-    .filter((one) => one.state !== 'ready')
-    .map(({ name, lastExit }) => `${processTitle(record, name)} ${lastExit ?? 'is not ready'}: see ${state.log(name)}`);
-  return { ...status, problems: [...own, ...status.problems, ...blocked, ...failing], processes: processes ?? [] };
+  return { ...status, findings: sortFindings(findings), processes: processes ?? [] };
+}
+
+function ownFindings(
+  record: MachineRecord,
+  { state }: MachineContext,
+  {
+    isReplaced,
+    processes,
+  }: { readonly isReplaced: boolean; readonly processes: readonly RunningProcess[] | undefined },
+): readonly Finding[] {
+  const findings: Finding[] = [];
+  const add = (code: Finding['code'], cause: string, remedy: string): void =>
+    void findings.push({ code, subject: `node/${record.nodeName}`, cause, remedy });
+  if (readRestoreProgress(state)?.isFinished === false)
+    add(
+      'restore-unfinished',
+      '`flotilla restore` has not brought back everything yet',
+      'unless it still runs, run it again',
+    );
+  if (isReplaced)
+    add(
+      'server-replaced',
+      'the cluster was restored or recovered without this server',
+      'run `flotilla leave --force`, and join again',
+    );
+  if (!processes)
+    add(
+      'not-running',
+      'Flotilla does not run on this machine',
+      'start it with `systemctl start flotilla`, or without systemd `flotilla resume`',
+    );
+  for (const { name, lastExit } of (processes ?? []).filter((one) => one.state !== 'ready'))
+    add('process-failing', `${processTitle(record, name)} ${lastExit ?? 'is not ready'}`, `see ${state.log(name)}`);
+  return findings;
 }
 
 async function askCluster(
   record: MachineRecord,
   context: MachineContext,
-  observed: readonly MemberReport[] | undefined,
+  { isMember, timeoutMs }: { readonly isMember: boolean; readonly timeoutMs: number },
 ): Promise<ClusterStatus> {
-  const members = observed ?? [];
-  const withoutApi = {
-    problems: memberProblems(members),
-    members,
-    elections: [],
-    nodes: [],
-    lastBackupMs: undefined,
-    processes: [],
-  };
-  // No API server is ready then, and waiting for one takes half a minute.
-  if (quorumProblem(members) !== undefined) return withoutApi;
+  const { clock, signal } = context;
+  const observed = isMember ? askMembers(record, context) : undefined;
+  const [asked] = await Promise.allSettled([observed]);
+  const members = valueOf(asked) ?? [];
+  const withoutApi = { ...nothingRead, findings: memberFindings(members), members };
+  // No API server is ready then.
+  if (withoutApi.findings.some(({ code }) => code === 'quorum-lost')) return withoutApi;
+  const search = new AbortController();
+  const timer = clock.after(timeoutMs, () => search.abort());
   try {
-    return await withClients(context, record, ({ api }, access) => clusterStatus({ api, access }, context, observed));
+    const asking = withClients(context, record, ({ api }, access) => {
+      timer.cancel();
+      search.signal.throwIfAborted();
+      return clusterStatus({ api, access, timeoutMs, clock, signal }, observed);
+    });
+    return await unlessAborted(asking, search.signal);
   } catch (error) {
-    return { ...withoutApi, problems: [...withoutApi.problems, errorMessageOf(error)] };
+    signal.throwIfAborted();
+    const cause = search.signal.aborted ? `no API server is ready within ${timeoutMs / 1000} s` : errorMessageOf(error);
+    return { ...withoutApi, findings: [...withoutApi.findings, apiUnavailable(cause)] };
+  } finally {
+    timer.cancel();
   }
 }
 
-/** A node is Ready even if a firewall hides its kubelet, and `join` can't tell: only servers connect to that port. */
-async function kubeletProblems(all: readonly NodeStatus[], { nodeName }: MachineRecord): Promise<readonly string[]> {
-  const { kubelet: port } = machinePorts;
-  // Only Flotilla's machines report their certificates.
-  const machines = all.filter((node) => node.problem === undefined && node.certificatesExpireMs !== undefined);
-  const checks = machines
-    .filter(({ name }) => name !== nodeName)
-    .map(async ({ name, address }) => {
-      const problem = await connectProblem(address, port);
-      return problem === undefined
-        ? []
-        : `the kubelet of ${name} can't be reached (${problem}), so logs, exec and metrics fail: open TCP port ${port} of ${address} for the servers`;
-    });
-  return (await Promise.all(checks)).flat();
-}
-
-/** Undefined on a worker, and if no member answers. */
-async function askMembers(
-  record: MachineRecord,
-  context: MachineContext,
-): Promise<readonly MemberReport[] | undefined> {
-  const store = openStore(context, { record, first: record.address });
-  if (!store) return undefined;
-  const [asked] = await Promise.allSettled([observeMembers(store).finally(() => store.etcd.close())]);
-  return asked.status === 'fulfilled' ? asked.value : undefined;
-}
-
 function nodeStatus(node: Node): NodeStatus {
-  const { name, labels = {}, annotations = {} } = node.metadata;
-  const isSilent = findCondition(node, 'Ready')?.status === 'Unknown';
+  const { name, labels = {} } = node.metadata;
   return {
     name,
     role: serverLabel in labels ? 'server' : 'worker',
-    address: node.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '',
+    address: internalAddressOf(node) ?? '',
     version: node.status?.nodeInfo?.kubeletVersion ?? '',
-    problem:
-      isSilent === true
-        ? `it has stopped reporting; if its machine is gone for good, run \`flotilla node remove ${name}\``
-        : whyNotReady(node),
-    certificatesExpireMs: timeOf(annotations[nodeReport.certificatesExpire]),
-    lastSnapshotMs: timeOf(annotations[nodeReport.lastSnapshot]),
+    isReady: isReady(node),
+    certificatesExpireMs: reportedTimeMs(node, 'certificatesExpire'),
+    lastSnapshotMs: reportedTimeMs(node, 'lastSnapshot'),
   };
-}
-
-function networkProblems({ metadata: { name, annotations = {} } }: Node): readonly string[] {
-  return Object.values(networkReport)
-    .flatMap((annotation) => annotations[annotation] ?? [])
-    .map(
-      (problem) => `the network of ${name} needs a repair that fails, so traffic may be lost or unfiltered: ${problem}`,
-    );
-}
-
-function quorumProblem(members: readonly MemberReport[]): string | undefined {
-  const voters = members.filter(({ isLearner }) => !isLearner);
-  const up = voters.filter(({ state }) => state !== 'down').length;
-  if (voters.length === 0 || 2 * up > voters.length) return undefined;
-  const remedy = 'bring servers back, or run `flotilla recover` on the one with the least lag';
-  return `the store has lost its quorum (${up} of ${voters.length} voters answer): ${remedy}`;
-}
-
-function memberProblems(members: readonly MemberReport[]): readonly string[] {
-  const quorum = quorumProblem(members);
-  return [
-    ...(quorum === undefined ? [] : [quorum]),
-    ...members.flatMap(({ name, state, lag, errors }) => [
-      ...(state === 'down' ? [`member ${name} does not answer`] : []),
-      ...(state === 'no leader' ? [`member ${name} has no leader`] : []),
-      ...(state === 'follower' && lag > 0 ? [`member ${name} lags by ${lag} entries`] : []),
-      ...errors.map((error) => `member ${name} reports ${error}`),
-    ]),
-  ];
-}
-
-function nodeProblems(
-  all: readonly NodeStatus[],
-  { nowMs, snapshotIntervalMs }: { readonly nowMs: number; readonly snapshotIntervalMs: number },
-): readonly string[] {
-  return all.flatMap(({ name, problem, certificatesExpireMs = Infinity, lastSnapshotMs = Infinity }) => {
-    if (problem !== undefined) return [`node ${name}: ${problem}`];
-    const isOverdue = snapshotIntervalMs > 0 && nowMs - lastSnapshotMs > 2 * snapshotIntervalMs + 60_000;
-    return [
-      ...(certificatesExpireMs - nowMs < expiryWarningMs
-        ? [`a certificate of ${name} expires soon and was not renewed: see its logs`]
-        : []),
-      ...(isOverdue ? [`${name} has missed its scheduled snapshots: see its logs`] : []),
-    ];
-  });
 }

@@ -40,7 +40,10 @@ const ungrouped: readonly Entry[] = [
 ];
 
 const controlPlane: readonly Entry[] = [
-  standard.apiServer,
+  {
+    ...extendEntry(standard.apiServer, server.extendApiServer),
+    load: async () => (await import('../status/api-server.ts')).machineApiServer,
+  },
   extendEntry(standard.scheduler, server.extendScheduler),
   extendEntry(standard.controllers, server.extendControllers),
   standard.admin,

@@ -40,6 +40,9 @@ export function extendMember(): Addition<PlannedMemberOptions> {
   };
 }
 
+/** The API server checks the cluster for the dashboard, the metrics and the workers. */
+export const extendApiServer = ({ state }: MachineInput) => ({ options: { 'cluster-state-dir': state.root } });
+
 /** The scheduler connects directly to the API server beside it. */
 export const extendScheduler = () => ({ waitsFor: ['apiserver'] });
 

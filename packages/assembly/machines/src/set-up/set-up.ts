@@ -32,6 +32,7 @@ import { awaitNode, awaitProcesses } from '../supervisor/readiness.ts';
 import { type MachineService, stopMachine } from '../supervisor/service.ts';
 import { checkPodNetwork } from '../system/pod-network.ts';
 import { createJoinString } from '../trust/tokens.ts';
+import { checkPodServices } from './final-checks.ts';
 import { checkInit } from './init.ts';
 import { checkJoin, checkSharedSettings, claimFile, obtainCredentials, withLearner } from './join.ts';
 import { serverLabel, undoSetUp } from './leave.ts';
@@ -213,6 +214,8 @@ async function complete(options: SetUpOptions): Promise<void> {
   await awaitNode(record, options);
   const node = { kubeconfig: state.kubeconfigOf(nodeCredentialId), nodeName: record.nodeName, signal, waits };
   if (record.origin === 'join') options.report(await checkPodNetwork(node));
+  // A restored cluster is kept whatever its objects do to the network.
+  if (record.backupId === undefined) await checkPodServices(record, options);
   if (record.role === 'server') {
     const body = { metadata: { labels: { [serverLabel]: '' } } };
     const label = { type: 'application/merge-patch+json', body } as const;

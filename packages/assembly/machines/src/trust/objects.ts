@@ -9,6 +9,7 @@ import {
   roleBindings,
   roles,
   serverTokens,
+  statusPath,
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { type WantedObject, bindClusterRole, grant, groupSubject, userSubject } from '@flotilla/cluster/objects';
@@ -57,6 +58,7 @@ const rights: readonly WantedObject[] = [
   ...readers('flotilla:config', flotillaConfig, [workerTokens, allNodes]),
   ...readers('flotilla:status', statusReport, [allNodes]),
   ...grant('flotilla:read-elections', allNodes, [{ verbs: ['get'], nonResourceURLs: ['/flotilla/elections'] }]),
+  ...grant('flotilla:read-findings', allNodes, [{ verbs: ['get'], nonResourceURLs: [statusPath] }]),
   ...readers('flotilla:snapshots', snapshotSchedule, [allNodes]),
   ...readers('flotilla:addons', addonSettings, [allNodes], ['get', 'list', 'watch']),
   ...readers('flotilla:external-ips', externalIpAllowList, [allNodes], ['get', 'list', 'watch']),

@@ -5,7 +5,7 @@ import t from 'tap';
 import {
   type Backup,
   type Subject,
-  backupProblems,
+  backupFindings,
   chooseClaimBackup,
   chooseClusterBackups,
   msUntilDue,
@@ -212,7 +212,7 @@ t.test('the wait for the next backup', async (t) => {
 });
 
 t.test('a backup is overdue an hour after its time, or an interval after it while one runs', async (t) => {
-  const overdue = (last: string) => [`a backup is overdue (${last}): run \`flotilla backup now\` on a server`];
+  const overdue = (last: string) => [`a backup is overdue (${last})`];
   const cases = [
     [{}, day + hour, []],
     [{}, day + hour + 1, overdue('none was complete yet')],
@@ -221,13 +221,7 @@ t.test('a backup is overdue an hour after its time, or an interval after it whil
     [{ lastRun: run('running') }, 2 * day, []],
     [{ schedule: { ...schedule, interval: '10m' } }, 21 * minute, overdue('none was complete yet')],
     [{ schedule: { ...schedule, interval: '0' } }, day, []],
-    [
-      { schedule: { ...schedule, isPaused: true } },
-      9 * day,
-      [
-        'backups are paused since the restore: once the old cluster is off, run `flotilla backup schedule --interval 24h`',
-      ],
-    ],
+    [{ schedule: { ...schedule, isPaused: true } }, 9 * day, ['backups are paused since the restore']],
     [
       { lastRun: run('finished', ['disk full']), unableServers: { b: { atMs: 0, reason: 'unmounted' } } },
       0,
@@ -235,7 +229,10 @@ t.test('a backup is overdue an hour after its time, or an interval after it whil
     ],
   ] as const;
   for (const [fields, afterMs, expected] of cases)
-    t.strictSame(backupProblems({ schedule, podsAwaitingHook: [], ...fields }, noon + afterMs), expected);
+    t.strictSame(
+      backupFindings({ schedule, podsAwaitingHook: [], ...fields }, noon + afterMs).map(({ cause }) => cause),
+      expected,
+    );
 });
 
 t.test('an invalid annotation is named with its owner', async (t) => {

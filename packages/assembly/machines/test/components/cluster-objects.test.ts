@@ -109,6 +109,7 @@ t.test('the objects for joining', async (t) => {
       'kube-system/flotilla:external-ips | system:nodes | get,list,watch configmaps flotilla-external-ips',
       'kube-system/flotilla:shared-images | system:nodes | get configmaps flotilla-images',
       '*/flotilla:read-elections | system:nodes | get /flotilla/elections',
+      '*/flotilla:read-findings | system:nodes | get /flotilla/status',
       '*/flotilla:shared-images | system:nodes | get /flotilla/images/*',
       '*/flotilla:node-network | system:nodes | list,watch namespaces,nodes,persistentvolumes,pods,services; list,watch endpointslices.discovery.k8s.io; list,watch networkpolicies.networking.k8s.io,servicecidrs.networking.k8s.io',
       `*/flotilla:kubelet-serving-approver | system:kube-controller-manager | ${csr}:kubelet-serving-approver`,

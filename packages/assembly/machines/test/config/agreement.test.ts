@@ -6,7 +6,7 @@ import { unlessNotFound } from '@flotilla/api-client';
 import { systemClock } from '@flotilla/base';
 import { createDirectory, until } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
-import { configProblems, configReport, joinDisagreements, sharedSettings } from '../../dist/config/agreement.js';
+import { configFindings, configReport, joinDisagreements, sharedSettings } from '../../dist/config/agreement.js';
 import { type MachineConfig, defaultMachineConfig } from '../../dist/config/machine-config.js';
 import { machineSpec } from '../../dist/spec.js';
 import { addNode, nodeWith, serverRecord, startKind, workerRecord } from '../support/bench.ts';
@@ -65,12 +65,17 @@ t.test('rejected configs and differing settings are problems, and malformed repo
     nodeSharing('g', { x: '\x1b' }),
     nodeWith('h', { annotations: { [configReport.settings]: '{' } }),
   ];
-  t.strictSame(configProblems([...agreeing, ...malformed]), []);
+  t.strictSame(configFindings([...agreeing, ...malformed]), []);
   const rejecting = nodeWith('r', { annotations: { [configReport.problem]: 'line 3' } });
-  t.strictSame(configProblems([...agreeing, nodeSharing('w', { x: 2 }), rejecting]), [
-    'r has rejected its config, and runs with its previous settings (line 3): correct it, and restart Flotilla there',
-    'x is 1 on a, b, c and 2 more and 2 on w: give them the same value in /etc/flotilla/config.yaml, and restart Flotilla where it has changed',
-  ]);
+  t.strictSame(
+    configFindings([...agreeing, nodeSharing('w', { x: 2 }), rejecting]).map(
+      ({ cause, remedy }) => `${cause}: ${remedy}`,
+    ),
+    [
+      'r has rejected its config, and runs with its previous settings (line 3): correct it, and restart Flotilla there',
+      'x is 1 on a, b, c and 2 more and 2 on w: give them the same value in /etc/flotilla/config.yaml, and restart Flotilla where it has changed',
+    ],
+  );
 });
 
 t.test('of the manifests of several servers the newest wins, and no server deletes anything', async (t) => {
@@ -97,7 +102,7 @@ t.test('of the manifests of several servers the newest wins, and no server delet
   };
   const read = () => unlessNotFound(admin.api.resource(configMaps).get(place));
   const untilValue = (value: string) => until(async () => (await read())?.data?.['value'] === value);
-  const problems = async () => configProblems((await admin.api.resource(nodes).list()).items);
+  const problems = async () => configFindings((await admin.api.resource(nodes).list()).items).map(({ cause }) => cause);
   for (const name of Object.keys(folders)) await addNode(admin.api, name);
 
   put('a', 'new', 2_000);

@@ -228,7 +228,10 @@ await t.test('a cluster that is backed up to a repository', { ...onOwnSystem, ti
       ['two'],
     );
     t.equal((await readRecords(founder().etcd, two)).settings?.isPaused, false);
-    t.match((await machineStatus(two)).problems[0], /^`flotilla restore` has not brought back everything yet/);
+    t.match(
+      (await machineStatus(two, 60_000)).findings[0]?.cause,
+      /^`flotilla restore` has not brought back everything yet/,
+    );
   });
 
   await t.test('the same command goes on, and never overwrites a claim that is back', async (t) => {

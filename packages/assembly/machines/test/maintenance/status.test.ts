@@ -2,13 +2,14 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { configMaps } from '@flotilla/api';
+import { type Finding, configMaps } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
 import { type RunningCluster, processIdentity, writeMachineRecord, writeRunning } from '@flotilla/cluster';
 import t from 'tap';
 import type { MemberReport } from '../../dist/components/reports.js';
 import { clusterStatus, machineStatus } from '../../dist/maintenance/status.js';
+import { addFirewallCommands } from '../../dist/status/firewall-remedies.js';
 import {
   type NodeFacts,
   addNode,
@@ -31,23 +32,32 @@ interface Facts {
   readonly members?: readonly MemberReport[];
   /** Null makes the request fail. */
   readonly elections?: readonly object[] | null;
+  /** The API server's own findings. Default: it is too old to have any. */
+  readonly served?: readonly Finding[] | 'hangs';
 }
 
-let answer: Facts['elections'];
-const server = createServer((_, response) =>
-  response.writeHead(answer === null ? 403 : 200).end(JSON.stringify({ elections: answer ?? [] })),
-);
+const leaders = ['kube-scheduler', 'kube-controller-manager'].map((name) => ({ name, holder: 'a', state: 'leading' }));
+let given: Facts = {};
+const server = createServer(({ url }, response) => {
+  const { elections = leaders, served } = given;
+  if (url !== '/flotilla/status') response.writeHead(elections ? 200 : 403).end(JSON.stringify({ elections }));
+  else if (served !== 'hangs') response.writeHead(served ? 200 : 404).end(JSON.stringify({ findings: served }));
+});
 await once(server.listen(0, '127.0.0.1'), 'listening');
 t.teardown(() => server.close().closeAllConnections());
 const access = { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
 
-async function statusWith({ nodes = {}, report, schedule, members, elections }: Facts) {
+async function statusWith(facts: Facts, timeoutMs = 60_000) {
+  const { nodes = {}, report, schedule, members } = facts;
   const api = createMemoryServer().client();
-  for (const [name, facts] of Object.entries(nodes)) await addNode(api, name, facts);
+  for (const [name, node] of Object.entries(nodes)) await addNode(api, name, node);
   for (const [name, data] of Object.entries({ 'flotilla-status': report, 'flotilla-snapshots': schedule }))
     if (data) await create(api, configMaps, { metadata: { namespace: 'kube-system', name }, data });
-  answer = elections;
-  return await clusterStatus({ api, access }, { clock: createManualClock(noon), signal }, members);
+  given = facts;
+  return await clusterStatus(
+    { api, access, timeoutMs, clock: createManualClock(noon), signal },
+    members && Promise.resolve(members),
+  );
 }
 
 const member = (name: string, state: MemberReport['state'], rest = {}): MemberReport => ({
@@ -75,9 +85,14 @@ t.test('a healthy cluster shows its published members, its nodes and its last ba
     b: { address: '192.0.2.2', version: 'v2' },
   };
   t.strictSame(
-    await statusWith({ nodes, elections, report: { members: JSON.stringify(members), lastBackup: time(-day) } }),
+    await statusWith({
+      nodes,
+      elections,
+      served: [],
+      report: { members: JSON.stringify(members), lastBackup: time(-day) },
+    }),
     {
-      problems: [],
+      findings: [],
       members,
       elections,
       nodes: [
@@ -86,7 +101,7 @@ t.test('a healthy cluster shows its published members, its nodes and its last ba
           role: 'server',
           address: '192.0.2.1',
           version: 'v1.0.0',
-          problem: undefined,
+          isReady: true,
           certificatesExpireMs: noon + 90 * day,
           lastSnapshotMs: noon - hour,
         },
@@ -95,7 +110,7 @@ t.test('a healthy cluster shows its published members, its nodes and its last ba
           role: 'worker',
           address: '192.0.2.2',
           version: 'v2',
-          problem: undefined,
+          isReady: true,
           certificatesExpireMs: undefined,
           lastSnapshotMs: undefined,
         },
@@ -109,9 +124,9 @@ t.test('a healthy cluster shows its published members, its nodes and its last ba
 });
 
 t.test('each problem gets a sentence', async (t) => {
-  const lost = (up: number, all: number) =>
-    `the store has lost its quorum (${up} of ${all} voters answer): bring servers back, or run \`flotilla recover\` on the one with the least lag`;
-  const missed = ['a has missed its scheduled snapshots: see its logs'];
+  const lost = (up: number, all: number) => `the store has lost its quorum (${up} of ${all} voters answer)`;
+  const foreign = "did not check the disks, the pod network and the rules of a: its kubelet is not Flotilla's";
+  const missed = ['a has missed its scheduled snapshots'];
   const cases: readonly [string, Facts, readonly string[]][] = [
     ['nothing is published', {}, []],
     [
@@ -137,26 +152,18 @@ t.test('each problem gets a sentence', async (t) => {
     ],
     [
       'a leader has disconnected',
-      { elections: [{ name: 'x', holder: 'a', state: 'disconnected' }] },
+      { elections: [...leaders, { name: 'x', holder: 'a', state: 'disconnected' }] },
       ['x has no working leader: a has disconnected'],
     ],
-    ["the elections can't be read", { elections: null }, ['failed to get /flotilla/elections: 403 Forbidden']],
     [
-      'a node is not Ready',
-      { nodes: { a: { ready: 'False' } } },
-      ['node a: the node is not Ready: the runtime is down'],
+      "the elections can't be read",
+      { elections: null },
+      ['did not check the leaders: you may not read /flotilla/elections'],
     ],
-    [
-      'a node is silent',
-      { nodes: { a: { ready: 'Unknown' } } },
-      ['node a: it has stopped reporting; if its machine is gone for good, run `flotilla node remove a`'],
-    ],
+    ['a node is not Ready', { nodes: { a: { ready: 'False' } } }, ['node a is not Ready: the runtime is down']],
+    ['a node is silent', { nodes: { a: { ready: 'Unknown' } } }, ['node a has stopped reporting']],
     ['a certificate has 30 days left', expiring(30 * day), []],
-    [
-      'a certificate has less left',
-      expiring(30 * day - 1),
-      ['a certificate of a expires soon and was not renewed: see its logs'],
-    ],
+    ['a certificate has less left', expiring(30 * day - 1), ['a certificate of a expires soon and was not renewed']],
     ['a snapshot is two intervals and a minute old', snapshotted(12 * hour + minute), []],
     ['a snapshot is older', snapshotted(12 * hour + minute + 1), missed],
     ['snapshots are off', { ...snapshotted(day), schedule: { interval: '0' } }, []],
@@ -173,10 +180,49 @@ t.test('each problem gets a sentence', async (t) => {
     [
       'a hook is owed',
       { report: { backups: '{"podsAwaitingHook":["a/b"]}' } },
-      ['the post-backup hook of pod a/b has not run yet; it runs as soon as the container can be reached'],
+      ['the post-backup hook of pod a/b has not run yet'],
     ],
   ];
-  for (const [title, facts, problems] of cases) t.strictSame((await statusWith(facts)).problems, problems, title);
+  for (const [title, facts, expected] of cases) {
+    const causes = (await statusWith(facts)).findings.map(({ cause }) => cause);
+    t.strictSame(
+      causes.filter((cause) => cause !== foreign),
+      expected,
+      title,
+    );
+  }
+  t.equal((await statusWith({ nodes: { a: {} } })).findings[0]?.cause, foreign);
+});
+
+t.test("a client that is no server takes the API server's findings, and does not wait for ever", async (t) => {
+  const served = [{ code: 'disk-full', subject: 'node/w', cause: 'full', remedy: 'delete' }] as const;
+  t.strictSame((await statusWith({ served })).findings, served);
+  t.strictSame((await statusWith({ served, members: [] })).findings, []);
+  t.match((await statusWith({ served: 'hangs' }, 50)).findings, [
+    { code: 'api-unavailable', cause: 'no answer within' },
+  ]);
+});
+
+t.test("a remedy gets the commands for this machine's firewall, if that may be the cause", async (t) => {
+  const nodes = [
+    { name: 'a', role: 'server', address: '192.0.2.1' },
+    { name: 'b', role: 'server', address: '192.0.2.2' },
+    { name: 'w', role: 'worker', address: '192.0.2.3' },
+  ];
+  const ufw = (from: number, port: string): string => `sudo ufw allow from 192.0.2.${from} to any port ${port}`;
+  const cases = [
+    ['pod-network-blocked', 'w', ufw(3, '4789 proto udp')],
+    ['pod-network-blocked', 'a', `${ufw(2, '4789 proto udp')}; ${ufw(3, '4789 proto udp')}`],
+    ['kubelet-unreachable', 'a', ufw(2, '10250 proto tcp')],
+    ['api-server-blocked', 'a', `${ufw(2, '6443 proto tcp')}; ${ufw(3, '6443 proto tcp')}`],
+    ['kubelet-unreachable', 'w', undefined],
+    ['disk-full', 'a', undefined],
+  ] as const;
+  for (const [code, node, commands] of cases) {
+    const findings = [{ code, subject: `node/${node}`, cause: '', remedy: 'open it' }];
+    const [found] = await addFirewallCommands(findings, { nodeName: 'a', nodes }, () => Promise.resolve('ufw'));
+    t.equal(found?.remedy, commands === undefined ? 'open it' : `open it. This machine runs ufw: \`${commands}\``);
+  }
 });
 
 t.test('a machine without a cluster still tells what is wrong with itself', async (t) => {
@@ -188,10 +234,12 @@ t.test('a machine without a cluster still tells what is wrong with itself', asyn
   const { state } = context;
   await createPki(state.pki);
   writeMachineRecord(state, workerRecord);
-  const stopped =
-    'Flotilla does not run on this machine: start it with `systemctl start flotilla`, or without systemd `flotilla resume`';
-  const empty = { members: [], elections: [], nodes: [], lastBackupMs: undefined, processes: [] };
-  t.strictSame(await machineStatus(context), { ...empty, problems: [stopped, 'no API server is ready (tried )'] });
+  // The disk of the machine that runs this test may really be full.
+  const causes = async (): Promise<readonly string[]> =>
+    (await machineStatus(context, 600_000)).findings
+      .filter(({ code }) => !code.startsWith('disk-'))
+      .map(({ cause }) => cause);
+  t.strictSame(await causes(), ['Flotilla does not run on this machine', 'no API server is ready (tried )']);
 
   writeMachineRecord(state, { ...serverRecord, address: '127.0.0.1' });
   const processes = [
@@ -205,10 +253,10 @@ t.test('a machine without a cluster still tells what is wrong with itself', asyn
     kubeconfig: state.kubeconfig,
     processes,
   } as unknown as RunningCluster);
-  t.strictSame((await machineStatus(context)).problems, [
-    'the cluster was restored or recovered without this server: run `flotilla leave --force`, and join again',
+  t.strictSame(await causes(), [
+    'the cluster was restored or recovered without this server',
+    "the store's member ended with code 1",
+    'the control plane is not ready',
     'no API server is ready (tried 127.0.0.1:6443)',
-    `the store's member ended with code 1: see ${state.logs}/one.log`,
-    `the control plane is not ready: see ${state.logs}/control-plane.log`,
   ]);
 });

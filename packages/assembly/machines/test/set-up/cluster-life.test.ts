@@ -15,7 +15,14 @@ import { revokeNode } from '@flotilla/cluster/node-lifecycle';
 import { createFiles, describeFailure, until } from '@flotilla/linux/test/support/bench';
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import t from 'tap';
-import { leaveCluster, parseJoinString, removeMachine, removeWorker, setUpMachine } from '../../dist/index.js';
+import {
+  checkWholeCluster,
+  leaveCluster,
+  parseJoinString,
+  removeMachine,
+  removeWorker,
+  setUpMachine,
+} from '../../dist/index.js';
 import { machineStatus } from '../../dist/maintenance/status.js';
 import type { JoinRequest } from '../../dist/set-up/request.js';
 import { createJoinString } from '../../dist/trust/tokens.js';
@@ -151,7 +158,7 @@ await t.test('a cluster of machines', { ...onOwnSystem, timeout: 600_000 }, asyn
     );
     await setUpMachine(asWorker, worker);
     await revokeNode(founder().api, 'worker');
-    await until(() => machineStatus(worker).then(({ nodes }) => nodes.length === 0));
+    await until(() => machineStatus(worker, 60_000).then(({ nodes }) => nodes.length === 0));
     await setUpMachine({ ...asWorker, join: { ...asWorker.join, servers: ['192.0.2.1:6443'] } }, worker);
     t.strictSame(worker.starts, [undefined, false, true]);
     t.strictSame(worker.said(), ['resuming worker worker', 'resuming worker worker']);
@@ -209,7 +216,7 @@ await t.test('a cluster of machines', { ...onOwnSystem, timeout: 600_000 }, asyn
   });
 
   await t.test('status on a server asks the members and tries the kubelets of the other machines', async (t) => {
-    const status = await machineStatus(one);
+    const status = await machineStatus(one, 60_000);
     t.match(status.members, [
       { name: 'one', address: '192.0.2.1', state: 'leader' },
       { name: 'two', isLearner: true, state: 'follower' },
@@ -219,11 +226,21 @@ await t.test('a cluster of machines', { ...onOwnSystem, timeout: 600_000 }, asyn
       status.processes.map(({ name }) => name),
       ['one'],
     );
-    const aboutKubelets = ({ problems }: typeof status) => problems.filter((text) => !text.includes('has no leader'));
-    t.strictSame(aboutKubelets(status), [
-      "the kubelet of two can't be reached (ECONNREFUSED), so logs, exec and metrics fail: open TCP port 10250 of 192.0.2.2 for the servers",
+    const aboutKubelets = ({ findings }: typeof status) =>
+      findings.filter(({ code, subject }) => code === 'kubelet-unreachable' && subject === 'node/two');
+    t.match(aboutKubelets(status), [
+      {
+        cause: "the kubelet of two can't be reached (ECONNREFUSED), so logs, exec and metrics fail",
+        remedy: 'open TCP port 20252 of 192.0.2.2 for the servers',
+      },
     ]);
-    t.strictSame(aboutKubelets(await machineStatus(worker)), []);
+    const onWorker = await machineStatus(worker, 60_000);
+    t.strictSame(aboutKubelets(onWorker), aboutKubelets(status), 'a worker gets the findings from a server');
+    t.strictSame(
+      aboutKubelets({ ...status, findings: await checkWholeCluster(worker) }),
+      aboutKubelets(status),
+      'so does a join',
+    );
   });
 
   await t.test('node remove refuses this machine, a worker as its place, and a server without the store', async (t) => {

@@ -7,6 +7,7 @@ import {
   type StoreMembers,
   methodNotAllowed,
   serverTokens,
+  statusPath,
 } from '@flotilla/api';
 import type { AggregatedApis } from '../aggregation/aggregated-apis.ts';
 import { aggregatedPath, aggregatedRoute } from './aggregated-routes.ts';
@@ -18,6 +19,7 @@ import { listWidth } from '../flow-control/seat.ts';
 import { versionInfo } from '../discovery/document.ts';
 import { type Answer, type Exchange, type StreamAnswer, jsonAnswer } from '../http/exchange.ts';
 import { type ResourcePath, parseResourcePath } from '../http/resource-path.ts';
+import type { ServedFindings } from './findings.ts';
 import { type createResources, isLongRunning, resourceAttributes } from './resources.ts';
 import { sharedImagesRoot } from './shared-images.ts';
 
@@ -53,12 +55,14 @@ export interface RouterOptions {
   readonly dashboard: Dashboard | undefined;
   readonly elections: (signal: AbortSignal) => Promise<ElectionReport>;
   readonly members: (signal: AbortSignal) => Promise<StoreMembers>;
+  /** Undefined if the server does not check the cluster. */
+  readonly findings: ServedFindings | undefined;
 }
 
 const readMethods = new Set(['GET', 'HEAD', 'OPTIONS']);
 
 export function createRouter(options: RouterOptions): (asked: RouteRequest) => Route {
-  const { kinds, count, missing, resources, documents, health, tokenDocuments, metrics, dashboard } = options;
+  const { kinds, count, missing, resources, documents, health, tokenDocuments, metrics, dashboard, findings } = options;
 
   const resourceRoute = (path: ResourcePath, { method, url, isUpgrade }: RouteRequest): Route => {
     // A WebSocket to a kubelet begins with GET, but leads into a container and its volumes. So it needs the right to create.
@@ -84,6 +88,8 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
     if (pathname === '/metrics/slis') return metricsAnswer(await health.slis());
     if (pathname === electionsPath) return jsonAnswer(200, await options.elections(exchange.signal));
     if (pathname === '/flotilla/members') return jsonAnswer(200, await options.members(exchange.signal));
+    if (findings && pathname === statusPath) return jsonAnswer(200, await findings.report());
+    if (findings && pathname === '/metrics/findings') return metricsAnswer(await findings.metrics());
     if (dashboard && pathname.startsWith(pageRoot)) return pageFile(dashboard, exchange);
     return health.answer(exchange) ?? tokenDocuments(exchange) ?? documents().answer(exchange);
   };

@@ -1,5 +1,5 @@
 /** The options of `startApiServer`. `flags.ts` derives them from command-line flags. */
-import type { LiveKinds } from '@flotilla/api';
+import type { Finding, LiveKinds } from '@flotilla/api';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { ChannelTls } from '@flotilla/wire';
 import type { PluginSettings } from '../admission/plugins/configuration.ts';
@@ -66,6 +66,8 @@ export interface ApiServerOptions extends AccessOptions {
   readonly kinds?: LiveKinds;
   /** The directory with the dashboard's static files. Default: no dashboard. */
   readonly dashboardDirectory?: string;
+  /** Makes the findings for `/flotilla/status` and `/metrics/findings`. Default: these paths are not served. */
+  readonly checkCluster?: ((signal: AbortSignal) => Promise<readonly Finding[]>) | undefined;
   /** An image store whose blobs are served below `/flotilla/images/`. Default: none. */
   readonly sharedImagesDirectory?: string | undefined;
   /** Aborts a start that is waiting for the store. */

@@ -31,6 +31,7 @@ import { aggregatedPath } from '../rest/aggregated-routes.ts';
 import { knownHosts } from '../rest/known-hosts.ts';
 import { createListener } from '../rest/listener.ts';
 import { createResources } from '../rest/resources.ts';
+import { serveFindings } from '../rest/findings.ts';
 import { createRouter } from '../rest/router.ts';
 import { type SecurePort, openSecurePort } from '../rest/secure-port.ts';
 import { serverKeysHandler } from '../rest/server-keys.ts';
@@ -160,7 +161,7 @@ function openSubresources(core: Core, options: ApiServerOptions): { readonly dis
 
 function restHandler(
   core: Core,
-  { tlsCert, dashboardDirectory, serverKeys, sharedImagesDirectory }: ApiServerOptions,
+  { tlsCert, dashboardDirectory, serverKeys, sharedImagesDirectory, checkCluster }: ApiServerOptions,
   { filters, dispatch, signal }: Pipeline & { readonly signal: AbortSignal },
 ): HttpHandler {
   const { kinds, registry, access, aggregation: aggregated, address, requestTimeoutMs, clock, logger } = core;
@@ -182,6 +183,7 @@ function restHandler(
         : { directory: dashboardDirectory, whyDisabled: () => disabledAddon(core.reader, 'dashboard') },
     elections: (aborted) => core.elections.report(aborted),
     members: (aborted) => storeMembers(core.rawClient, aborted),
+    findings: checkCluster && serveFindings(() => checkCluster(signal), clock),
   });
   const hosts = knownHosts(tlsCert);
   return createListener({

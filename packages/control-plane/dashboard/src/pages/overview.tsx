@@ -6,6 +6,7 @@ import { assessHealth } from '../objects/health.ts';
 import { controllerUidOf, topLevel } from '../objects/holdings.ts';
 import { linkTo } from '../objects/route.ts';
 import { Elections } from '../parts/elections.tsx';
+import { Findings } from '../parts/findings.tsx';
 import { List, ageColumn, nameColumn, stateColumn } from '../parts/list.tsx';
 import { Members } from '../parts/members.tsx';
 import { Nodes } from '../parts/nodes.tsx';
@@ -47,6 +48,7 @@ export function OverviewPage({ namespace }: Scope): VNode {
         <Tile title="Pods healthy" page="pods" checks={isRead ? pods.map(isWell) : undefined} />
         <Tile title="Services ready" page="Service" checks={serving} />
       </div>
+      <Findings />
       <List
         title="Needs attention"
         objects={all.filter((object) => assessHealth(object).why)}

@@ -51,6 +51,8 @@ export interface KubeletServerOptions {
   probeCounts(): readonly PodProbeCount[];
   /** For `/configz`. */
   readonly configuration: object;
+  /** Measures the node for `/flotilla/report`. Default: that path is not served. */
+  readonly report?: (query: URLSearchParams) => Promise<object>;
 }
 
 /** PEM. */
@@ -183,11 +185,16 @@ function json(value: unknown): ServedDocument {
   return { type: 'application/json', text: JSON.stringify(value) };
 }
 
+function findDocument({ report }: KubeletServerOptions, url: URL): (typeof documents)[string] | undefined {
+  if (report && url.pathname === '/flotilla/report') return async () => json(await report(url.searchParams));
+  return Object.hasOwn(documents, url.pathname) ? documents[url.pathname] : undefined;
+}
+
 async function route(options: KubeletServerOptions, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const url = new URL(request.url ?? '/', 'https://kubelet');
   if (url.pathname.startsWith('/volumes/')) return serveVolumes(options, { url, request, response });
   if (request.method !== 'GET') throw new HttpProblem(405, 'only GET is served');
-  const document = Object.hasOwn(documents, url.pathname) ? documents[url.pathname] : undefined;
+  const document = findDocument(options, url);
   if (document) {
     const { type, text } = await document(options);
     response.writeHead(200, { 'Content-Type': type }).end(text);

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { probeAddressIn } from '@flotilla/api';
 import { readScript } from '@flotilla/base/child-process';
-import { writeJson } from '@flotilla/linux';
+import { runNft, writeJson } from '@flotilla/linux';
 import { ownCniFile } from './cni.ts';
 import {
   type NodeRanges,
@@ -35,6 +35,32 @@ async function runScript(url: URL, ...args: readonly string[]): Promise<readonly
   return output.split('\n').filter((line) => line !== '');
 }
 
+/** Returns the script that creates a probe namespace. Its arguments: the namespace, its address, the node's address, and the link. */
+export function probeNamespaceScript(): string {
+  return readScript(new URL('./probe-namespace.sh', import.meta.url));
+}
+
+/**
+ * Returns the tables that the kubelet and the proxy of a machine should have, and that the kernel lacks.
+ * @param hasPolicies whether the cluster has a NetworkPolicy
+ * @throws OperatingError `NFT_FAILED`
+ */
+export async function findMissingTables({
+  hasPolicies,
+}: {
+  readonly hasPolicies: boolean;
+}): Promise<readonly string[]> {
+  const listed = new Set((await runNft('list tables')).split('\n'));
+  const expected = [
+    linkTable,
+    arpTable,
+    nodeTable,
+    'ip flotilla-services',
+    ...(hasPolicies ? ['ip flotilla-policies'] : []),
+  ];
+  return expected.filter((table) => !listed.has(`table ${table}`));
+}
+
 /**
  * Creates or repairs the probe namespace.
  * @returns a line for each change
@@ -42,7 +68,13 @@ async function runScript(url: URL, ...args: readonly string[]): Promise<readonly
  */
 export function ensureProbeNamespace({ nodeAddress, ownRanges }: NodeRanges): Promise<readonly string[]> {
   const address = probeAddressIn(ownRanges) ?? '';
-  return runScript(new URL('./probe-namespace.sh', import.meta.url), probeNamespace, address, nodeAddress);
+  return runScript(
+    new URL('./probe-namespace.sh', import.meta.url),
+    probeNamespace,
+    address,
+    nodeAddress,
+    probeNamespace,
+  );
 }
 
 /** Inserts the rules that iptables needs in order to forward the pods' traffic. @returns a line for each change */

@@ -1,23 +1,60 @@
+import type { Finding } from '@flotilla/api';
 import { apiServerOptionTable, apiServerOptions, startApiServer } from '@flotilla/apiserver';
 import type { OptionTable } from '@flotilla/base';
 import { packageFiles } from '../../package-files.ts';
 import { type Daemon, parseLogLevel, logLevelOption } from '../../manager/component.ts';
+import { type StateDirectory, stateDirectoryAt } from '../../state/state-directory.ts';
+import type { CheckContext } from '../../status/checks.ts';
 import { tuneForServer } from '../v8-flags.ts';
 
 export { apiServerOptionTable, apiServerOptions };
 
-const table = { ...apiServerOptionTable, 'log-level': logLevelOption } as const satisfies OptionTable;
-
-export const apiServer: Daemon<typeof table> = {
-  flags: table,
-  async start(flags, { logger }) {
-    const server = await startApiServer({
-      ...(await apiServerOptions(flags)),
-      dashboardDirectory: packageFiles.dashboard,
-      logger: logger(parseLogLevel(flags['log-level'])),
-    });
-    const { stopped, accept, address } = server;
-    return { stopped, accept, close: () => server.close(), outputs: { apiServerAddress: address } };
+const table = {
+  ...apiServerOptionTable,
+  'cluster-state-dir': {
+    kind: 'string',
+    placeholder: 'DIRECTORY',
+    help: 'State directory with the kubeconfig by which /flotilla/status and /metrics/findings check the cluster. Default: they are not served',
   },
-  tuneProcess: tuneForServer,
-};
+  'log-level': logLevelOption,
+} as const satisfies OptionTable;
+
+/** Checks a cluster with the administrator's credential. */
+export type ClusterCheck = (
+  context: Omit<CheckContext, 'clusterType'>,
+  state: StateDirectory,
+) => Promise<readonly Finding[]>;
+
+/** Shorter than the time for which `flotilla status` waits. */
+const checkTimeoutMs = 12_000;
+
+export function createApiServer(check: ClusterCheck): Daemon<typeof table> {
+  return {
+    flags: table,
+    async start(flags, { logger, clock }) {
+      const checkCluster = async (root: string, signal: AbortSignal): Promise<readonly Finding[]> => {
+        const { createApiClient, loadKubeconfig } = await import('@flotilla/api-client');
+        const state = stateDirectoryAt(root);
+        // The kubeconfig may name a load balancer or a virtual address, which may be what is broken.
+        const access = { ...(await loadKubeconfig(state.kubeconfig)), server: `https://${ownAddress()}` };
+        const api = createApiClient({ ...access, transport: 'rest' });
+        return check({ api, access, timeoutMs: checkTimeoutMs, clock, signal }, state).finally(() => api.close());
+      };
+      const ownAddress = (): string => server.address.replace(/^0\.0\.0\.0:/, '127.0.0.1:');
+      const { 'cluster-state-dir': root } = flags;
+      const server = await startApiServer({
+        ...(await apiServerOptions(flags)),
+        dashboardDirectory: packageFiles.dashboard,
+        checkCluster: root === undefined ? undefined : (signal) => checkCluster(root, signal),
+        logger: logger(parseLogLevel(flags['log-level'])),
+      });
+      const { stopped, accept, address } = server;
+      return { stopped, accept, close: () => server.close(), outputs: { apiServerAddress: address } };
+    },
+    tuneProcess: tuneForServer,
+  };
+}
+
+export const apiServer = createApiServer(async (context) =>
+  (await import('../../status/cluster-checks.ts')).checkLocalCluster(context),
+);

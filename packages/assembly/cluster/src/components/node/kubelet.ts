@@ -37,13 +37,15 @@ import { type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/co
 import { selfSignedCertificate } from '../../pki/self-signed.ts';
 import { stateDirectoryAt } from '../../state/state-directory.ts';
 import { projectsDirectory } from '../../state/state-home.ts';
+import { networkReport } from '../../status/network-findings.ts';
 import { clientFlags, startOwning } from '../api-client.ts';
 import { tuneForKubelet } from '../v8-flags.ts';
 import { readImageServers } from './image-servers.ts';
 import { type NodeClient, openNodeClient } from './kubelet-client.ts';
 import { type RuntimeChoice, defaultSandboxCidr, openRuntime, recordRuntimeChoice } from './kubelet-runtime.ts';
 import { serveShutdown } from './kubelet-shutdown.ts';
-import { networkReport, startNetworkReport } from './network-report.ts';
+import { startNetworkReport } from './network-report.ts';
+import { startNodeReporter } from './node-reporter.ts';
 
 const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTable;
 
@@ -156,6 +158,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
   const runtime = await openRuntime(choice);
   const report =
     network.routes && startNetworkReport({ client, nodeName, annotation: networkReport.kubelet, clock, logger });
+  const reporter = startNodeReporter({ flags, choice, network, runtime, eviction: settings.eviction, clock });
   const running = await startKubelet({
     nodeName,
     clusterId,
@@ -181,6 +184,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
       tls: { ...tls, ...node.keptServing },
       authorizationMode: flags['authorization-mode'] === 'AlwaysAllow' ? 'AlwaysAllow' : 'Webhook',
       anonymousAuth: flags['anonymous-auth'],
+      report: reporter.report,
     },
     ownCertificates: node.ownCertificates,
     metrics,
@@ -195,8 +199,8 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     leaseThreadAccess: flags['node-lease-thread'] ? node.access : undefined,
     stopPodsOnClose,
     logger,
-  }).catch((error: unknown) => endAfter(error, [() => report?.close(), () => runtime.close()]));
-  const endings: EndStep[] = [() => running.close(), () => report?.close(), () => runtime.close()];
+  }).catch((error: unknown) => endAfter(error, [reporter.close, () => report?.close(), () => runtime.close()]));
+  const endings: EndStep[] = [() => running.close(), reporter.close, () => report?.close(), () => runtime.close()];
   try {
     if (!stopPodsOnClose) recordRuntimeChoice(choice);
     const shutdown = await serveShutdown({ directory: flags['root-dir'], stopper: running, clock, logger });

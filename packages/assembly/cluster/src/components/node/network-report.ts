@@ -3,12 +3,6 @@ import { nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, type Logger, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 
-/** Present while the kubelet or the proxy can't write or repair its part of the network. Their values say why. */
-export const networkReport = {
-  kubelet: 'flotilla.dev/pod-network-problem',
-  proxy: 'flotilla.dev/proxy-problem',
-} as const;
-
 interface NetworkReportOptions {
   readonly client: ApiClient;
   readonly nodeName: string;

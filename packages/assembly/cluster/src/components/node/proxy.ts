@@ -5,9 +5,10 @@ import { type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { parseProxyMode, proxyOptions, startProxy } from '@flotilla/proxy';
 import { type Daemon, parseLogLevel } from '../../manager/component.ts';
 import { metricsPorts } from '../../spec.ts';
+import { networkReport } from '../../status/network-findings.ts';
 import { clientFlags, startWithClient } from '../api-client.ts';
 import { monitoringFlags, parseMonitoringFlags, syncedCheck } from '../monitoring.ts';
-import { networkReport, startNetworkReport } from './network-report.ts';
+import { startNetworkReport } from './network-report.ts';
 import { withSuspects } from './suspects.ts';
 
 const table = { ...proxyOptions, ...clientFlags, ...monitoringFlags } as const satisfies OptionTable;

@@ -1,4 +1,5 @@
 /** Decides when a backup is due, and what `flotilla status` says about scheduled backups. */
+import type { Finding } from '@flotilla/api';
 import { OperatingError, durationMs } from '@flotilla/base';
 import type { BackupHistory, BackupRecords, BackupSchedule } from './records.ts';
 
@@ -55,11 +56,19 @@ export function needsCleanup({ owedHooks, history }: Pick<BackupRecords, 'owedHo
   return owedHooks.length > 0 || history.lastRun?.state === 'running';
 }
 
-/** Returns a sentence for each problem. */
-export function backupProblems(report: BackupReport, nowMs: number): readonly string[] {
+export function backupFindings(report: BackupReport, nowMs: number): readonly Finding[] {
+  const found = (cause: string, remedy: string): Finding => ({
+    code: 'backup-failing',
+    subject: 'cluster',
+    cause,
+    remedy,
+  });
   const { schedule, lastRun, lastSuccessMs, unableServers = {}, podsAwaitingHook } = report;
-  const hooks = podsAwaitingHook.map(
-    (pod) => `the post-backup hook of pod ${pod} has not run yet; it runs as soon as the container can be reached`,
+  const hooks = podsAwaitingHook.map((pod) =>
+    found(
+      `the post-backup hook of pod ${pod} has not run yet`,
+      'wait: it runs as soon as the container can be reached',
+    ),
   );
   if (!schedule) return hooks;
   const { interval, isPaused, sinceMs } = schedule;
@@ -70,11 +79,14 @@ export function backupProblems(report: BackupReport, nowMs: number): readonly st
   const last =
     lastSuccessMs === undefined ? 'none was complete yet' : `the last complete one is of ${time(lastSuccessMs)}`;
   const resume = `\`flotilla backup schedule --interval ${interval}\``;
+  const retry = 'correct that, and run `flotilla backup now` on a server';
   return [
-    ...(isPaused ? [`backups are paused since the restore: once the old cluster is off, run ${resume}`] : []),
-    ...Object.entries(unableServers).map(([name, { reason }]) => `a backup failed to start on ${name}: ${reason}`),
-    ...(lastRun?.failures.map((failure) => `the last backup failed: ${failure}`) ?? []),
+    ...(isPaused ? [found('backups are paused since the restore', `once the old cluster is off, run ${resume}`)] : []),
+    ...Object.entries(unableServers).map(([name, { reason }]) =>
+      found(`a backup failed to start on ${name}: ${reason}`, retry),
+    ),
+    ...(lastRun?.failures.map((failure) => found(`the last backup failed: ${failure}`, retry)) ?? []),
     ...hooks,
-    ...(isOverdue ? [`a backup is overdue (${last}): run \`flotilla backup now\` on a server`] : []),
+    ...(isOverdue ? [found(`a backup is overdue (${last})`, 'run `flotilla backup now` on a server')] : []),
   ];
 }

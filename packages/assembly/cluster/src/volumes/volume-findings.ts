@@ -1,5 +1,6 @@
-/** The problems with volumes that `flotilla status` shows. */
+/** The findings about claims that `flotilla status` shows. */
 import {
+  type Finding,
   directoryOnNode,
   holdTimeoutMs,
   isReady,
@@ -10,31 +11,34 @@ import {
   readHold,
 } from '@flotilla/api';
 import { isForbidden, nameKey } from '@flotilla/api-client';
-import { errorMessageOf } from '@flotilla/base';
 import { type ClaimInfo, listClaims } from './claim-list.ts';
 import { judgeVolume, nodesWithData } from './claim-state.ts';
 import type { QuietContext } from './context.ts';
 
-type ClaimProblem = Pick<ClaimInfo, 'namespace' | 'name' | 'problem' | 'heldFor'>;
+type ClaimProblem = Pick<ClaimInfo, 'namespace' | 'name' | 'state' | 'problem' | 'heldFor'>;
 
-/** A sentence for each claim that its pods can't use. */
-export async function volumeProblems(context: QuietContext): Promise<readonly string[]> {
-  try {
-    const claims = await listClaims(context).catch((error: unknown) => {
-      if (isForbidden(error)) return reportedProblems(context);
-      throw error;
-    });
-    return [...new Set(claims.flatMap(sentences))];
-  } catch (error) {
-    context.signal.throwIfAborted();
-    return [`the volumes can't be checked: ${errorMessageOf(error)}`];
-  }
+/** Returns a finding for each claim that its pods can't use. Rejects if the claims can't be listed. */
+export async function volumeFindings(context: QuietContext): Promise<readonly Finding[]> {
+  const claims = await listClaims(context).catch((error: unknown) => {
+    if (isForbidden(error)) return reportedProblems(context);
+    throw error;
+  });
+  return [...new Map(claims.flatMap(claimFindings).map((finding) => [finding.cause, finding])).values()];
 }
 
-function sentences(claim: ClaimProblem): readonly string[] {
-  if (claim.heldFor === undefined) return claim.problem === undefined ? [] : [claim.problem];
-  const end = `its pods start again when that ends, or ${holdTimeoutMs / 1000} s after its command has died`;
-  return [`claim ${nameKey(claim)} is held for ${claim.heldFor}; ${end}`];
+function claimFindings(claim: ClaimProblem): readonly Finding[] {
+  const { state, problem, heldFor } = claim;
+  const subject = `claim/${nameKey(claim)}`;
+  if (heldFor !== undefined) {
+    const remedy = `wait: its pods start again when that ends, or ${holdTimeoutMs / 1000} s after its command has died`;
+    return [{ code: 'claim-held', subject, cause: `claim ${nameKey(claim)} is held for ${heldFor}`, remedy }];
+  }
+  if (problem === undefined) return [];
+  const code = state === 'stranded' || state === 'missing' ? (`claim-${state}` as const) : 'claim-unreachable';
+  // The sentences that begin with a condition are the remedy.
+  const [, cause = problem, condition] = /^(.*?)\. If (.*)$/s.exec(problem) ?? [];
+  const remedy = condition === undefined ? 'see `flotilla volume list -A`' : `if ${condition}`;
+  return [{ code, subject, cause, remedy }];
 }
 
 /** A worker may neither list claims nor ask other kubelets, so it goes by what they have reported. */
@@ -53,10 +57,11 @@ async function reportedProblems({ api, signal }: QuietContext): Promise<readonly
           node?.metadata.annotations?.[missingVolumesAnnotation]?.split(',').includes(directory) === true;
         const reported = { path: nodeVolumesPath, directories: isMissing ? [] : [directory] };
         const listing = isReady(node) ? reported : `node ${nodeName} is not Ready`;
-        const { problem } = judgeVolume(volume, { nodeName, node, listing });
+        const { state, problem } = judgeVolume(volume, { nodeName, node, listing });
         const claim = { namespace: volume.spec.claimRef?.namespace ?? '', name: volume.spec.claimRef?.name ?? '' };
         return {
           ...claim,
+          state,
           problem: problem && `claim ${nameKey(claim)} ${problem}`,
           heldFor: readHold(volume)?.purpose,
         };

@@ -1,0 +1,162 @@
+/** Answers `/flotilla/report` on a kubelet: measures the node's disks, its share of the processors, and its pods' network. */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { probeAddressIn } from '@flotilla/api';
+import {
+  type Clock,
+  type OptionValues,
+  type Timer,
+  errorMessageOf,
+  timeoutSignal,
+  unlessAborted,
+  untilSharedMoment,
+} from '@flotilla/base';
+import type { NodeRuntime } from '@flotilla/cri';
+import { type KubeletOptions, amountIn, type kubeletOptions } from '@flotilla/kubelet';
+import {
+  type NetworkChoice,
+  findMissingTables,
+  probeNamespace,
+  probeNamespaceScript,
+  probePodNetwork,
+} from '@flotilla/network';
+import { joinClusterNamespaces } from '@flotilla/runtime';
+import { stateDirectoryAt } from '../../state/state-directory.ts';
+import { type WatchedDirectory, measureDisks } from '../../status/disks.ts';
+import {
+  type NetworkReport,
+  type NodeReport,
+  type ProcessorReport,
+  type ReportRequest,
+  parseReportRequest,
+} from '../../status/node-report.ts';
+import type { RuntimeChoice } from './kubelet-runtime.ts';
+
+export interface NodeReporterOptions {
+  readonly choice: RuntimeChoice;
+  readonly network: NetworkChoice;
+  readonly runtime: NodeRuntime;
+  readonly eviction: KubeletOptions['eviction'];
+  readonly flags: Pick<OptionValues<typeof kubeletOptions>, 'cluster-state-dir' | 'cluster-dns' | 'cluster-domain'>;
+  readonly clock: Clock;
+}
+
+export interface NodeReporter {
+  readonly report: (query: URLSearchParams) => Promise<NodeReport>;
+  readonly close: () => void;
+}
+
+export function startNodeReporter(options: NodeReporterOptions): NodeReporter {
+  const processor = followProcessor(options.clock);
+  const prepareNamespace = createNamespacePreparer(options);
+  return {
+    async report(query) {
+      const request = parseReportRequest(query);
+      const signal = timeoutSignal(request.timeoutMs);
+      const probing = prepareNamespace().then((namespace) => probe(namespace, { ...options, request, signal }));
+      const [disks, network] = await Promise.all([
+        listDirectories(options).then(measureDisks),
+        unlessAborted(probing, signal).catch((error: unknown): NetworkReport => {
+          const late = `the probe did not end within ${Math.round(request.timeoutMs / 1000)} s`;
+          return { type: 'failed', reason: signal.aborted ? late : errorMessageOf(error) };
+        }),
+      ]);
+      return { disks, processor: processor.read(), network };
+    },
+    close: processor.close,
+  };
+}
+
+async function listDirectories(options: NodeReporterOptions): Promise<readonly WatchedDirectory[]> {
+  const { choice, runtime, eviction, flags } = options;
+  const { 'cluster-state-dir': stateDirectory } = flags;
+  const watched = (path: string, filesystem: 'nodefs' | 'imagefs'): WatchedDirectory => ({
+    path,
+    evictsBelow(resource, capacity) {
+      const signal = `${filesystem}.${resource === 'bytes' ? 'available' : 'inodesFree'}`;
+      const thresholds = eviction?.thresholds.filter((threshold) => threshold.signal === signal) ?? [];
+      return Math.max(0, ...thresholds.map(({ below }) => amountIn(below, capacity)));
+    },
+  });
+  const state = stateDirectory === undefined ? undefined : stateDirectoryAt(stateDirectory);
+  // A runtime that does not answer makes the node NotReady, and the other disks may show why.
+  const [images] = await Promise.allSettled([
+    unlessAborted(Promise.resolve(runtime.images?.imageFsInfo()), timeoutSignal(runtimeTimeoutMs)),
+  ]);
+  const imageDisks = (images.status === 'fulfilled' && images.value?.image_filesystems) || [];
+  return [
+    ...(state ? [state.root, join(state.root, 'brain'), state.volumes] : []).map((path) => ({ path })),
+    watched(choice.rootDirectory, 'nodefs'),
+    ...imageDisks.map(({ fs_id: { mountpoint } }) => watched(mountpoint, 'imagefs')),
+  ];
+}
+
+const runtimeTimeoutMs = 2_000;
+
+/**
+ * Returns a function that resolves to the path of the node's probe namespace, or to undefined if Flotilla does not attach its pods.
+ * A machine always has that namespace. A node of a local cluster gets it when it is first asked.
+ */
+function createNamespacePreparer({ choice, network }: NodeReporterOptions): () => Promise<string | undefined> {
+  const { namespacesPid, nodeName, nodeAddress, podCidr = '' } = choice;
+  if (namespacesPid === undefined)
+    return () => Promise.resolve(network.routes?.isManaged === true ? `/run/netns/${probeNamespace}` : undefined);
+  const name = `probe-${nodeName}`;
+  const create = async (): Promise<string> => {
+    const args = [name, probeAddressIn([podCidr]) ?? '', nodeAddress, probeNamespace];
+    await joinClusterNamespaces(namespacesPid, nodeName).run(probeNamespaceScript(), args);
+    return `/proc/${namespacesPid}/root/run/netns/${name}`;
+  };
+  let creating: Promise<string> | undefined;
+  return () => (creating ??= create().finally(() => (creating = undefined)));
+}
+
+async function probe(
+  namespace: string | undefined,
+  options: NodeReporterOptions & { readonly request: ReportRequest; readonly signal: AbortSignal },
+): Promise<NetworkReport> {
+  const { choice, network, flags, request, clock, signal } = options;
+  const {
+    'cluster-dns': [clusterDns],
+    'cluster-domain': clusterDomain,
+  } = flags;
+  if (namespace === undefined) return { type: choice.name === 'process' ? 'none' : 'foreign' };
+  const dns =
+    clusterDns === undefined ? undefined : { server: clusterDns, name: `kubernetes.default.svc.${clusterDomain}` };
+  const failures = await probePodNetwork({ ...request, namespace, dns, clock, signal });
+  // No other program can change the rules in the namespaces of a local cluster.
+  const missingTables = network.routes?.isManaged === true ? await findMissingTables(request) : [];
+  return { type: 'probed', failures, missingTables };
+}
+
+/** A report covers between one and two of these periods. */
+const samplePeriodMs = 10_000;
+const schedulerStatistics = '/proc/self/schedstat';
+
+function followProcessor(clock: Clock): { read(): ProcessorReport | undefined; readonly close: () => void } {
+  if (!existsSync(schedulerStatistics)) return { read: () => undefined, close: () => undefined };
+  const sample = () => {
+    const [ranNs = 0, waitedNs = 0] = readFileSync(schedulerStatistics, 'latin1').split(' ').map(Number);
+    return { atMs: clock.monotonicMs(), ranMs: ranNs / 1e6, waitedMs: waitedNs / 1e6 };
+  };
+  let newer = sample();
+  let older = newer;
+  let timer: Timer;
+  const schedule = (): void => {
+    const rotate = (): void => {
+      [older, newer] = [newer, sample()];
+      schedule();
+    };
+    timer = clock.after(untilSharedMoment(clock, samplePeriodMs), rotate, { unref: true });
+  };
+  schedule();
+  return {
+    read() {
+      const now = sample();
+      const periodMs = now.atMs - older.atMs;
+      if (periodMs < samplePeriodMs / 2) return undefined;
+      return { periodMs, ranMs: now.ranMs - older.ranMs, waitedMs: now.waitedMs - older.waitedMs };
+    },
+    close: () => timer.cancel(),
+  };
+}

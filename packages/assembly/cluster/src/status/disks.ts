@@ -1,0 +1,76 @@
+/** Measures the file systems of a node, and decides which of them are full or nearly so. */
+import { constants } from 'node:fs';
+import { access, stat, statfs } from 'node:fs/promises';
+import type { Finding } from '@flotilla/api';
+import { errorCodeOf } from '@flotilla/base';
+import type { DiskAmount, DiskReport } from './node-report.ts';
+
+export interface WatchedDirectory {
+  readonly path: string;
+  /** Returns the amount below which the kubelet evicts pods. Default: it evicts none for this directory. */
+  readonly evictsBelow?: (resource: 'bytes' | 'inodes', capacity: number) => number;
+}
+
+const mebibyte = 1024 ** 2;
+const gibibyte = 1024 ** 3;
+
+/** Returns one report for each file system, under the path of its first directory. Directories that do not exist are left out. */
+export async function measureDisks(directories: readonly WatchedDirectory[]): Promise<readonly DiskReport[]> {
+  const byDevice = new Map<number, WatchedDirectory[]>();
+  for (const directory of directories) {
+    const stats = await stat(directory.path).catch((error: unknown) => {
+      if (errorCodeOf(error) !== 'ENOENT') throw error;
+    });
+    if (stats) byDevice.set(stats.dev, [...(byDevice.get(stats.dev) ?? []), directory]);
+  }
+  return await Promise.all([...byDevice.values()].map(measureDisk));
+}
+
+async function measureDisk(directories: readonly WatchedDirectory[]): Promise<DiskReport> {
+  const path = directories[0]?.path ?? '';
+  const { blocks, bavail, bsize, files, ffree } = await statfs(path);
+  const amount = (resource: 'bytes' | 'inodes', available: number, capacity: number): DiskAmount => ({
+    available,
+    capacity,
+    evictsBelow: Math.max(...directories.map(({ evictsBelow }) => evictsBelow?.(resource, capacity) ?? 0)),
+  });
+  const refusal = await access(path, constants.W_OK).catch(errorCodeOf);
+  return {
+    path,
+    bytes: amount('bytes', bavail * bsize, blocks * bsize),
+    inodes: amount('inodes', ffree, files),
+    isReadOnly: refusal === 'EROFS',
+  };
+}
+
+/** Without an eviction threshold, a disk counts as full below `floor`. The warning comes at least `margin` before a disk is full. */
+const limits = {
+  bytes: { floor: 32 * mebibyte, margin: gibibyte, format: formatBytes },
+  inodes: { floor: 100, margin: 10_000, format: (count: number): string => `${count} inodes` },
+};
+
+export function diskFindings(node: string, disk: DiskReport): readonly Finding[] {
+  const subject = `node/${node}`;
+  const name = `the disk of ${node} at ${disk.path}`;
+  if (disk.isReadOnly) {
+    const remedy = 'look for I/O errors with `dmesg` there, repair the file system, and mount it again';
+    return [{ code: 'disk-read-only', subject, cause: `${name} is read-only`, remedy }];
+  }
+  return (['bytes', 'inodes'] as const).flatMap((resource): Finding | [] => {
+    const { available, capacity, evictsBelow } = disk[resource];
+    const { floor, margin, format } = limits[resource];
+    const fullBelow = Math.max(evictsBelow, floor);
+    const lowBelow = fullBelow + Math.max(fullBelow / 2, Math.min(margin, capacity / 10));
+    if (capacity === 0 || available >= lowBelow) return [];
+    const eviction = evictsBelow > 0 ? `, and pods are evicted below ${format(evictsBelow)}` : '';
+    const left = `${format(available)} of ${format(capacity)} are free${eviction}`;
+    const remedy = `delete files there or enlarge the disk, until ${format(Math.ceil(lowBelow))} are free`;
+    return available < fullBelow
+      ? { code: 'disk-full', subject, cause: `${name} is full: ${left}`, remedy }
+      : { code: 'disk-low', subject, cause: `${name} is nearly full: ${left}`, remedy };
+  });
+}
+
+function formatBytes(bytes: number): string {
+  return bytes < gibibyte ? `${Math.round(bytes / mebibyte)} MiB` : `${(bytes / gibibyte).toFixed(1)} GiB`;
+}

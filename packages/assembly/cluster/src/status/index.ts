@@ -1,0 +1,6 @@
+/** `@flotilla/cluster/status`: the checks behind `flotilla status`, `/flotilla/status` and `/metrics/findings`. */
+export { type CheckContext, type Checks, runChecks, sortFindings } from './checks.ts';
+export { checkLocalCluster, commonChecks, storeFindings } from './cluster-checks.ts';
+export { diskFindings, measureDisks } from './disks.ts';
+export { fetchFindings } from './get-document.ts';
+export { serviceFindings } from './network-findings.ts';

@@ -1,0 +1,146 @@
+/** Decides what is wrong with the pods' network, from the probes that the kubelets have made. */
+import { type Finding, type Node, internalAddressOf, isReady, probeAddressIn } from '@flotilla/api';
+import type { ProbeFailure } from '@flotilla/network';
+import type { CheckContext } from './checks.ts';
+import { type ApiAddresses, type NodeSurvey, type SurveyedNode, hasOwnKubelet } from './survey-nodes.ts';
+
+type ClusterType = CheckContext['clusterType'];
+
+/** Present on a Node while the kubelet or the proxy can't write or repair its part of the network. Their values say why. */
+export const networkReport = {
+  kubelet: 'flotilla.dev/pod-network-problem',
+  proxy: 'flotilla.dev/proxy-problem',
+} as const;
+
+const localRemedy = "see the cluster's logs; `flotilla down` and `flotilla up` create its network anew";
+
+function failuresOf({ answer }: SurveyedNode): readonly ProbeFailure[] | undefined {
+  return answer.type === 'report' && answer.report.network.type === 'probed'
+    ? answer.report.network.failures
+    : undefined;
+}
+
+function hasMissed(from: SurveyedNode, { spec }: Node): boolean {
+  const address = probeAddressIn(spec.podCIDRs);
+  return failuresOf(from)?.some(({ target }) => target === address) === true;
+}
+
+/** True if another node's probe has reached the kernel of this node's machine. Undefined if none has tried. */
+export function isMachineUp(node: Node, { nodes }: NodeSurvey): boolean | undefined {
+  const probers = nodes.filter((other) => other.node !== node && isReady(other.node) && failuresOf(other));
+  if (probers.length === 0 || !hasOwnKubelet(node) || probeAddressIn(node.spec.podCIDRs) === undefined)
+    return undefined;
+  return probers.some((prober) => !hasMissed(prober, node));
+}
+
+/** @param survey has only the nodes that are Ready */
+export function networkFindings(survey: NodeSurvey, clusterType: ClusterType): readonly Finding[] {
+  const findings = [
+    ...survey.nodes.flatMap(ruleFindings),
+    ...peerFindings(survey.nodes),
+    ...survey.api.servers.flatMap((server) => apiServerFindings(server, survey)),
+    ...survey.nodes.flatMap((one) => serviceFindings(one.node.metadata.name, failuresOf(one) ?? [], survey.api)),
+  ];
+  return [
+    ...(clusterType === 'local' ? findings.map((finding) => ({ ...finding, remedy: localRemedy })) : findings),
+    ...survey.nodes.flatMap(uncheckedFindings),
+  ];
+}
+
+function ruleFindings({ node: { metadata }, answer }: SurveyedNode): readonly Finding[] {
+  const { name, annotations = {} } = metadata;
+  const network = answer.type === 'report' ? answer.report.network : undefined;
+  const missing = network?.type === 'probed' ? network.missingTables : [];
+  const causes = [
+    ...(missing.length > 0
+      ? [`${name} lacks Flotilla's firewall rules: the nftables tables ${missing.join(', ')}`]
+      : []),
+    ...Object.values(networkReport)
+      .flatMap((annotation) => annotations[annotation] ?? [])
+      .map((why) => `the network of ${name} needs a repair that fails, so traffic may be lost or unfiltered: ${why}`),
+  ];
+  const remedy = `Flotilla keeps trying to repair that; make sure that \`nft\` and \`ip\` work on ${name}, and that no other program keeps changing its rules`;
+  return causes.map((cause) => ({ code: 'rules-missing', subject: `node/${name}`, cause, remedy }));
+}
+
+/** One firewall fails the probes of its machine and those of all others to it. So the node with the most failures is named, once. */
+function peerFindings(all: readonly SurveyedNode[]): readonly Finding[] {
+  const attached = all.filter(({ answer }) => answer.type !== 'report' || answer.report.network.type !== 'foreign');
+  const byAddress = new Map(attached.map(({ node }) => [probeAddressIn(node.spec.podCIDRs), node]));
+  const cutOff = new Map(attached.map(({ node }) => [node, new Set<Node>()]));
+  for (const one of attached) {
+    for (const peer of (failuresOf(one) ?? []).flatMap(({ target }) => byAddress.get(target) ?? [])) {
+      cutOff.get(one.node)?.add(peer);
+      cutOff.get(peer)?.add(one.node);
+    }
+  }
+  const findings: Finding[] = [];
+  for (const [node, peers] of [...cutOff].sort(([, a], [, b]) => b.size - a.size)) {
+    if (peers.size === 0) continue;
+    const names = [...peers].map((peer) => `${peer.metadata.name} (${internalAddressOf(peer)})`);
+    findings.push({
+      code: 'pod-network-blocked',
+      subject: `node/${node.metadata.name}`,
+      cause: `pods on ${node.metadata.name} do not reach pods on ${names.join(', ')}`,
+      remedy: 'open UDP port 4789 (VXLAN) between the machines, in both directions',
+    });
+    for (const peer of peers) cutOff.get(peer)?.delete(node);
+  }
+  return findings;
+}
+
+function apiServerFindings(server: string, { nodes, api }: NodeSurvey): readonly Finding[] {
+  const hasFailed = (one: SurveyedNode, target: string): boolean =>
+    failuresOf(one)?.some((failure) => failure.target === target) === true;
+  const cutOff = nodes.filter((one) => hasFailed(one, server));
+  // If a node's pods reach no API server at all, the fault is more likely that node's.
+  const names = cutOff
+    .filter((one) => ![api.service, ...api.servers].every((target) => hasFailed(one, target)))
+    .map(({ node }) => node.metadata.name);
+  if (names.length === 0) return [];
+  const [address, port] = server.split(':');
+  const owner = nodes.find(({ node }) => internalAddressOf(node) === address)?.node.metadata.name;
+  return [
+    {
+      code: 'api-server-blocked',
+      subject: owner === undefined ? 'cluster' : `node/${owner}`,
+      cause: `pods on ${names.join(', ')} do not reach the API server at ${server}`,
+      remedy: `open TCP port ${port} of ${address} for all machines, or see \`flotilla status\` on that server`,
+    },
+  ];
+}
+
+/** Says whether the pods of a node have failed to reach the API's Service or the cluster's DNS. */
+export function serviceFindings(
+  node: string,
+  failures: readonly ProbeFailure[],
+  api: ApiAddresses,
+): readonly Finding[] {
+  const subject = `node/${node}`;
+  const firewall = `let the firewall of ${node} accept all that comes from the cluster's pod range, in INPUT and in FORWARD`;
+  return failures.flatMap(({ target, reason }): Finding | [] => {
+    if (target === api.service) {
+      const cause = `pods on ${node} do not reach the API at ${target} (${reason})`;
+      return { code: 'api-unreachable', subject, cause, remedy: `${firewall}, and open TCP port 6443 of the servers` };
+    }
+    if (target !== 'dns') return [];
+    const remedy = `${firewall}, and check that the Service kube-system/kube-dns exists`;
+    return {
+      code: 'dns-unreachable',
+      subject,
+      cause: `pods on ${node} do not reach the cluster's DNS (${reason})`,
+      remedy,
+    };
+  });
+}
+
+function uncheckedFindings({ node: { metadata }, answer }: SurveyedNode): readonly Finding[] {
+  const network = answer.type === 'report' ? answer.report.network : undefined;
+  if (network?.type !== 'foreign' && network?.type !== 'failed') return [];
+  const [why, remedy] =
+    network.type === 'foreign'
+      ? ['Flotilla does not attach its pods', 'check that network with the tools of its CNI plugins']
+      : [network.reason, `fix the other findings first, and see the log of the kubelet of ${metadata.name}`];
+  const cause = `did not check the pod network and the rules of ${metadata.name}: ${why}`;
+  return [{ code: 'not-checked', subject: `node/${metadata.name}`, cause, remedy }];
+}

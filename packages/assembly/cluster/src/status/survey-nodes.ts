@@ -1,0 +1,160 @@
+/** Asks every kubelet for its report, through the API server. */
+import {
+  type Node,
+  endpointSlices,
+  internalAddressOf,
+  isReady,
+  networkPolicies,
+  probeAddressIn,
+  services,
+} from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import type { RestConnection } from '@flotilla/api-client/rest';
+import { dialTcp, errorCodeOf, errorMessageOf, ipFamilyOf, timeoutSignal } from '@flotilla/base';
+import type { CheckContext } from './checks.ts';
+import { getDocument, withConnection } from './get-document.ts';
+import { type NodeReport, type ReportRequest, formatReportRequest, isNodeReport } from './node-report.ts';
+
+export type KubeletAnswer =
+  | { readonly type: 'report'; readonly report: NodeReport }
+  /** The kubelet is not Flotilla's, or is of a version without reports, or this client may not ask it. */
+  | { readonly type: 'foreign' | 'older' | 'forbidden' }
+  | { readonly type: 'failed'; readonly reason: string };
+
+export interface SurveyedNode {
+  readonly node: Node;
+  readonly answer: KubeletAnswer;
+  /** Why this server can't connect to the kubelet's port. Undefined if it can, or has not tried. */
+  readonly portProblem?: string | undefined;
+}
+
+/** The addresses of the API, as `host:port`. */
+export interface ApiAddresses {
+  readonly service: string;
+  readonly servers: readonly string[];
+}
+
+export interface NodeSurvey {
+  readonly nodes: readonly SurveyedNode[];
+  readonly api: ApiAddresses;
+}
+
+/** A node that is not Ready has probably died, and must not delay the answer for long. */
+const notReadyTimeoutMs = 2_500;
+const portTimeoutMs = 5_000;
+const reportMaxBytes = 256 << 10;
+const apiService = { namespace: 'default', name: 'kubernetes' };
+
+export function hasOwnKubelet({ status }: Node): boolean {
+  return status?.nodeInfo?.kubeletVersion.includes('+flotilla') === true;
+}
+
+export function kubeletPortOf({ status }: Node): number {
+  return status?.daemonEndpoints?.kubeletEndpoint?.Port ?? 10_250;
+}
+
+/** Simulated nodes have no kubelet, and are left out. */
+export async function surveyNodes(all: readonly Node[], context: CheckContext): Promise<NodeSurvey> {
+  const real = all.filter(({ metadata }) => metadata.annotations?.['kwok.x-k8s.io/node'] === undefined);
+  const own = real.filter(hasOwnKubelet);
+  if (own.length === 0)
+    return { nodes: await askAll(real, () => undefined, context), api: { service: '', servers: [] } };
+  const [addresses, policies] = await Promise.all([
+    readApiAddresses(context.api, context.signal),
+    context.api.resource(networkPolicies).list({ limit: 1, signal: context.signal }),
+  ]);
+  const hasPolicies = policies.items.length > 0;
+  const down = new Set(real.filter((node) => !isReady(node)).map(internalAddressOf));
+  const api = { ...addresses, servers: addresses.servers.filter((server) => !down.has(server.split(':')[0])) };
+  const probeAddresses = (peers: readonly Node[]): string[] =>
+    peers.flatMap(({ spec }) => probeAddressIn(spec.podCIDRs) ?? []);
+  const requestFor = (node: Node): ReportRequest => {
+    if (!isReady(node))
+      return { servers: [], peers: [], silentPeers: [], hasPolicies, timeoutMs: notReadyTimeoutMs / 2 };
+    const others = own.filter((other) => other !== node);
+    return {
+      servers: [api.service, ...api.servers],
+      peers: probeAddresses(others.filter((other) => isReady(other))),
+      silentPeers: probeAddresses(others.filter((other) => !isReady(other))),
+      hasPolicies,
+      timeoutMs: context.timeoutMs * 0.55,
+    };
+  };
+  return { nodes: await askAll(real, requestFor, context), api };
+}
+
+async function readApiAddresses(api: ApiClient, signal: AbortSignal): Promise<ApiAddresses> {
+  const labelSelector = `kubernetes.io/service-name=${apiService.name}`;
+  const [{ spec }, { items }] = await Promise.all([
+    api.resource(services).get(apiService, { signal }),
+    api.resource(endpointSlices).list({ namespace: apiService.namespace, labelSelector, signal }),
+  ]);
+  const servers = items
+    .filter(({ metadata }) => metadata.name === apiService.name)
+    .flatMap(({ endpoints, ports }) =>
+      endpoints
+        .flatMap(({ addresses }) => addresses)
+        .filter((address) => ipFamilyOf(address) === 'IPv4')
+        .map((address) => `${address}:${ports?.[0]?.port}`),
+    );
+  return { service: `${spec.clusterIP}:${spec.ports?.[0]?.port}`, servers };
+}
+
+function askAll(
+  real: readonly Node[],
+  requestFor: (node: Node) => ReportRequest | undefined,
+  { access, triesKubeletPorts = false, timeoutMs, signal }: CheckContext,
+): Promise<readonly SurveyedNode[]> {
+  return withConnection(access, (connection) => {
+    const survey = async (node: Node): Promise<SurveyedNode> => {
+      const request = hasOwnKubelet(node) ? requestFor(node) : undefined;
+      // The limit leaves time to report on the other nodes.
+      const limitMs = Math.min(timeoutMs * 0.7, isReady(node) ? Infinity : notReadyTimeoutMs);
+      const [answer, portProblem] = await Promise.all([
+        request ? askKubelet(connection, { node, request, limitMs, signal }) : ({ type: 'foreign' } as const),
+        triesKubeletPorts && isReady(node) ? tryPort(node, Math.min(limitMs, portTimeoutMs)) : undefined,
+      ]);
+      return { node, answer, portProblem };
+    };
+    return Promise.all(real.map(survey));
+  });
+}
+
+interface Asking {
+  readonly node: Node;
+  readonly request: ReportRequest;
+  readonly limitMs: number;
+  readonly signal: AbortSignal;
+}
+
+async function askKubelet(
+  connection: RestConnection,
+  { node, request, limitMs, signal }: Asking,
+): Promise<KubeletAnswer> {
+  const path = `/api/v1/nodes/${node.metadata.name}/proxy/flotilla/report?${formatReportRequest(request)}`;
+  const late = timeoutSignal(limitMs);
+  try {
+    const document = await getDocument(connection, path, {
+      signal: AbortSignal.any([signal, late]),
+      maxBytes: reportMaxBytes,
+    });
+    if (document.type !== 'found') return { type: document.type === 'absent' ? 'older' : 'forbidden' };
+    return isNodeReport(document.value)
+      ? { type: 'report', report: document.value }
+      : { type: 'failed', reason: 'its answer is malformed' };
+  } catch (error) {
+    const reason = late.aborted ? `no answer within ${Math.round(limitMs / 1000)} s` : errorMessageOf(error);
+    return { type: 'failed', reason };
+  }
+}
+
+/** A node is Ready even if a firewall hides its kubelet from one server or from all. */
+async function tryPort(node: Node, limitMs: number): Promise<string | undefined> {
+  const [host, signal] = [internalAddressOf(node), timeoutSignal(limitMs)];
+  if (host === undefined) return undefined;
+  try {
+    return void (await dialTcp({ host, port: kubeletPortOf(node) }, { signal })).destroy();
+  } catch (error) {
+    return signal.aborted ? 'timed out' : (errorCodeOf(error) ?? errorMessageOf(error));
+  }
+}

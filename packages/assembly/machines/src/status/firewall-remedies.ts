@@ -1,0 +1,51 @@
+/** Completes the remedies of blocked ports with the commands for this machine's firewall. */
+import type { Finding } from '@flotilla/api';
+import { timeoutSignal, unlessAborted } from '@flotilla/base';
+import { dataPlanePorts } from '../requirements.ts';
+import { machinePorts } from '../spec.ts';
+import { type Firewall, type PortRange, activeFirewall, commandsToOpen } from '../system/firewall.ts';
+
+interface Machines {
+  /** The node of this machine. */
+  readonly nodeName: string;
+  readonly nodes: readonly { readonly name: string; readonly role: string; readonly address: string }[];
+}
+
+const firewallTimeoutMs = 5_000;
+
+/** @param findFirewall is called only if a finding may be due to this machine's firewall */
+export async function addFirewallCommands(
+  findings: readonly Finding[],
+  machines: Machines,
+  findFirewall: () => Promise<Firewall | undefined> = activeFirewall,
+): Promise<readonly Finding[]> {
+  if (!findings.some((finding) => neededOpening(finding, machines))) return findings;
+  // The remedies name the ports without the commands too.
+  const [found] = await Promise.allSettled([unlessAborted(findFirewall(), timeoutSignal(firewallTimeoutMs))]);
+  const firewall = found.status === 'fulfilled' ? found.value : undefined;
+  return findings.map((finding) => {
+    const opening = neededOpening(finding, machines);
+    if (!firewall || !opening) return finding;
+    const commands = commandsToOpen(firewall, [opening.port], opening.from).join('; ');
+    return { ...finding, remedy: `${finding.remedy}. This machine runs ${firewall}: \`${commands}\`` };
+  });
+}
+
+function neededOpening(
+  { code, subject }: Finding,
+  { nodeName, nodes }: Machines,
+): { readonly port: PortRange; readonly from: readonly string[] } | undefined {
+  // A node chooses its address, and it ends up in a command.
+  const others = nodes.filter(({ name, address }) => name !== nodeName && /^[\d.]+$/.test(address));
+  const opening = (port: PortRange, senders: typeof nodes) =>
+    senders.length === 0 ? undefined : { port, from: senders.map(({ address }) => address) };
+  const isOwn = subject === `node/${nodeName}`;
+  if (code === 'pod-network-blocked') {
+    const senders = others.filter(({ name }) => isOwn || subject === `node/${name}`);
+    return opening({ protocol: 'udp', port: dataPlanePorts.vxlan }, senders);
+  }
+  if (isOwn && code === 'api-server-blocked') return opening({ protocol: 'tcp', port: machinePorts.api }, others);
+  if (!isOwn || code !== 'kubelet-unreachable') return undefined;
+  const servers = others.filter(({ role }) => role === 'server');
+  return opening({ protocol: 'tcp', port: machinePorts.kubelet }, servers);
+}

@@ -1,0 +1,36 @@
+/** The findings of `flotilla status`, as the API server makes them. */
+import type { Finding, StatusReport } from '@flotilla/api';
+import type { VNode } from 'preact';
+import { getJson } from '../server/request.ts';
+import { type Reader, useRepeated } from '../server/use-repeated.ts';
+import { Card } from './card.tsx';
+import { type Column, Table } from './list.tsx';
+import { Problems, State } from './marks.tsx';
+
+const reader: Reader<StatusReport> = {
+  // Each request makes every node probe its network.
+  pauseMs: 15_000,
+  read: async (path, { show, signal }) => show(await getJson<StatusReport>(path, signal)),
+};
+
+const columns: readonly Column<Finding>[] = [
+  {
+    title: 'Cause',
+    cell: ({ code, cause }) => <State tone={code === 'not-checked' ? 'waiting' : 'bad'} word={code} why={cause} />,
+  },
+  { title: 'What to do', cell: ({ remedy }) => <small>{remedy}</small> },
+];
+
+export function Findings(): VNode {
+  const reading = useRepeated('/flotilla/status', reader);
+  // An earlier answer says nothing about a cluster that has stopped answering.
+  const findings = reading.problem === undefined ? reading.value?.findings : undefined;
+  return (
+    <Card title="Findings">
+      <Problems readings={[reading]} />
+      {!findings && reading.problem === undefined && <p class="quiet">Checking the cluster…</p>}
+      {findings?.length === 0 && <p class="quiet">All is well.</p>}
+      {findings && findings.length > 0 && <Table columns={columns} rows={findings} keyOf={({ cause }) => cause} />}
+    </Card>
+  );
+}

@@ -1,0 +1,95 @@
+/** Makes a machine sick while it stays up, and checks that `flotilla status` names the cause. */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Finding, FindingCode } from '@flotilla/api';
+import { flushAndBreakNft } from '../../e2e/security/pod-links/attacks.ts';
+import type { Host } from '../../hosts/host.ts';
+import type { Hosts } from '../../hosts/hosts.ts';
+import type { Heal } from '../../hosts/network.ts';
+
+export type Sickness = { readonly machine: string } & (
+  | { readonly kind: 'slow' | 'full' | 'flush' }
+  | { readonly kind: 'port'; readonly port: 4789 | 6443 | 10250 }
+);
+
+/** What was seen at one moment of a sickness. */
+export interface Observation {
+  readonly atMs: number;
+  readonly isWorkloadFailing: boolean;
+  /** Present if `status` was run. */
+  readonly findings?: readonly Finding[] | undefined;
+}
+
+/** `status` must name the cause once the workload has been failing for this long, and at the end of a sickness in any case. */
+const graceMs = 30_000;
+const sicknessMs = 45_000;
+
+export async function beginSickness(sickness: Sickness, host: Host, hosts: Hosts): Promise<Heal> {
+  switch (sickness.kind) {
+    case 'slow': {
+      // A limit alone would not slow an idle machine down.
+      const hog = host.start(['sh', '-c', 'while :; do :; done']);
+      host.limitCpu(0.03);
+      return async () => {
+        host.limitCpu(Infinity);
+        await hog.stop('SIGKILL');
+      };
+    }
+    case 'full':
+      return await host.fillDisk();
+    case 'flush': {
+      // Flushed rules would be back within a second if `nft` still worked.
+      const heal = await flushAndBreakNft(host);
+      return async () => void (await heal());
+    }
+    case 'port':
+      return await hosts.blockPort(host, sickness.port === 4789 ? 'udp' : 'tcp', sickness.port);
+  }
+}
+
+const portCodes = { 4789: 'pod-network-blocked', 6443: 'api-server-blocked', 10250: 'kubelet-unreachable' } as const;
+
+/** The code of the finding that names the sickness. */
+export function expectedCode(sickness: Sickness): FindingCode {
+  if (sickness.kind === 'port') return portCodes[sickness.port];
+  return ({ slow: 'node-starved', full: 'disk-full', flush: 'rules-missing' } as const)[sickness.kind];
+}
+
+/** True if the workload has failed at every observation of the last 30 s. */
+export function hasFailedForLong(observations: readonly Observation[]): boolean {
+  const first = observations[observations.findLastIndex(({ isWorkloadFailing }) => !isWorkloadFailing) + 1];
+  return first !== undefined && (observations.at(-1)?.atMs ?? 0) - first.atMs >= graceMs;
+}
+
+/** Returns a line for each observation at which `status` had to name the sickness, and did not. */
+export function unnamedCauses(sickness: Sickness, observations: readonly Observation[]): readonly string[] {
+  const [code, subject] = [expectedCode(sickness), `node/${sickness.machine}`];
+  return observations.flatMap(({ atMs, findings }, index) => {
+    const isDue = index === observations.length - 1 || hasFailedForLong(observations.slice(0, index + 1));
+    if (!isDue || findings?.some((one) => one.code === code && one.subject === subject) === true) return [];
+    const said = findings?.map(({ cause }) => cause).join('; ') ?? 'it was not run';
+    return `after ${Math.round(atMs / 1_000)} s it does not report ${code} of ${subject}: ${said || 'all is well'}`;
+  });
+}
+
+/** Runs `flotilla status` on a host. Rejects if its exit code contradicts its findings. */
+export async function readFindings(host: Host): Promise<readonly Finding[]> {
+  const { code, stdout, stderr } = await host.flotilla('status', '-o', 'json');
+  if (stdout === '') throw new Error(`status on ${host.name} exited with ${code}: ${stderr}`);
+  const { findings } = JSON.parse(stdout) as { findings: readonly Finding[] };
+  if (code !== (findings.length === 0 ? 0 : 1)) throw new Error(`status exited with ${code}: ${stdout}`);
+  return findings;
+}
+
+/** Watches the workload for the duration of a sickness, and runs `status` on `observer` whenever it must name the cause. */
+export async function observeSickness(observer: Host, isFailing: () => boolean): Promise<readonly Observation[]> {
+  const startMs = performance.now();
+  const observations: Observation[] = [];
+  for (let isLast = false; !isLast;) {
+    await delay(2_000);
+    const seen = { atMs: performance.now() - startMs, isWorkloadFailing: isFailing() };
+    isLast = seen.atMs >= sicknessMs;
+    const isDue = isLast || hasFailedForLong([...observations, seen]);
+    observations.push({ ...seen, findings: isDue ? await readFindings(observer) : undefined });
+  }
+  return observations;
+}

@@ -1,0 +1,53 @@
+/** `flotilla status` on a running cluster of machines. */
+import type { Finding } from '@flotilla/api';
+import type { Test } from 'tap';
+import { readFindings } from '../../chaos/cluster/sickness.ts';
+import type { Host } from '../../hosts/host.ts';
+import { until } from '../support/until.ts';
+import { type Machine, stateDirectory } from './machines.ts';
+
+export const describeFindings = (findings: readonly Finding[]): readonly string[] =>
+  findings.map(({ code, subject }) => `${code} ${subject}`);
+
+/** Waits until `status` reports all of these, each as `CODE SUBJECT`. Given none, it waits until all is well. */
+export async function untilFindings(host: Host, ...wanted: readonly string[]): Promise<readonly Finding[]> {
+  let findings: readonly Finding[] = [];
+  const isThere = async (): Promise<boolean> => {
+    findings = await readFindings(host);
+    return wanted.length === 0
+      ? findings.length === 0
+      : wanted.every((one) => describeFindings(findings).includes(one));
+  };
+  await until(`status on ${host.name} reports ${wanted.join(', ') || 'nothing'}`, isThere, 2_000).catch(
+    (cause: unknown) => {
+      throw new Error(`${String(cause)}; it reports ${JSON.stringify(findings)}`, { cause });
+    },
+  );
+  return findings;
+}
+
+/** Drops what a machine's pods send to the machine itself, as a firewall does that Flotilla does not know. */
+export async function dropPodInput(host: Host): Promise<() => Promise<string>> {
+  await host.sh(
+    "nft 'table ip strict { chain in { type filter hook input priority 10; ip saddr 10.244.0.0/16 drop; }; }'",
+  );
+  return () => host.sh('nft delete table ip strict');
+}
+
+export async function testStatus(t: Test, server: Machine, worker: Machine): Promise<void> {
+  await t.test('status, on a worker too, and the metrics name a firewall that keeps pods from DNS', async (t) => {
+    t.match(worker.daemon.output(), /checking the cluster\n\n(All is well|[!?] )/, 'join ends with the checks');
+    await untilFindings(server.host);
+    t.teardown(await dropPodInput(worker.host));
+    const subject = `node/${worker.host.name}`;
+    await untilFindings(worker.host, `dns-unreachable ${subject}`);
+    const scrape = `kubectl --kubeconfig ${stateDirectory}/kubeconfig get --raw /metrics/findings`;
+    const [text, metrics] = await Promise.all([server.host.flotilla('status'), server.host.sh(scrape)]);
+    t.match(text, {
+      code: 1,
+      stdout: /^! pods on w do not reach the cluster's DNS .*\n {2}To do: let the firewall of w /m,
+    });
+    t.match(metrics, '\nflotilla_status_healthy 0\n');
+    t.match(metrics, `\nflotilla_status_findings{code="dns-unreachable",subject="${subject}"} 1`);
+  });
+}
