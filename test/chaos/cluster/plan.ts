@@ -113,7 +113,7 @@ export function faultKindForSeed(seed: number): FaultKind {
 
 function drawOutage(random: Randomness, kind: Outage['kind'], machine: MachineName): Outage {
   // Shorter than an election, than a node's grace period, and longer than both together.
-  const seconds = pick(random, [1, 5, 12, 20]);
+  const seconds = pick(random, [1, 5, 12, 28]);
   switch (kind) {
     case 'power':
     case 'pause':

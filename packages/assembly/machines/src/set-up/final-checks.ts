@@ -2,14 +2,15 @@
 import { existsSync } from 'node:fs';
 import type { Finding } from '@flotilla/api';
 import { OperatingError, errorMessageOf, ipAddressIn, sleep, timeoutSignal, unlessAborted } from '@flotilla/base';
-import { type MachineRecord, serviceOffsets } from '@flotilla/cluster';
+import { type MachineRecord, findLastingProblem, serviceOffsets } from '@flotilla/cluster';
 import { fetchFindings, serviceFindings } from '@flotilla/cluster/status';
 import { probeNamespace, probePodNetwork } from '@flotilla/network';
 import { withNodeClient } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
+import { machinePids } from '../context.ts';
 
-/** Each probe keeps trying for at least 4 s. A new proxy may need a while for its first rules. */
-const probeRounds = 4;
+/** A new proxy may need a while for its first rules. */
+const stallMs = 20_000;
 const serverTimeoutMs = 20_000;
 /** A kubelet that has just started waits for its serving certificate, and a new cluster for its leaders. */
 const settling = { rounds: 4, pauseMs: 1_100, maxMs: 8_000 };
@@ -28,11 +29,13 @@ export async function checkPodServices(record: MachineRecord, context: MachineCo
   const dns = { server: ipAddressIn(serviceCidr, serviceOffsets.dns), name: 'kubernetes.default.svc.cluster.local' };
   const options = { namespace, servers: [api.service], peers: [], silentPeers: [], dns, clock, signal };
   let own: readonly Finding[] = [];
-  for (let round = 0; round < probeRounds; round++) {
+  const probe = async (): Promise<string | undefined> => {
     own = serviceFindings(record.nodeName, await probePodNetwork(options), api);
-    if (own.length === 0) return;
-    if (round === 0) context.report(`waiting, because ${own.map(({ cause }) => cause).join(', and ')}`);
-  }
+    // The reasons are left out, because a new one would count as progress.
+    return own.length === 0 ? undefined : `pods on ${record.nodeName} do not reach the API or DNS`;
+  };
+  const waiting = { stallMs, pids: () => machinePids(context), retries: () => false };
+  if ((await findLastingProblem(context, probe, waiting)) === undefined) return;
   const all = await askServer(record, context);
   const blamed = own.filter(
     ({ code, subject }) => !all.some((other) => other.code === code && other.subject !== subject),
@@ -45,8 +48,8 @@ export async function checkPodServices(record: MachineRecord, context: MachineCo
 }
 
 /**
- * Lets a server make the checks of `flotilla status`. What they find does not concern the set-up, which is complete.
- * @throws the signal's reason
+ * Lets a server make the checks of `flotilla status`. What they find does not concern the set-up, which is complete. So this also resolves
+ * when the user interrupts it.
  */
 export async function checkWholeCluster(context: MachineContext): Promise<readonly Finding[]> {
   const { clock, signal } = context;
@@ -57,7 +60,8 @@ export async function checkWholeCluster(context: MachineContext): Promise<readon
   const endMs = clock.monotonicMs() + settling.maxMs;
   for (let round = 1; ; round++) {
     const findings = await askServer(record, context);
-    if (round === settling.rounds || clock.monotonicMs() > endMs || !findings.some(mayPass)) return findings;
+    if (signal.aborted || round === settling.rounds || clock.monotonicMs() > endMs || !findings.some(mayPass))
+      return findings;
     await sleep(clock, settling.pauseMs, signal);
   }
 }
@@ -71,7 +75,15 @@ async function askServer(record: MachineRecord, context: MachineContext): Promis
     const cause = 'did not check the cluster: its API server runs an older Flotilla';
     return (await unlessAborted(asking, signal)) ?? [{ code: 'not-checked', subject: 'cluster', cause, remedy }];
   } catch (error) {
-    context.signal.throwIfAborted();
+    if (context.signal.aborted)
+      return [
+        {
+          code: 'not-checked',
+          subject: 'cluster',
+          cause: 'did not check the cluster: the command was cut short',
+          remedy,
+        },
+      ];
     const reason = late.aborted ? `no answer within ${serverTimeoutMs / 1000} s` : errorMessageOf(error);
     return [
       {
