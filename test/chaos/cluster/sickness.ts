@@ -11,7 +11,7 @@ export type Sickness = { readonly machine: string } & (
   | { readonly kind: 'port'; readonly port: 4789 | 6443 | 10250 }
 );
 
-/** What was seen at one moment of a sickness. */
+/** The state of the workload at one moment of a sickness. */
 export interface Observation {
   readonly atMs: number;
   readonly isWorkloadFailing: boolean;

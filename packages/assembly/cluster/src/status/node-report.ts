@@ -1,4 +1,4 @@
-/** What a kubelet measures when it is asked at `/flotilla/report`. It only measures; the one who asks decides what is wrong. */
+/** The answer of a kubelet at `/flotilla/report`. The kubelet only measures; the one who asks decides what is wrong. */
 import { isRecord } from '@flotilla/base';
 import type { ProbeFailure, ProbeTargets } from '@flotilla/network';
 
