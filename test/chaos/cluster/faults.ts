@@ -17,10 +17,12 @@ export async function inject(seed: number, fleet: Fleet, workload: Workload): Pr
   if (plan.kind !== 'sickness') return await carryOut(plan, { seed, fleet, workload }).then(() => []);
   const machine = fleet.machine(plan.sickness.machine);
   const heal = await beginSickness(plan.sickness, machine.host, fleet.hosts);
-  const observations = await observeSickness(fleet.serverBesides(machine).host, () => workload.isFailing()).finally(
-    heal,
-  );
-  return unnamedCauses(plan.sickness, observations);
+  try {
+    const observer = fleet.serverBesides(machine).host;
+    return unnamedCauses(plan.sickness, await observeSickness(observer, () => workload.isFailing()));
+  } finally {
+    await heal();
+  }
 }
 
 async function carryOut(

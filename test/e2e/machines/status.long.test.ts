@@ -1,4 +1,5 @@
 /** `flotilla status` on a server with the sandbox and a worker with containerd, which fall sick in one way after the other. */
+import { endAfter } from '@flotilla/base';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { type Sickness, beginSickness, expectedCode, readFindings } from '../../chaos/cluster/sickness.ts';
@@ -56,7 +57,6 @@ async function testSickMachines(t: Test): Promise<void> {
   });
   const worker = startMachine(w, 'join', joinString, '--runtime=containerd');
   await worker.ready();
-  t.comment(server.daemon.output(), worker.daemon.output());
   await testStatus(t, server, worker);
 
   const sicknesses: readonly Sickness[] = [
@@ -72,8 +72,8 @@ async function testSickMachines(t: Test): Promise<void> {
       async (t) => {
         const heal = await beginSickness(sickness, sickness.machine === 'a' ? a : w, hosts);
         const cause = `${expectedCode(sickness)} node/${sickness.machine}`;
-        const findings = await untilFindings(a, cause).finally(heal);
-        t.comment(JSON.stringify(findings));
+        const findings = await untilFindings(a, cause).catch((error: unknown) => endAfter(error, [heal]));
+        await heal();
         t.equal(describeFindings(findings)[0], cause);
         await untilFindings(a);
       },
