@@ -1,7 +1,7 @@
 /** A slow machine costs a leader its lease, but not its term, unless another candidate has led meanwhile. */
 import { configMaps, leases } from '@flotilla/api';
 import { type ApiClient, type LeaderElectorOptions, createMemoryServer } from '@flotilla/api-client';
-import { createManualClock, markHandled } from '@flotilla/base';
+import { createManualClock, markHandled, sleep } from '@flotilla/base';
 import t, { type Test } from 'tap';
 import { type Candidate, configMap, startCandidate } from './support/candidates.ts';
 
@@ -186,4 +186,33 @@ t.test('two live processes with one identity do not depose each other for ever',
     [first.terms.length, first.elector.isLeader, second.terms.length, second.elector.isLeader],
     [1, false, 1, true],
   );
+});
+
+t.test('a replica whose answers come too late gets a longer lease, until the cluster is fast again', async (t) => {
+  const { clock, server, start, observedClient } = setUp(t);
+  const { link, client } = observedClient();
+  let delayMs = 5_000;
+  const { elections } = client.transport;
+  const slowElections: typeof elections = {
+    ...elections,
+    async grant(ttlSeconds, options) {
+      await sleep(clock, delayMs, options.signal);
+      return elections.grant(ttlSeconds, options);
+    },
+    async *keepAlive(lease, ticks, options) {
+      for await (const remaining of server.elections.keepAlive(lease, ticks, options)) {
+        await sleep(clock, delayMs, options.signal);
+        yield remaining;
+      }
+    },
+  };
+  const slowClient = { ...client, transport: { ...client.transport, elections: slowElections } };
+  await start('a', { client: slowClient, ttlSeconds: 6, replication: { isSoleReplica: () => false } });
+  await clock.advance(200_000);
+  t.strictSame(link.grants.splice(0), [6, 6, 12, 24]);
+  delayMs = 0;
+  await clock.advance(290_000);
+  t.strictSame(link.grants, []);
+  await clock.advance(30_000);
+  t.strictSame(link.grants, [6]);
 });

@@ -5,6 +5,7 @@ import { isForbidden, isLeaderFenced, isUnimplemented, unlessNotFound } from '..
 import { type ElectionOptions, leaseSecondsFor } from './election.ts';
 import { type Acquisition, type LeaseLock, createLeaseLock } from './lease-object.ts';
 import { type LeaseSession, openLeaseSession } from './lease-session.ts';
+import { createLeaseStretch } from './lease-stretch.ts';
 
 /** Fenced candidates never wait for the Lease object to expire, so it can last longer and be written less often. */
 const leaseObjectTtls = 3;
@@ -39,6 +40,13 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
   const earlierLeases = new Set<bigint>();
   /** Only until the first victory: two live processes with one identity would otherwise depose each other for ever. */
   let replacesPredecessor = replication !== undefined;
+
+  const stretch = createLeaseStretch(ttlSeconds);
+  /** A candidate that has not described its replicas may rely on its TTL, as one that holds an address does. */
+  const chooseLease = () =>
+    replication && !replication.isSoleReplica() && options.endsTermOnExpiry !== true
+      ? { ttlSeconds: stretch.ttlSeconds(), usualSeconds: ttlSeconds, onLost: stretch.note }
+      : { ttlSeconds: leaseSecondsFor(options) };
 
   const retrying: FencedCandidate['retrying'] = async (call, signal) => {
     const pauses = createPauses();
@@ -80,7 +88,7 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
     retrying,
     createPauses,
     async campaign(stopped) {
-      const granting = { elections, ttlSeconds: leaseSecondsFor(options), clock, logger, signal: stopped };
+      const granting = { ...chooseLease(), elections, clock, logger, signal: stopped };
       const session = await retrying(() => openLeaseSession(granting), stopped);
       const { lease } = session;
       const failed = new AbortController();

@@ -11,6 +11,7 @@
 import type { Lease } from '@flotilla/api';
 import { errorMessageOf, sleep, untilSharedMoment } from '@flotilla/base';
 import { parseResourceVersion } from '../client/keys.ts';
+import { longLeaseSeconds } from '../renewal/backup-renewal.ts';
 import { isLeaderFenced } from '../transport/errors.ts';
 import type { FencedCandidate, Victory } from './candidate.ts';
 import { type ElectionOptions, type Leadership, untilReplicated } from './election.ts';
@@ -101,7 +102,7 @@ async function untilInterrupted(
     rejected.then(() => ({ reason: 'a write was fenced' })),
     held.then((reason) => ({ reason, keepsKey: true })),
   ];
-  if (session.requestedSeconds > context.ttlSeconds)
+  if (session.requestedSeconds > context.ttlSeconds && session.requestedSeconds >= longLeaseSeconds)
     interruptions.push(untilReplicated(context, signal).then((reason) => ({ reason })));
   const interruption = await Promise.race(interruptions);
   over.abort();

@@ -49,7 +49,8 @@ export interface LeaderElectorOptions {
   readonly ttlSeconds: number;
   /**
    * With this option, a candidate that starts takes over at once from a leader with the same identity, which it takes for its dead
-   * predecessor; and a sole replica gets a lease of at least 90 s. Default: neither happens.
+   * predecessor; and a sole replica gets a lease of at least 90 s. Others get up to 60 s while the cluster is too slow
+   * for `ttlSeconds`. Default: none of this happens.
    */
   readonly replication?: Replication | undefined;
   /**

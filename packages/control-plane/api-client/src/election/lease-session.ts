@@ -34,9 +34,19 @@ export interface LeaseSession {
   close(): Promise<void>;
 }
 
+/**
+ * `too slow`: the lease expired, and the server's answers had been late before. `sudden`: it expired without such a warning, as after a
+ * pause or a partition. `fast again`: a stretched lease was given up, because a usual one would do.
+ */
+export type LeaseEnding = 'too slow' | 'sudden' | 'fast again';
+
 export interface LeaseSessionOptions {
   readonly elections: ElectionService;
   readonly ttlSeconds: number;
+  /** An answer that takes a sixth of this is late. A longer `ttlSeconds` counts as stretched. Default: `ttlSeconds`. */
+  readonly usualSeconds?: number;
+  /** Called when the lease is lost. */
+  readonly onLost?: (ending: LeaseEnding) => void;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Aborts only the grant. */
@@ -45,18 +55,30 @@ export interface LeaseSessionOptions {
 
 /** Delay before a broken keep-alive stream is reopened, in milliseconds. */
 const reopenMs = 200;
+/** A stretched lease is given up when no answer has been late for this long. */
+const calmMs = 300_000;
 /** Timeout for revoking the lease, in milliseconds. */
 export const revokeTimeoutMs = 1000;
 
 export async function openLeaseSession(options: LeaseSessionOptions): Promise<LeaseSession> {
-  const { elections, clock, logger } = options;
+  const { elections, usualSeconds = options.ttlSeconds, onLost, clock, logger } = options;
   const grantedMs = clock.monotonicMs();
   const { lease, ttlSeconds } = await elections.grant(options.ttlSeconds, { signal: options.signal });
   const ttlMs = ttlSeconds * 1000;
   const lost = new AbortController();
   const stop = new AbortController();
 
-  const lose = (reason: string): void => {
+  let lateAnswerMs: number | undefined;
+  const noteAnswer = (sentMs: number): void => {
+    if (clock.monotonicMs() - sentMs >= (usualSeconds * 1000) / 6) lateAnswerMs = clock.monotonicMs();
+  };
+  noteAnswer(grantedMs);
+  const isCalm = (): boolean => clock.monotonicMs() - (lateAnswerMs ?? grantedMs) >= calmMs;
+  const lose = (
+    reason: string,
+    ending: LeaseEnding = lateAnswerMs === undefined || isCalm() ? 'sudden' : 'too slow',
+  ): void => {
+    if (!stop.signal.aborted) onLost?.(ending);
     lost.abort(new Error(reason));
     stop.abort();
   };
@@ -80,6 +102,9 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
       expiry.cancel();
       if (stop.signal.aborted) return;
       renewedMs = sentMs.shift() ?? grantedMs;
+      noteAnswer(renewedMs);
+      if (options.ttlSeconds > usualSeconds && isCalm())
+        return lose('the cluster is fast enough for a short lease again', 'fast again');
       backup?.renewed(ageMs());
       expiry = expireIn(ttlMs - ageMs());
     }
