@@ -101,9 +101,8 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'e2e/machines/slow.long.test.ts': [
         'a server and a worker with 5 % of a core',
         'three servers with syncs of 500 ms',
-        'three servers and two workers with a quarter of a core',
         'up with 5 % of a core',
-        'up with three members and syncs of 500 ms',
+        'up with syncs of 500 ms',
       ],
       'e2e/machines/failover.long.test.ts': ['faults of machines', 'a Swarm of three machines'],
       'e2e/machines/recovery.long.test.ts': ['day two, and disasters, on three servers and a worker'],

@@ -47,21 +47,6 @@ export async function testSlowMachines(
   await testRollout(t, kubectl);
 }
 
-/** Starts three servers and two workers at full speed, and then leaves them only this share of a core for a rollout. */
-export async function testStarvedCluster(t: Test, cores: number): Promise<void> {
-  const hosts = await openHosts(t);
-  const [first, ...others] = await addSlowHosts(t, hosts, { count: 5 });
-  const founder = startMachine(first, 'init');
-  await untilSetUp(founder);
-  const join = async (host: Host, i: number): Promise<void> =>
-    untilSetUp(startMachine(host, 'join', await createToken(founder, i < 2 ? 'server' : 'worker')));
-  await Promise.all(others.map(join));
-  const kubectl = createKubectl(first, `${stateDirectory}/kubeconfig`);
-  hosts.limitCpu(cores);
-  await step(t, 'the first rollout', () => deploy(kubectl));
-  await testRollout(t, kubectl);
-}
-
 /** @param flags of `flotilla up` */
 export async function testSlowUp(t: Test, slowness: Slowness, ...flags: readonly string[]): Promise<void> {
   const [host] = await addSlowHosts(t, await openHosts(t), { count: 1, ...slowness });

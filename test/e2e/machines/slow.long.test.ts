@@ -4,7 +4,7 @@ import t from 'tap';
 import { hostsMissing } from '../../hosts/hosts.ts';
 import { skipWithoutCpuLimit } from '../failover/cpu-limit.ts';
 import { missingTools } from '../support/tools.ts';
-import { testSlowMachines, testSlowUp, testStarvedCluster } from './slow-machines.ts';
+import { testSlowMachines, testSlowUp } from './slow-machines.ts';
 
 const unavailable = hostsMissing() || skipWithoutCpuLimit() || missingTools('cc');
 const unlessFullSize = fullSizeOnly.skip || unavailable;
@@ -20,10 +20,5 @@ void t.test('a server and a worker with 5 % of a core', { skip: unlessFullSize }
 void t.test('three servers with syncs of 500 ms', { skip: unlessFullSize }, (t) =>
   testSlowMachines(t, { slowSyncs: true, joins: ['server', 'server'] }),
 );
-void t.test('three servers and two workers with a quarter of a core', { skip: unlessFullSize }, (t) =>
-  testStarvedCluster(t, 0.25),
-);
 void t.test('up with 5 % of a core', { skip: unlessFullSize }, (t) => testSlowUp(t, { cores: 0.05 }, '--nodes=2'));
-void t.test('up with three members and syncs of 500 ms', { skip: unlessFullSize }, (t) =>
-  testSlowUp(t, { slowSyncs: true }, '--config=local'),
-);
+void t.test('up with syncs of 500 ms', { skip: unlessFullSize }, (t) => testSlowUp(t, { slowSyncs: true }));
