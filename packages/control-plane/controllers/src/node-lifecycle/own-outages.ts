@@ -26,7 +26,8 @@ export interface OwnOutagesOptions {
 
 /** A timer or a read that is less late says nothing about slowness. */
 const leastDelayMs = 500;
-const delayMemoryMs = 60_000;
+/** Clients that have timed out on a slow server need minutes to connect and list again. */
+const delayMemoryMs = 300_000;
 const maxDelays = 32;
 const gracePerDelay = 20;
 /** A dead node must be noticed on a slow cluster too. */

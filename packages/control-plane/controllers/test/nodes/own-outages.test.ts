@@ -44,7 +44,7 @@ for (const [delaysMs, extraMs] of [
   [[9_000, 9_000], 64_000],
 ] as const) {
   void t.test(
-    `timers that are late by [${delaysMs.join(', ')}] ms add ${extraMs} ms to the grace period, for a minute`,
+    `timers that are late by [${delaysMs.join(', ')}] ms add ${extraMs} ms to the grace period, for five minutes`,
     async (t) => {
       const manual = createManualClock();
       let lateMs = 0;
@@ -56,7 +56,7 @@ for (const [delaysMs, extraMs] of [
         await manual.advance(4_000);
       }
       t.equal(outages.extraGraceMs(), extraMs);
-      await manual.advance(60_000);
+      await manual.advance(300_000);
       t.equal(outages.extraGraceMs(), 0);
     },
   );
