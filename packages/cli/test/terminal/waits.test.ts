@@ -1,4 +1,4 @@
-/** What a command says while it waits, and its `--timeout`. */
+/** The lines that a command prints while it waits, and its `--timeout`. */
 import { failure, flotilla } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
