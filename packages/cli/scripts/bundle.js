@@ -7,13 +7,14 @@
  * import from it (`flotilla/brain`, …) is one CommonJS file each, which every module system of Node loads.
  *
  * `--for-up` leaves out what a cluster runs without: the daemons' own scripts, in whose place `start.cjs` runs `program.cjs`, the
- * type declarations, and LICENSES.txt. The Makefile knows a complete bundle by that last file.
+ * type declarations, and LICENSES.txt. The Makefile knows a complete bundle by that last file. `--into DIRECTORY` writes the bundle elsewhere.
  */
 import { createHash } from 'node:crypto';
 import { copyFileSync, cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { parseArgs } from 'node:util';
 import { readScript } from '@flotilla/base/child-process';
 import { daemons } from '@flotilla/cluster/daemon';
 import { machineCatalog } from '@flotilla/machines';
@@ -23,9 +24,10 @@ import { collectLicenses } from './licenses.js';
 import { root, workspaces } from './workspaces.js';
 import * as x509 from './x509.js';
 
-const isComplete = !process.argv.includes('--for-up');
+const { values: flags } = parseArgs({ options: { 'for-up': { type: 'boolean' }, into: { type: 'string' } } });
+const isComplete = !flags['for-up'];
 const loaded = createRequire(import.meta.url);
-const outdir = `${root}packages/cli/dist/bundle`;
+const outdir = flags.into ?? `${root}packages/cli/dist/bundle`;
 
 /** Modules that a process may never need, and that take time and memory to load: `tls` alone reads some 150 root certificates. */
 const seldomNeeded = new Set([
@@ -76,6 +78,9 @@ function lateModule(name) {
       Object.defineProperty(exports, name, { enumerable: true, get: () => (loaded ??= require('${name}'))[name] });`;
 }
 
+/** From Node 23 on, an imported CommonJS module also has an export named `module.exports`, which is no identifier. */
+const x509Exports = Object.keys(x509).filter((name) => name !== 'module.exports');
+
 /**
  * Some libraries are files of their own, beside the others and loaded by few. LevelDB's binary is found from beside the file that loads it.
  * The parts of `@peculiar/x509` must run after `reflect-metadata`. `@grpc/grpc-js`, `undici` and `age-encryption` are large, and V8 reads all of a script.
@@ -89,7 +94,7 @@ const ownFiles = {
       external: true,
     }));
     onLoad({ filter: /[\\/]@peculiar[\\/]x509[\\/]/ }, () => ({
-      contents: `export const { ${Object.keys(x509)} } = require('./x509.cjs');`,
+      contents: `export const { ${x509Exports} } = require('./x509.cjs');`,
     }));
     onLoad({ filter: /[\\/]reflect-metadata[\\/]/ }, () => ({ contents: '' }));
     onLoad({ filter: /[\\/]classic-level[\\/]binding[.]js$/ }, () => ({

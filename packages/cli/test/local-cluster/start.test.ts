@@ -117,7 +117,7 @@ void t.test('a plain start repeats the last one, and each flag replaces its part
 void t.test('a plain start prefers a cluster to its backup, and names a config that is gone', async (t) => {
   const { lastStart, root } = addCluster('mine');
   write(lastStart, { sequence: 1, config: '/gone.yaml' });
-  cpSync(root, `${root}/../backup`, { recursive: true });
+  cpSync(root, `${dirname(root)}/backup`, { recursive: true });
   write(`${root}/../backup/origin`, '1@elsewhere\n');
   t.equal(
     await failure('up'),
