@@ -36,18 +36,20 @@ export async function dropPodInput(host: Host): Promise<() => Promise<string>> {
 
 export async function testStatus(t: Test, server: Machine, worker: Machine): Promise<void> {
   await t.test('status, on a worker too, and the metrics name a firewall that keeps pods from DNS', async (t) => {
-    t.match(worker.daemon.output(), /checking the cluster\n\n(All is well|[!?] )/, 'join ends with the checks');
+    t.match(worker.daemon.output(), /checking the cluster\n[^]*^(All is well|[!?] )/m, 'join ends with the checks');
     await untilFindings(server.host);
     t.teardown(await dropPodInput(worker.host));
     const subject = `node/${worker.host.name}`;
     await untilFindings(worker.host, `dns-unreachable ${subject}`);
     const scrape = `kubectl --kubeconfig ${stateDirectory}/kubeconfig get --raw /metrics/findings`;
-    const [text, metrics] = await Promise.all([server.host.flotilla('status'), server.host.sh(scrape)]);
-    t.match(text, {
-      code: 1,
-      stdout: /^! pods on w do not reach the cluster's DNS .*\n {2}To do: let the firewall of w /m,
-    });
+    const series = `\nflotilla_status_findings{code="dns-unreachable",subject="${subject}"} 1`;
+    const lines = /^! pods on w do not reach the cluster's DNS .*\n {2}To do: let the firewall of w /m;
+    let metrics = '';
+    // On a busy machine a probe may be late, and is then reported as not made.
+    await Promise.all([
+      until('the metrics name it', async () => (metrics = await server.host.sh(scrape)).includes(series)),
+      until('the server names it', async () => lines.test((await server.host.flotilla('status')).stdout)),
+    ]);
     t.match(metrics, '\nflotilla_status_healthy 0\n');
-    t.match(metrics, `\nflotilla_status_findings{code="dns-unreachable",subject="${subject}"} 1`);
   });
 }

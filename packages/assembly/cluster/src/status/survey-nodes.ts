@@ -77,7 +77,7 @@ export async function surveyNodes(all: readonly Node[], context: CheckContext): 
       peers: probeAddresses(others.filter((other) => isReady(other))),
       silentPeers: probeAddresses(others.filter((other) => !isReady(other))),
       hasPolicies,
-      timeoutMs: context.timeoutMs * 0.55,
+      timeoutMs: context.timeoutMs * 0.7,
     };
   };
   return { nodes: await askAll(real, requestFor, context), api };
@@ -109,7 +109,7 @@ function askAll(
     const survey = async (node: Node): Promise<SurveyedNode> => {
       const request = hasOwnKubelet(node) ? requestFor(node) : undefined;
       // The limit leaves time to report on the other nodes.
-      const limitMs = Math.min(timeoutMs * 0.7, isReady(node) ? Infinity : notReadyTimeoutMs);
+      const limitMs = Math.min(timeoutMs * 0.85, isReady(node) ? Infinity : notReadyTimeoutMs);
       const [answer, portProblem] = await Promise.all([
         request ? askKubelet(connection, { node, request, limitMs, signal }) : ({ type: 'foreign' } as const),
         triesKubeletPorts && isReady(node) ? tryPort(node, Math.min(limitMs, portTimeoutMs)) : undefined,

@@ -33,14 +33,12 @@ export function createApiServer(check: ClusterCheck): Daemon<typeof table> {
     flags: table,
     async start(flags, { logger, clock }) {
       const checkCluster = async (root: string, signal: AbortSignal): Promise<readonly Finding[]> => {
-        const { createApiClient, loadKubeconfig } = await import('@flotilla/api-client');
+        const { withOwnServer } = await import('../../status/own-server.ts');
         const state = stateDirectoryAt(root);
-        // The kubeconfig may name a load balancer or a virtual address, which may be what is broken.
-        const access = { ...(await loadKubeconfig(state.kubeconfig)), server: `https://${ownAddress()}` };
-        const api = createApiClient({ ...access, transport: 'rest' });
-        return check({ api, access, timeoutMs: checkTimeoutMs, clock, signal }, state).finally(() => api.close());
+        return withOwnServer({ kubeconfig: state.kubeconfig, address: server.address }, (clients) =>
+          check({ ...clients, timeoutMs: checkTimeoutMs, clock, signal }, state),
+        );
       };
-      const ownAddress = (): string => server.address.replace(/^0\.0\.0\.0:/, '127.0.0.1:');
       const { 'cluster-state-dir': root } = flags;
       const server = await startApiServer({
         ...(await apiServerOptions(flags)),

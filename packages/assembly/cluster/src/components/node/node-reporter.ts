@@ -1,5 +1,5 @@
 /** Answers `/flotilla/report` on a kubelet: measures the node's disks, its share of the processors, and its pods' network. */
-import { existsSync, readFileSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { probeAddressIn } from '@flotilla/api';
 import {
@@ -135,8 +135,12 @@ const schedulerStatistics = '/proc/self/schedstat';
 
 function followProcessor(clock: Clock): { read(): ProcessorReport | undefined; readonly close: () => void } {
   if (!existsSync(schedulerStatistics)) return { read: () => undefined, close: () => undefined };
+  // The file stays open, so that a sample can't fail while clients have used up the file descriptors.
+  let file: number | undefined = openSync(schedulerStatistics, 'r');
+  const buffer = Buffer.alloc(128);
   const sample = () => {
-    const [ranNs = 0, waitedNs = 0] = readFileSync(schedulerStatistics, 'latin1').split(' ').map(Number);
+    const length = file === undefined ? 0 : readSync(file, buffer, 0, buffer.length, 0);
+    const [ranNs = 0, waitedNs = 0] = buffer.toString('latin1', 0, length).split(' ').map(Number);
     return { atMs: clock.monotonicMs(), ranMs: ranNs / 1e6, waitedMs: waitedNs / 1e6 };
   };
   let newer = sample();
@@ -157,6 +161,10 @@ function followProcessor(clock: Clock): { read(): ProcessorReport | undefined; r
       if (periodMs < samplePeriodMs / 2) return undefined;
       return { periodMs, ranMs: now.ranMs - older.ranMs, waitedMs: now.waitedMs - older.waitedMs };
     },
-    close: () => timer.cancel(),
+    close: () => {
+      timer.cancel();
+      if (file !== undefined) closeSync(file);
+      file = undefined;
+    },
   };
 }
