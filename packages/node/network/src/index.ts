@@ -1,8 +1,8 @@
 /** The pod network: CNI plugins, routes and VXLAN between nodes, egress, and forwarders. */
 export { type Cni, type CniSettings, cniConfigFile, openCni } from './machine/cni.ts';
+export { probeNamespace } from './machine/kernel-network.ts';
 export {
   findMissingTables,
-  probeNamespace,
   probeNamespaceScript,
   removeMachineNetwork,
   writeCniConfig,

@@ -7,9 +7,11 @@ import { type Node, type Pod, isTerminating, nodes } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, errorMessageOf, sleep, untilSharedMoment } from '@flotilla/base';
 import { type CleanupHook, createTableKeeper, registerCleanupHook } from '@flotilla/linux';
+import { hasLegacyIptables } from './machine/machine-firewall.ts';
+import { probeNamespace } from './machine/kernel-network.ts';
 import { followLinkChanges } from './machine/link-changes.ts';
 import { type MachineNetworkSettings, createMachineNetwork } from './machine/machine-network.ts';
-import { hasLegacyIptables, probeNamespace, routesRemoval } from './machine/managed-network.ts';
+import { routesRemoval } from './machine/managed-network.ts';
 import { placeOnly } from './peer-health.ts';
 
 export interface PodRouteSettings extends MachineNetworkSettings {
@@ -76,7 +78,7 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const converge = async (): Promise<void> => {
     if (clock.monotonicMs() < passDueMs) {
       network.checkSysctls();
-      if (options.isManaged && hasLegacyIptables()) await network.checkForwardRules();
+      if (options.isManaged && hasLegacyIptables()) await network.checkIptables();
       return;
     }
     passDueMs = clock.monotonicMs() + resyncMs;

@@ -5,6 +5,8 @@ import { runTool } from './run-tool.ts';
 /** Marks the kubelet's routes to other nodes. */
 export const routeProtocol = '244';
 export const tunnel = { name: 'flotilla-vxlan', port: 4789, id: 244 } as const;
+/** The name of the network namespace at the node's probe address, and of its link. */
+export const probeNamespace = 'flotilla-probe';
 /** The headers of IPv4, UDP, VXLAN and Ethernet. */
 export const tunnelOverheadBytes = 50;
 

@@ -18,7 +18,7 @@ export interface LinkRuleInput extends NodeRanges {
 }
 
 /** Podman's bridges begin like the sandbox's links. Rules never see the name of a veth that belongs to a bridge, as Docker's do. */
-function fromPod({ linkMaker, uplink }: LinkRuleInput, direction: 'iifname' | 'oifname' = 'iifname'): string {
+export function fromPod({ linkMaker, uplink }: LinkRuleInput, direction: 'iifname' | 'oifname' = 'iifname'): string {
   const names = linkMaker === 'sandbox' ? `"pod*" ${direction} != "podman*"` : '"veth*"';
   return `${direction} ${names} ${direction} != "${uplink}"`;
 }

@@ -1,12 +1,14 @@
 /**
- * The kubelet's part of the machine's network: three nftables tables, one VXLAN link, the routes with its protocol number, the pods'
+ * The kubelet's part of the machine's network: its nftables tables, one VXLAN link, the routes with its protocol number, the pods'
  * links, and sysctls. Each pass reads the kernel's state and changes only what differs, so it also corrects what an earlier kubelet left.
  * A difference in something that an earlier pass had set up is logged as a repair.
  */
 import { type Node, internalAddressOf } from '@flotilla/api';
 import { type Logger, endAll, ipFamilyOf } from '@flotilla/base';
 import { type TableKeeper, runNft, tableReplacement } from '@flotilla/linux';
-import { ensureForwardRules, ensureProbeNamespace, probeNamespace } from './managed-network.ts';
+import { admissionTable } from './admission-rules.ts';
+import { createMachineFirewall } from './machine-firewall.ts';
+import { ensureProbeNamespace } from './managed-network.ts';
 import { planRoutes } from './route-plan.ts';
 import {
   type Correction,
@@ -15,6 +17,7 @@ import {
   type NodeRanges,
   applyCorrections,
   findUplink,
+  probeNamespace,
   readKernelNetwork,
   tunnel,
 } from './kernel-network.ts';
@@ -28,7 +31,7 @@ export interface MachineNetworkSettings extends NodeRanges {
   /** `direct`: plain routes to nodes on the same subnet, VXLAN to the others. `vxlan`: VXLAN to all. */
   readonly mode: 'direct' | 'vxlan';
   readonly linkMaker: LinkMaker;
-  /** Whether the kubelet also keeps the parts of `managed-network.ts`. */
+  /** Whether the kubelet also keeps the parts of `managed-network.ts` and `machine-firewall.ts`. */
   readonly isManaged: boolean;
   /** Ports of the node's address that only nodes and pods may use. */
   readonly privatePorts: readonly number[];
@@ -51,8 +54,8 @@ export interface MachineNetwork {
   isConnected(): boolean;
   /** Compares only the sysctls of the last pass. It starts no program. */
   checkSysctls(): void;
-  /** Compares only the rules in iptables. */
-  checkForwardRules(): Promise<void>;
+  /** Compares only the rules in iptables. A firewall that appears there for the first time gets a whole pass. */
+  checkIptables(): Promise<void>;
 }
 
 export function createMachineNetwork(options: MachineNetworkOptions): MachineNetwork {
@@ -63,6 +66,7 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
     arp: keptTable(arpTable, keeper),
     nodes: keptTable(nodeTable, keeper),
   };
+  const firewall = createMachineFirewall({ ...options, writeTable: keptTable(admissionTable, keeper) });
   let podLinks: readonly PodLink[] = [];
   /** The links of running pods that could not be created again yet. */
   let lostLinks: readonly PodLink[] = [];
@@ -70,7 +74,8 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
   let sysctls: ReadonlyMap<number, readonly Sysctl[]> = new Map();
   /** The routes that were last set, as JSON. Undefined until then. */
   let plan: string | undefined;
-  let isManagedSetUp = false;
+  /** The nodes of the last pass that has set up the managed parts. */
+  let managedNodes: readonly Node[] | undefined;
 
   const logRepairs = (changes: readonly string[]): void => {
     if (changes.length === 0) return;
@@ -88,14 +93,6 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
       return known.has(index) ? corrected : [];
     });
     logRepairs(changed.map(({ path, value }) => `sysctl net/${path}=${value}`));
-  };
-  const wantedSysctls = ({ links }: KernelNetwork, uplink: Link): typeof sysctls => {
-    const routers = links.filter((link) => link === uplink || [tunnel.name, probeNamespace].includes(link.ifname));
-    return new Map([
-      [0, [{ path: 'ipv4/ip_forward', value: 1 }, ...(hasIpv6 ? [ipv6Forwarding] : [])]],
-      ...routers.map(({ ifindex, ifname }) => [ifindex, [forwardingSysctl(ifname)]] as const),
-      ...podLinks.map(({ index, name }) => [index, podLinkSysctls(name, { hasIpv6 })] as const),
-    ]);
   };
   const keepPodLinks = async (kernel: KernelNetwork): Promise<void> => {
     if (linkMaker === 'plugins') return;
@@ -123,10 +120,12 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
     await correct(corrections, next === plan ? corrections : []);
     plan = next;
   };
-  const keepManagedParts = async (): Promise<void> => {
-    const changes = [...(await ensureProbeNamespace(options)), ...(await ensureForwardRules(options))];
-    if (isManagedSetUp) logRepairs(changes);
-    isManagedSetUp = true;
+  const keepManagedParts = async (nodes: readonly Node[], uplink: Link): Promise<void> => {
+    const changes = await ensureProbeNamespace(options);
+    if (firewall.isGuarding()) correctSysctl(looseProbeFilter);
+    const openings = await firewall.open(uplink);
+    if (managedNodes) logRepairs([...changes, ...openings]);
+    managedNodes = nodes;
   };
   const runPass = async (nodes: readonly Node[] | undefined): Promise<void> => {
     const kernel = await readKernelNetwork(ownRanges);
@@ -135,22 +134,41 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
     await endAll([
       () => tables.links(linkRules(input)),
       () => tables.arp(arpRules(input)),
+      () => (isManaged ? firewall.guard(kernel, uplink) : undefined),
       () => keepPodLinks(kernel),
-      () => setSysctls(wantedSysctls(kernel, uplink)),
+      () => setSysctls(wantedSysctls(kernel, { uplink, podLinks, hasIpv6 })),
       () => nodes && keepRoutes(nodes, kernel, uplink),
-      () => (nodes && isManaged ? keepManagedParts() : undefined),
+      () => (nodes && isManaged ? keepManagedParts(nodes, uplink) : undefined),
     ]);
   };
 
   return {
     guardLinks: () => runPass(undefined),
     connect: runPass,
-    isConnected: () => plan !== undefined && (isManagedSetUp || !isManaged),
+    isConnected: () => plan !== undefined && (managedNodes !== undefined || !isManaged),
     checkSysctls: () => setSysctls(sysctls),
-    checkForwardRules: async () => (isManagedSetUp ? logRepairs(await ensureForwardRules(options)) : undefined),
+    async checkIptables() {
+      if (managedNodes)
+        await (firewall.isGuarding() ? firewall.openIptables().then(logRepairs) : runPass(managedNodes));
+    },
   };
 }
 
+/** Returns the sysctls by the index of their link; 0 for those of the whole machine. */
+function wantedSysctls(
+  { links }: KernelNetwork,
+  { uplink, podLinks, hasIpv6 }: { uplink: Link; podLinks: readonly PodLink[]; hasIpv6: boolean },
+): ReadonlyMap<number, readonly Sysctl[]> {
+  const routers = links.filter((link) => link === uplink || [tunnel.name, probeNamespace].includes(link.ifname));
+  return new Map([
+    [0, [{ path: 'ipv4/ip_forward', value: 1 }, ...(hasIpv6 ? [ipv6Forwarding] : [])]],
+    ...routers.map(({ ifindex, ifname }) => [ifindex, [forwardingSysctl(ifname)]] as const),
+    ...podLinks.map(({ index, name }) => [index, podLinkSysctls(name, { hasIpv6 })] as const),
+  ]);
+}
+
+/** The packets that the probe namespace returns have the source addresses of clients. */
+const looseProbeFilter: Sysctl = { path: `ipv4/conf/${probeNamespace}/rp_filter`, value: 2 };
 const ipv6Forwarding: Sysctl = { path: 'ipv6/conf/all/forwarding', value: 1 };
 /** The most changes that one line of the log names. */
 const loggedMax = 20;

@@ -1,6 +1,6 @@
 /** Runs the programs that set up the machine's network: `ip`, `bridge`, `nft`, and CNI plugins. */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
-import { runProgram } from '@flotilla/base/child-process';
+import { readScript, runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
 
 interface ToolInput {
@@ -22,4 +22,10 @@ export async function runTool(argv: readonly string[], { input = '', env }: Tool
     'NETWORK_SETUP_FAILED',
     `${argv[0]}: ${output || (code === null ? 'killed' : `exit code ${code}`)}`,
   );
+}
+
+/** Runs a shell script of this package. @returns the lines that it has printed */
+export async function runScript(url: URL, ...args: readonly string[]): Promise<readonly string[]> {
+  const output = await runTool(['sh', '-c', readScript(url), 'sh', ...args]);
+  return output.split('\n').filter((line) => line !== '');
 }

@@ -5,7 +5,7 @@ import { errorCodeOf } from '@flotilla/base';
 export interface Sysctl {
   /** Below /proc/sys/net. */
   readonly path: string;
-  readonly value: 0 | 1;
+  readonly value: 0 | 1 | 2;
 }
 
 export function forwardingSysctl(link: string): Sysctl {

@@ -17,7 +17,7 @@ import { removeMachineNetwork, writeCniConfig } from '@flotilla/network';
 import { applyCorrections } from '../../dist/machine/kernel-network.js';
 import { followLinkChanges } from '../../dist/machine/link-changes.js';
 import { type MachineNetworkSettings, createMachineNetwork } from '../../dist/machine/machine-network.js';
-import { hasLegacyIptables } from '../../dist/machine/managed-network.js';
+import { hasLegacyIptables } from '../../dist/machine/machine-firewall.js';
 import { correctSysctl } from '../../dist/machine/sysctls.js';
 import {
   asRootOfNode as options,
@@ -77,7 +77,7 @@ t.test(
     );
     t.match(sh('nft list set inet flotilla-pods nodes'), /\{ 192.0.2.11, 192.0.2.12,\s+198.51.100.13 \}/);
     await network.connect(nodes);
-    await network.checkForwardRules();
+    await network.checkIptables();
     t.strictSame([writes, logger.lines, existsSync('/run/netns/flotilla-probe')], [[], [], false]);
     t.equal(readSysctls('ipv4/ip_forward', 'ipv6/conf/all/forwarding'), '1 0');
 
@@ -232,7 +232,7 @@ t.test(
     sh('iptables -P FORWARD DROP');
     const countOpenings = (): number => sh('iptables -S FORWARD').split('flotilla-pods').length - 1;
     await network.guardLinks();
-    await network.checkForwardRules();
+    await network.checkIptables();
     t.strictSame(
       [countOpenings(), existsSync('/run/netns/flotilla-probe')],
       [0, false],
@@ -248,7 +248,7 @@ t.test(
 
     const opening = '-s 10.244.0.0/16 -m comment --comment flotilla-pods -j ACCEPT';
     sh(`iptables -D FORWARD ${opening}`);
-    await network.checkForwardRules();
+    await network.checkIptables();
     sh('ip route delete 10.244.1.255; echo 0 > /proc/sys/net/ipv4/conf/flotilla-probe/forwarding');
     await network.connect(nodes);
     t.strictSame(logger.take(), [

@@ -12,6 +12,7 @@
  */
 import { createHash } from 'node:crypto';
 import { type IpFamily, ipFamilyOf, memoizedWeakly } from '@flotilla/base';
+import { firewallMarks } from '@flotilla/linux';
 import { addressRanges, addressText, merged } from '../table/ranges.ts';
 import { type Endpoint, type Route, type RouteTable, placeText } from '../table/route.ts';
 import { hasChoiceMark } from './dead-endpoints.ts';
@@ -25,6 +26,9 @@ const insideNumbers = 0x2000;
  * own pods keep their address: their answers come back anyway, and a NetworkPolicy must not take them for the node.
  */
 const hiddenNumbers = 0x4000;
+
+/** The first rule of every chain that translates: the machine's firewall must see a connection from outside before that. */
+const holdForFirewall = `ct mark & ${firewallMarks.unchecked} != 0 ct mark set ${firewallMarks.held} accept`;
 
 /** The table for the services of one IP family, without its services. */
 export function serviceTableOptions(family: IpFamily): NftTableOptions {
@@ -171,6 +175,7 @@ function anyPortPartOf({ host, endpoints }: Route): Part {
   const firstNumber = endpoints.length > 1 ? hasChoiceMark : 0;
   const name = `any-choose-${endpoints.length}`;
   const rules = [
+    holdForFirewall,
     `ct mark set numgen random mod ${endpoints.length} offset ${firstNumber}`,
     `dnat ${ip} to ${ip} daddr . ct mark map @any-endpoints`,
   ];
@@ -204,6 +209,7 @@ function partOf(route: Route): Part {
   const choose = (places: readonly Endpoint[], firstNumber: number): string => {
     const name = `choose-${places.length}-from-${firstNumber}`;
     chains.set(name, [
+      holdForFirewall,
       `ct mark set numgen random mod ${places.length} offset ${firstNumber}`,
       `dnat ${ip} to ${destinationOf(familySyntax[family])} . ct mark map @endpoints`,
     ]);
@@ -231,6 +237,7 @@ function partOf(route: Route): Part {
       ]);
     }
     chains.set(name, [
+      holdForFirewall,
       ...places.map(({ id }) => `${ip} saddr @seen-${id} goto to-${id}`),
       `numgen random mod ${places.length} vmap { ${places.map(({ id }, i) => `${i} : goto to-${id}`).join(', ')} }`,
     ]);

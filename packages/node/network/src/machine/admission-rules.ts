@@ -1,0 +1,63 @@
+/**
+ * The nftables table with which the machine's own firewall decides about connections to published ports.
+ *
+ * A firewall filters after DNAT. It would see a pod's address instead of the port that its administrator has opened, and firewalld accepts
+ * all that was translated. So the first packet of a connection from outside passes the machine twice:
+ *
+ *     1. The proxy does not translate it, and marks it as held. The firewall sees a packet for port 80 of the machine, as if a program
+ *        listened there, and drops it or accepts it.
+ *     2. The last chain sends an accepted packet to the probe namespace, which sends it back. Now the proxy translates it.
+ *
+ * All later packets belong to a known connection, and take the usual way. See docs/decisions/the-firewall-decides.md.
+ */
+import { probeAddressIn } from '@flotilla/api';
+import { firewallMarks } from '@flotilla/linux';
+import { probeNamespace, tunnel } from './kernel-network.ts';
+import { type LinkRuleInput, fromPod } from './link-rules.ts';
+
+export const admissionTable = 'ip flotilla-admission';
+
+export interface AdmissionRuleInput extends LinkRuleInput {
+  /** The index of the probe namespace's link. While there is none, no connection from outside reaches a published port. */
+  readonly probeLinkIndex: number | undefined;
+}
+
+const { unchecked, held, admitted } = firewallMarks;
+
+/** Returns the content of {@link admissionTable}. The proxy translates between the chains `arriving` and `translated`. */
+export function admissionRules(input: AdmissionRuleInput): string {
+  const { ownRanges, clusterRanges, probeLinkIndex } = input;
+  const [pods = ''] = clusterRanges;
+  const isReturned = `iifname "${probeNamespace}" ip saddr != ${pods}`;
+  const isHeld = `ct mark & ${held} != 0 ct status & (dnat | confirmed) == 0`;
+  return `
+chain arriving {
+  type filter hook prerouting priority -120
+  ${isReturned} meta l4proto udp ip frag-off set 0 comment "dup forbids fragmentation"
+  iifname { "lo", "${tunnel.name}", "${probeNamespace}" } accept
+  ${fromPod(input)} accept
+  ip saddr ${pods} drop comment "the firewall trusts these addresses"
+  ct state new ct mark set ct mark | ${unchecked}
+}
+chain translated {
+  type filter hook prerouting priority -90
+  ct mark & ${unchecked} != 0 ct mark set ct mark ^ ${unchecked}
+  ${isReturned} ct status dnat ct mark set ct mark | ${admitted}
+}
+chain send-around {
+  ${probeLinkIndex === undefined ? '' : `dup to ${probeAddressIn(ownRanges)} device ${probeLinkIndex}`}
+  drop
+}
+chain ending {
+  type filter hook input priority 10000
+  ${isHeld} goto send-around
+}
+chain passing {
+  type filter hook forward priority 10000
+  ${isHeld} goto send-around
+}
+chain leaving {
+  type filter hook output priority 0
+  icmp type redirect drop comment "a held packet for an external IP seems to be routed elsewhere"
+}`;
+}
