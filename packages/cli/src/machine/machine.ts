@@ -133,7 +133,7 @@ export async function withService(
 }
 
 export function nextSteps(
-  { record, joinString }: SetUpResult,
+  { record, joinString, firewallAdvice = [] }: SetUpResult,
   { state: { root, kubeconfig }, env }: MachineContext,
 ): readonly string[] {
   // The kubeconfig is root's, so a user of sudo can't just export its path.
@@ -152,6 +152,7 @@ export function nextSteps(
           `kubectl --kubeconfig ${stateFlag === '' ? kubeconfig : pathWord(kubeconfig)} get nodes`,
         )
       : []),
+    ...firewallAdvice,
     ...(joinString === undefined
       ? []
       : [

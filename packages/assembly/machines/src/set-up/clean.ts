@@ -1,17 +1,19 @@
 /** Removes all that Flotilla has put on a machine, except the data of PersistentVolumes. Its supervisor must have stopped. */
 import { existsSync, readdirSync, rmdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { errorCodeOf } from '@flotilla/base';
+import { errorCodeOf, sleep } from '@flotilla/base';
 import { type MachineRecord, type StateDirectory, machineRunDirectory } from '@flotilla/cluster';
 import { endPods } from '@flotilla/cluster/kubelet';
 import { csiRecordsIn } from '@flotilla/kubelet';
-import { removeTree, unmountBelow } from '@flotilla/linux';
+import { hasSystemd, removeTree, unmountBelow } from '@flotilla/linux';
 import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
 import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
 import type { MachineContext } from '../context.ts';
 import { csiDirectory } from '../requirements.ts';
 import { hasNodeRun } from '../supervisor/read-spec.ts';
+import { restoreForwarding } from '../system/forwarding.ts';
 import { cleanNodeNetwork } from '../system/pod-network.ts';
+import { removePodsCgroup } from '../system/systemd-units.ts';
 
 /** The directories that `cleanMachine` removes with all their content. `init` and `join` make sure that none is the user's. */
 export function ownDirectories(state: StateDirectory): readonly string[] {
@@ -43,8 +45,11 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
     for (const directory of [node, ...csi]) await unmountBelow(directory);
     await cleanNodeNetwork();
   }
+  const forwarding = restoreForwarding();
+  if (forwarding !== undefined) report(forwarding);
   for (const directory of [...ownDirectories(state), restoreScratch(state)]) await removeTree(directory);
   await removeImages(context, record);
+  if (hasSystemd()) await removeCgroupOfPods(context);
   // The record goes last: until then the command can be repeated.
   const files = [kubeconfig, etcdctl, apiServers, generation, origin, running, join(root, '.gitignore'), machine];
   for (const file of [state.restoreProgress, ...files]) await removeTree(file);
@@ -66,6 +71,13 @@ async function removeImages({ state, clock, report }: MachineContext, { isComple
   const isNeeded = store.heldImages().size > 0 || list().length > 0;
   if (isNeeded) report(`the images in ${directory} are kept: \`flotilla image rm\` removes them`);
   else await removeTree(directory);
+}
+
+/** The log process ends by itself, a moment after the last pod. */
+async function removeCgroupOfPods({ clock, report }: MachineContext): Promise<void> {
+  for (const deadlineMs = clock.monotonicMs() + 10_000; !removePodsCgroup(); await sleep(clock, 100)) {
+    if (clock.monotonicMs() > deadlineMs) return report('a process is left in the cgroup system.slice/flotilla-pods');
+  }
 }
 
 async function removeContainerdPods(endpoint: string, report: MachineContext['report']): Promise<void> {

@@ -27,13 +27,14 @@ import { readDatastore } from '../datastore.ts';
 import { addLearner, listMembers, withMembersLock } from '../membership/members.ts';
 import { machineCatalog } from '../plan/catalog.ts';
 import { hasNodeRun, ownMember, readMachineSpec } from '../supervisor/read-spec.ts';
-import { overlappingRanges } from '../system/addresses.ts';
+import { chooseAddress, overlappingRanges } from '../system/addresses.ts';
 import type { ClusterInfo } from '../trust/cluster-info.ts';
 import { fetchClusterKeys } from '../trust/cluster-keys.ts';
-import { discoverCluster } from '../trust/discovery.ts';
+import { discoverCluster, mayBeFirewalled } from '../trust/discovery.ts';
 import { enrollNode } from '../trust/enrollment.ts';
 import { httpsCall } from '../trust/https-call.ts';
 import { flotillaConfig } from '../trust/objects.ts';
+import { adviseOpeningHere, adviseOpeningServer, readFirewallSite, withAdvice } from './firewall-advice.ts';
 import { serverLabel } from './leave.ts';
 import {
   clockProblems,
@@ -64,7 +65,11 @@ export async function checkJoin(
   earlier?: MachineRecord,
 ): Promise<CheckedJoin> {
   const { clock, signal, report } = context;
-  const cluster = await retryWhileUnavailable(context, () => discoverCluster(request.join, { signal }));
+  const cluster = await retryWhileUnavailable(context, () => discoverCluster(request.join, { signal })).catch(
+    async (error: unknown) => {
+      throw mayBeFirewalled(error) ? await withServerAdvice(error, request) : error;
+    },
+  );
   report(`found the cluster at ${cluster.server}, and verified its CA`);
   const skewMs = await retryWhileUnavailable(context, () => measureClockSkew(cluster, context));
   refuse(clockProblems(clock.wallMs(), skewMs));
@@ -88,6 +93,15 @@ async function measureClockSkew(
   const sentMs = clock.wallMs();
   const { dateMs = sentMs } = await httpsCall({ url: `${server}/livez`, authority, signal });
   return Math.min(Math.max(dateMs, sentMs), clock.wallMs()) - dateMs;
+}
+
+async function withServerAdvice(error: unknown, { address: given, join }: JoinRequest): Promise<unknown> {
+  const peer = new URL(`https://${join.servers[0]}`).hostname;
+  // Without an address there is nothing to open a port for.
+  return chooseAddress({ given, peer }).then(
+    ({ address }) => withAdvice(error, adviseOpeningServer(address)),
+    () => error,
+  );
 }
 
 async function checkedSettings(api: ApiClient, { state, signal }: MachineContext): Promise<ClusterSettings> {
@@ -123,8 +137,11 @@ export async function obtainCredentials(
   }
   await retryWhileUnavailable(context, () => fetchClusterKeys({ ...node, join, claimFile }));
   report("fetched the cluster's keys");
-  if (!readDatastore(state))
-    refuse([...(await portProblems(memberPorts)), ...(await storeReachProblems(new URL(cluster.server).hostname))]);
+  if (!readDatastore(state)) {
+    const closed = await storeReachProblems(new URL(cluster.server).hostname);
+    const advice = closed.length > 0 ? adviseOpeningServer(record.address) : [];
+    refuse([...(await portProblems(memberPorts)), ...closed, ...advice]);
+  }
   await issueCertificates(record, context);
   const settings = await retryWhileUnavailable(context, () =>
     withClients(context, record, ({ api }) => checkedSettings(api, context)),
@@ -166,7 +183,7 @@ export function withLearner(record: MachineRecord, context: MachineContext, star
         return problem;
       };
       const problem = await findLastingProblem(context, isDialed, { stallMs: 5_000, retries: isTransient });
-      refuse(problem === undefined ? [] : [problem]);
+      if (problem !== undefined) refuse([problem, ...adviseOpeningHere(await readFirewallSite(record))]);
       await removeTree(dirname(state.brain(record.nodeName)));
       writeMachineRecord(state, { ...record, initialCluster });
       report('joined the store as a learner');

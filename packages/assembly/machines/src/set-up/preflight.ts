@@ -54,7 +54,7 @@ export function nameProblems(nodeName: string): readonly string[] {
 }
 
 export function clockProblems(nowMs: number, skewMs = 0): readonly string[] {
-  const advice = 'set it, for example with `timedatectl set-ntp true`';
+  const advice = 'set it, for example with the package systemd-timesyncd and `timedatectl set-ntp true`';
   if (nowMs < earliestMs) return [`this machine's clock shows ${new Date(nowMs).toISOString()}: ${advice}`];
   if (Math.abs(skewMs) <= maxClockSkewMs) return [];
   return [`this machine's clock differs from the cluster's by ${Math.round(Math.abs(skewMs) / 1000)} s: ${advice}`];

@@ -33,6 +33,13 @@ import { type MachineService, stopMachine } from '../supervisor/service.ts';
 import { checkPodNetwork } from '../system/pod-network.ts';
 import { createJoinString } from '../trust/tokens.ts';
 import { checkPodServices } from './final-checks.ts';
+import {
+  adviseOpeningTunnel,
+  countTunnelPackets,
+  describePortsToOpen,
+  readFirewallSite,
+  withAdvice,
+} from './firewall-advice.ts';
 import { checkInit } from './init.ts';
 import { checkJoin, checkSharedSettings, claimFile, obtainCredentials, withLearner } from './join.ts';
 import { serverLabel, undoSetUp } from './leave.ts';
@@ -55,6 +62,8 @@ export interface SetUpResult {
   readonly record: MachineRecord;
   /** After `init`: the string with which a worker joins. */
   readonly joinString: string | undefined;
+  /** The lines that say which ports to open, if the machine has a firewall. */
+  readonly firewallAdvice?: readonly string[];
 }
 
 /**
@@ -72,7 +81,8 @@ export async function setUpMachine(request: MachineRequest, options: SetUpOption
     await resumeMachine(await resumedRecord(known, request), request, { ...options, config });
   else await setUp(request, known, { ...options, config });
   const record = requireRecord(state);
-  return { record, joinString: request.type === 'init' ? await workerJoinString(record, options) : undefined };
+  const joinString = request.type === 'init' ? await workerJoinString(record, options) : undefined;
+  return { record, joinString, firewallAdvice: describePortsToOpen(await readFirewallSite(record)) };
 }
 
 async function checkConfig(request: MachineRequest, { report }: SetUpOptions): Promise<CheckedConfig | undefined> {
@@ -213,7 +223,7 @@ async function complete(options: SetUpOptions): Promise<void> {
   const record = requireRecord(state);
   await awaitNode(record, options);
   const node = { kubeconfig: state.kubeconfigOf(nodeCredentialId), nodeName: record.nodeName, signal, waits };
-  if (record.origin === 'join') options.report(await checkPodNetwork(node));
+  if (record.origin === 'join') options.report(await checkPodNetwork(node).catch(blameFirewall(record)));
   // A restored cluster is kept whatever its objects do to the network.
   if (record.backupId === undefined) await checkPodServices(record, options);
   if (record.role === 'server') {
@@ -227,6 +237,13 @@ async function complete(options: SetUpOptions): Promise<void> {
   writeMachineRecord(state, { ...record, isComplete: true, initialCluster: resumedCluster(record) });
   await syncDirectory(state.root);
   rmSync(claimFile, { force: true });
+}
+
+function blameFirewall(record: MachineRecord): (error: unknown) => Promise<never> {
+  return async (error) => {
+    if (errorCodeOf(error) !== 'POD_NETWORK_BLOCKED') throw error;
+    throw withAdvice(error, adviseOpeningTunnel(await readFirewallSite(record), countTunnelPackets()));
+  };
 }
 
 /** Certificates, the unit's link and the CNI configuration are written unsynced, and `leave` needs them after a power loss too. */

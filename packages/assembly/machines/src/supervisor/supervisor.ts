@@ -34,6 +34,7 @@ import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { machineCatalog } from '../plan/catalog.ts';
 import { presentAddress } from '../system/addresses.ts';
+import { noteForwarding } from '../system/forwarding.ts';
 import { startShutdownUnit } from '../system/systemd-units.ts';
 import { isMemberRemoved, readMachineSpec, resumedCluster } from './read-spec.ts';
 import { refreshConfig } from './refresh-config.ts';
@@ -56,6 +57,7 @@ export async function runMachine(context: MachineContext): Promise<void> {
   refuseIfRunning(state);
   prepareStateDirectory(state);
   markAsOriginal(state);
+  noteForwarding();
   const fd = openSync(state.log('supervisor'), 'a', 0o600);
   const logger = createLogger({ component: 'supervisor', level: 'info', fd });
   // All of the machine's processes inherit the score. The runtime gives each container that of its QoS class.

@@ -4,9 +4,9 @@
  * docs/decisions/stopped-pods-start-again.md says why it is not an inhibitor lock.
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, rmdirSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { type MachineRecord, type StateDirectory, packageFiles, replaceFile } from '@flotilla/cluster';
-import { hasSystemd, systemctl, unitArgument, unitString } from '@flotilla/linux';
+import { hasSystemd, readProcessCgroup, removeCgroup, systemctl, unitArgument, unitString } from '@flotilla/linux';
 
 export const unitName = 'flotilla.service';
 export const unitFile = `/etc/systemd/system/${unitName}`;
@@ -52,6 +52,12 @@ export async function removeUnits(): Promise<void> {
   // Without its file the shutdown unit has no ExecStop any more, so stopping it stops no pod.
   const activeState = await systemctl('show', '--value', '--property=ActiveState', shutdownUnitName);
   if (activeState === 'active') await systemctl('stop', shutdownUnitName);
+}
+
+/** Removes the cgroup beside the unit's, in which the pods and their log process outlive a restart. @returns false while it has a process */
+export function removePodsCgroup(): boolean {
+  const hierarchies = readProcessCgroup('self');
+  return removeCgroup(hierarchies.map((one) => ({ ...one, path: join(one.mountPoint, 'system.slice/flotilla-pods') })));
 }
 
 function commandLine(command: string, { root }: StateDirectory): string {

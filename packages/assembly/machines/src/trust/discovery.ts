@@ -85,6 +85,15 @@ function isSignedWith(token: string, info: Pick<ConfigMap, 'data'>): boolean {
   return signatureIn(info, id) === clusterInfoSignature(info.data?.['kubeconfig'] ?? '', { id, secret });
 }
 
+const silentCodes = ['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'];
+
+/** True for an error of `discoverCluster` that a server's firewall may have caused. */
+export function mayBeFirewalled(error: unknown): boolean {
+  const errors: readonly unknown[] =
+    error instanceof Error && error.cause instanceof AggregateError ? error.cause.errors : [];
+  return errors.some((one) => silentCodes.includes(errorCodeOf(one) ?? ''));
+}
+
 function reasonOf(error: unknown): string {
   const remedy = remedyFor(errorCodeOf(error));
   return errorMessageOf(error) + (remedy === undefined ? '' : `; ${remedy}`);
@@ -94,7 +103,7 @@ function remedyFor(code = ''): string | undefined {
   if (['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID'].includes(code))
     return `check this machine's clock, which says ${new Date().toISOString()}`;
   if (code === 'ECONNREFUSED') return 'check that Flotilla runs there, and that no firewall rejects this TCP port';
-  if (['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'].includes(code))
+  if (silentCodes.includes(code))
     return 'open this TCP port there. If the server has another address on a network that both share, give it that as --address';
   return undefined;
 }

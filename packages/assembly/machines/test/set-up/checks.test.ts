@@ -75,7 +75,10 @@ t.test("a node's name is a DNS name of at most 63 characters", async (t) => {
 });
 
 t.test("a clock must have been set, and be within 30 s of the cluster's", async (t) => {
-  const [advice, newYear] = ['set it, for example with `timedatectl set-ntp true`', Date.parse('2026-01-01T00:00:00Z')];
+  const [advice, newYear] = [
+    'set it, for example with the package systemd-timesyncd and `timedatectl set-ntp true`',
+    Date.parse('2026-01-01T00:00:00Z'),
+  ];
   t.strictSame(preflight.clockProblems(newYear - 1), [
     `this machine's clock shows 2025-12-31T23:59:59.999Z: ${advice}`,
   ]);

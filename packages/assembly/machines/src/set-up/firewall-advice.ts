@@ -1,0 +1,98 @@
+/** Words what `init` and `join` tell the user about firewalls: the ports to open on this machine, and whose firewall a failure points to. */
+import { readFileSync } from 'node:fs';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { type IpRoute, type MachineRecord, cidrsOverlap, queryIp } from '@flotilla/cluster';
+import { dataPlanePorts } from '../requirements.ts';
+import { machinePorts } from '../spec.ts';
+import { type Firewall, type PortRange, activeFirewall, commandsToOpen } from '../system/firewall.ts';
+
+/** The facts about a machine that the advice depends on. */
+export interface FirewallSite extends Pick<MachineRecord, 'role' | 'address'> {
+  readonly firewall: Firewall | undefined;
+  /** The subnet of the address. A cloud may give a machine none. */
+  readonly subnet: string | undefined;
+}
+
+const tcp = (port: number): PortRange => ({ protocol: 'tcp', port });
+const udp = (port: number): PortRange => ({ protocol: 'udp', port });
+const indent = (lines: readonly string[]): readonly string[] => lines.map((line) => `    ${line}`);
+
+/** Returns the ports that the other machines of the cluster connect to. */
+function portsBetweenMachines(role: MachineRecord['role']): readonly PortRange[] {
+  const { api, kubelet, storeClients, storePeers } = machinePorts;
+  const { dns, ingressHttp, ingressHttps, vxlan } = dataPlanePorts;
+  const ofServer = [api, storeClients, storePeers, ingressHttp, ingressHttps];
+  return [...[...(role === 'server' ? ofServer : []), kubelet, dns].map(tcp), udp(dns), udp(vxlan)];
+}
+
+export async function readFirewallSite({ role, address, interface: link }: MachineRecord): Promise<FirewallSite> {
+  const routes = await queryIp<IpRoute>('route', 'show', 'dev', link, 'scope', 'link');
+  const subnet = routes.find(({ dst }) => dst.includes('/') && cidrsOverlap(dst, `${address}/32`))?.dst;
+  return { role, address, subnet, firewall: await activeFirewall() };
+}
+
+function openForMachines(firewall: Firewall, { role, subnet }: FirewallSite): readonly string[] {
+  return [
+    subnet === undefined
+      ? 'To open the ports that the other machines need, run this with the ADDRESS of each:'
+      : `To open the ports that the other machines need, run this, and repeat it for each machine outside ${subnet}:`,
+    '',
+    ...indent(commandsToOpen(firewall, portsBetweenMachines(role), [subnet ?? 'ADDRESS'])),
+    '',
+  ];
+}
+
+/** Returns the lines for the end of `init` and `join`. There are none without a firewall. */
+export function describePortsToOpen(site: FirewallSite): readonly string[] {
+  const { firewall } = site;
+  if (firewall === undefined) return [];
+  return [
+    '',
+    `${firewall} is active. Flotilla has allowed the traffic of its own pods, and has opened no port.`,
+    ...openForMachines(firewall, site),
+    'Published ports stay closed until you open them. This opens those of Ingresses; do the same for the port of a',
+    'LoadBalancer, a node port or a host port:',
+    '',
+    ...indent(commandsToOpen(firewall, [tcp(80), tcp(443)])),
+  ];
+}
+
+/** Returns the advice for a machine that the others can't reach. There is none without a firewall. */
+export function adviseOpeningHere(site: FirewallSite): readonly string[] {
+  return site.firewall ? [`${site.firewall} is active on this machine.`, ...openForMachines(site.firewall, site)] : [];
+}
+
+/** This machine can't see the firewall of another one, so the advice covers both. */
+function adviseOpeningThere(ports: readonly PortRange[], ownAddress: string): readonly string[] {
+  return (['ufw', 'firewalld'] as const).flatMap((firewall) => [
+    `If ${firewall} is active there, run there:`,
+    ...indent(commandsToOpen(firewall, ports, [ownAddress])),
+  ]);
+}
+
+/** Returns the advice for a machine that can't reach a server. It opens all of a server's ports, so that the next attempt gets through. */
+export function adviseOpeningServer(ownAddress: string): readonly string[] {
+  return adviseOpeningThere(portsBetweenMachines('server'), ownAddress);
+}
+
+/**
+ * Returns the advice for a pod network that does not work. The other machines probe this one all the time, so the tunnel receives
+ * packets if, and only if, its port is open here.
+ */
+export function adviseOpeningTunnel(site: FirewallSite, receivedPackets: number): readonly string[] {
+  if (receivedPackets === 0) return ['No packet of the pod network has arrived here.', ...adviseOpeningHere(site)];
+  return [
+    'Packets of the pod network arrive here, so look at the firewall of the other side.',
+    ...adviseOpeningThere([udp(dataPlanePorts.vxlan)], site.address),
+  ];
+}
+
+export function countTunnelPackets(): number {
+  return Number(/^ *flotilla-vxlan: *\d+ +(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1] ?? 0);
+}
+
+/** Returns an error with the same code, whose message ends with the advice. */
+export function withAdvice(error: unknown, advice: readonly string[]): OperatingError {
+  const message = [errorMessageOf(error), ...advice].join('\n');
+  return new OperatingError(errorCodeOf(error) ?? 'SET_UP_FAILED', message, { cause: error });
+}
