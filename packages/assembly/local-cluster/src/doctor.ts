@@ -1,7 +1,8 @@
 /**
  * Finds out what this machine allows a local cluster. Where it can, it tries the real thing in temporary namespaces,
- * because no setting is conclusive. It changes nothing.
+ * because no setting is conclusive. It changes nothing that outlasts it.
  */
+import { readFileSync } from 'node:fs';
 import { dialTcp, errorMessageOf, silentLogger, systemClock, timeoutSignal } from '@flotilla/base';
 import { shippedConfig } from '@flotilla/cluster';
 import {
@@ -28,6 +29,7 @@ import {
 import { controlPlanePorts } from './config/cluster-config.ts';
 import { loadClusterConfig } from './config/load.ts';
 import { takenPorts } from './config/ports.ts';
+import { enterUserScope, findLogoutProblem, hasOnlyCgroupV2, isInUserManager } from './user/login-session.ts';
 
 export interface Finding {
   readonly found: string;
@@ -49,6 +51,9 @@ export interface Diagnosis {
 type Environment = Parameters<typeof proxyFor>[1];
 
 export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
+  // `up` does the same.
+  await enterUserScope(systemClock);
+  const logout = await findLogoutProblem();
   const trial = await tryClusterNamespaces();
   const namespaces = trial.works ? trial.namespaces : undefined;
   try {
@@ -57,6 +62,7 @@ export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
       ...(process.platform === 'linux' && {
         'subordinate ids': subordinateIds(namespaces),
         cgroups: cgroups(namespaces),
+        ...(logout && { logout: lacking(logout.cause, 'A cluster stops when you log out.', [logout.remedy]) }),
         nft: await nftables(namespaces),
         'pasta or slirp4netns': await egress(namespaces),
         'ports below 1024': privilegedPorts(),
@@ -147,15 +153,28 @@ function cgroups(namespaces: OwnedNamespaces | undefined): Finding {
     return lacking(found, cost, [
       'sudo flotilla up    # without systemd only root has them; a container needs --privileged',
     ]);
+  return lacking(found, cost, delegationRemedy(missing));
+}
+
+function delegationRemedy(missing: readonly string[]): readonly string[] {
+  if (!hasOnlyCgroupV2())
+    return ['sudo flotilla up    # this machine mounts cgroup v1, which systemd delegates to no user'];
+  const offered = readFileSync('/sys/fs/cgroup/cgroup.controllers', 'utf8').split(/\s+/);
+  const absent = missing.filter((controller) => !offered.includes(controller));
+  if (absent.length > 0)
+    return [
+      `# not even root has ${absent.join(', ')}: look at the kernel's command line, or at the container's options`,
+    ];
+  if (!isInUserManager())
+    return [
+      ...(isInstalled('apt-get') ? [install('dbus-user-session')] : []),
+      '# log out, and log in as yourself without su or sudo, so that systemd and D-Bus run for you',
+    ];
   const dropIns = '/etc/systemd/system/user@.service.d';
-  const remedy =
-    cgroup.length === 0
-      ? ['systemd-run --user --scope -p Delegate=yes flotilla up    # needs cgroup v2']
-      : [
-          `sudo mkdir -p ${dropIns}`,
-          `printf '[Service]\\nDelegate=cpu memory pids\\n' | sudo tee ${dropIns}/delegate.conf    # then reboot`,
-        ];
-  return lacking(found, cost, remedy);
+  return [
+    `sudo mkdir -p ${dropIns}`,
+    `printf '[Service]\\nDelegate=cpu memory pids\\n' | sudo tee ${dropIns}/delegate.conf    # then reboot`,
+  ];
 }
 
 const untried: Finding = { found: 'installed, but not tried' };
@@ -206,9 +225,12 @@ async function fixedPorts(): Promise<Finding> {
   const taken = await takenPorts(controlPlanePorts(loadClusterConfig(shippedConfig('local'))).map(({ port }) => port));
   if (taken.length === 0) return { found: 'those of `--config local` are free' };
   const cost = '`up --config local` does not start, unless it is what uses them. A plain `up` picks free ports.';
-  return lacking(`in use: ${taken.join(', ')}`, cost, [
-    `sudo lsof -nP -sTCP:LISTEN -iTCP:${taken.join()}    # shows what to stop`,
-  ]);
+  // A minimal Linux has no lsof.
+  const command =
+    process.platform === 'linux'
+      ? `ss -ltnp '${taken.map((port) => `sport = ${port}`).join(' or ')}'`
+      : `lsof -nP -sTCP:LISTEN -iTCP:${taken.join()}`;
+  return lacking(`in use: ${taken.join(', ')}`, cost, [`sudo ${command}    # shows what to stop`]);
 }
 
 const proxyTimeoutMs = 5_000;

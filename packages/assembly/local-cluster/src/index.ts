@@ -12,6 +12,7 @@ export { type Project, hasState, hasUnfinishedMigration, projectOfCluster } from
 export { type LocalCluster, withLocalCluster } from './supervisor/local-cluster.ts';
 export { AlreadyUpError } from './supervisor/prepare.ts';
 export type { Progress } from './supervisor/status-file.ts';
+export { enterUserScope, findLogoutProblem, isLingering, lingerCommand } from './user/login-session.ts';
 export {
   installService,
   mergeKubeconfig,

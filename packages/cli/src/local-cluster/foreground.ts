@@ -14,6 +14,8 @@ import {
   AlreadyUpError,
   type LocalCluster,
   type Progress,
+  enterUserScope,
+  findLogoutProblem,
   refreshRegistrations,
   withLocalCluster,
   writeLastStart,
@@ -67,6 +69,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   const onProgress = (progress: Progress): void => report(progressText(progress));
   waits?.printWith(report);
   const system = { clock: systemClock, randomness: systemRandomness };
+  const sessionWarnings = await leaveLoginSession(env);
   const following = createTaskGroup();
   try {
     await withLocalCluster(
@@ -90,6 +93,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
             `Warning: \`list\`, a merged kubeconfig or the service may miss this cluster: ${errorMessageOf(error)}`,
           ),
         );
+        for (const warning of sessionWarnings) screen.print(`Warning: ${warning}`);
         const where = isDetached(env) ? 'It runs in the background. Next:' : 'In another terminal:';
         const how =
           cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
@@ -132,6 +136,24 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
     screen.close();
     await following.close();
   }
+}
+
+/** Gets the cgroups that a login session lacks. @returns the warnings for the user */
+async function leaveLoginSession(env: UpCommandOptions['env']): Promise<readonly string[]> {
+  const scope = await enterUserScope(systemClock);
+  // `up --service` says this itself, and nobody expects the command in a desktop's terminal to outlive that desktop.
+  const mayOutliveLogin = env[detachedVariable] === '1' || scope.type !== 'not-needed';
+  const logout = mayOutliveLogin ? await findLogoutProblem() : undefined;
+  return [
+    ...(scope.type === 'refused'
+      ? [
+          `pods get no cgroups, because systemd gave no scope (${scope.reason}); \`${ownCommand} doctor\` says what to do`,
+        ]
+      : []),
+    ...(logout
+      ? [`this cluster will stop when you log out, because ${logout.cause}. To keep it running: ${logout.remedy}`]
+      : []),
+  ];
 }
 
 export function progressText(progress: Progress): string {

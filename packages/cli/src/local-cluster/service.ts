@@ -3,7 +3,6 @@
  * flags through a file instead, so that they are remembered only if they work.
  */
 import { appendFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { userInfo } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { OperatingError, endAfter, sleep, systemClock } from '@flotilla/base';
 import {
@@ -13,7 +12,14 @@ import {
   projectMarker,
   readRunning,
 } from '@flotilla/cluster';
-import { type ServiceSpec, installService, projectOfCluster, clusterUserService } from '@flotilla/local-cluster';
+import {
+  type ServiceSpec,
+  installService,
+  isLingering,
+  lingerCommand,
+  projectOfCluster,
+  clusterUserService,
+} from '@flotilla/local-cluster';
 import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import { findState } from '../cluster-choice/project.ts';
 import type { ProgramContext } from '../terminal/context.ts';
@@ -117,6 +123,6 @@ async function startService(state: StateDirectory, { signal, waits }: ProgramCon
 
 function whenItStarts(): string {
   if (process.platform !== 'linux') return 'It starts the cluster when you log in.';
-  if (existsSync(`/var/lib/systemd/linger/${userInfo().username}`)) return 'It starts the cluster at each boot.';
-  return 'It runs the cluster while you are logged in; after `loginctl enable-linger`, from each boot on.';
+  if (isLingering()) return 'It starts the cluster at each boot.';
+  return `It runs the cluster while you are logged in; after \`${lingerCommand()}\`, from each boot on.`;
 }

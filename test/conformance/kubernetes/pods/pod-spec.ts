@@ -250,7 +250,7 @@ export const wishRules: readonly Rule[] = [
       ready,
       [
         // The node says it once, of the first pod with such a limit.
-        'kubectl events --for pod/target | grep -o "CPULimitNotEnforced.*Delegate=yes" || ' +
+        'kubectl events --for pod/target | grep -o "CPULimitNotEnforced.*flotilla doctor" || ' +
           'sed -nE "s,^0::(.*),\\1/cpu.max,p; s,.*[:]cpu(.cpuacct)?:(.*),/cpu\\2/cpu.cfs_quota_us,p" /proc/$(pgrep -f "^sleep 4545")/cgroup | ' +
           'while read -r file; do grep -s . "/sys/fs/cgroup$file" || :; done',
         /^CPULimitNotEnforced|^20000( 100000)?$/m,

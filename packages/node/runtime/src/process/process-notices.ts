@@ -89,8 +89,8 @@ function* unlimited(containers: ProcessContainers): Findings {
   for (const { record, pod } of containers.running().values()) {
     if ((record.config.linux?.resources?.cpu_quota ?? 0) === 0) continue;
     const message =
-      'CPU limits are not enforced on this node: they need the sandbox runtime and cgroups, as root or under ' +
-      '"systemd-run --user --scope -p Delegate=yes"; memory limits are checked once a second';
+      'CPU limits are not enforced on this node: they need the sandbox runtime and cgroups, and ' +
+      '"flotilla doctor" says how to get them; memory limits are checked once a second';
     yield ['processor limits', { pod, type: 'Warning', reason: 'CPULimitNotEnforced', message }];
     return;
   }

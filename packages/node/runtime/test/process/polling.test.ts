@@ -235,7 +235,8 @@ t.test('a listener on all addresses and a CPU limit are each reported once', onL
   );
   t.match(all.items[1], {
     ...warning,
-    message: /^CPU limits are not enforced on this node: .*Delegate=yes"; memory limits are checked/,
+    message:
+      /^CPU limits are not enforced on this node: .*"flotilla doctor" says how to get them; memory limits are checked/,
   });
   await clock.advance(20_000);
   stop.abort();
