@@ -29,7 +29,7 @@ export async function buildBusyboxArchive(directory: string): Promise<string> {
 }
 
 /** Debian's configuration, with a pause image that needs no registry. */
-const containerdConfig = `version = 2
+export const containerdConfig = `version = 2
 [plugins."io.containerd.internal.v1.opt"]
   path = "/var/lib/containerd/opt"
 [plugins."io.containerd.grpc.v1.cri"]

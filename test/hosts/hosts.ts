@@ -15,10 +15,12 @@ import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-c
 import { spawn } from '@flotilla/base/child-process';
 import type { Teardown } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
+import { skipWithout } from '../tools/programs.ts';
+import { type BootedHost, type BootedHostOptions, bootHost } from './booted-host.ts';
 import { makeCgroup, ownCgroups, setCpuLimit, weighForHosts } from './cgroups.ts';
 import { type Daemon, findFirstChild, commandsIn, sourceFile } from './commands.ts';
 import { buildBusyboxArchive, startContainerd } from './containers.ts';
-import { type Host, type HostOptions, createHost } from './host.ts';
+import { type Host, type HostOptions, type HostPlace, createHost } from './host.ts';
 import { type Network, openNetwork } from './network.ts';
 
 export interface Hosts extends Network {
@@ -26,6 +28,8 @@ export interface Hosts extends Network {
   readonly directory: string;
   /** Boots a new host. Addresses end in 11, 12, … in the order of the calls. The name has at most 15 characters. */
   add(name: string, options?: HostOptions): Promise<Host>;
+  /** Like `add`, for a host that boots Debian. Skip its test with {@link bootedHostsMissing}. */
+  boot(name: string, options?: BootedHostOptions): Promise<BootedHost>;
   /** Limits all hosts together to this share of one core. `Infinity` lifts the limit. */
   limitCpu(cores: number): void;
   /** The path of an archive of `busyboxImage`, built on first use. */
@@ -33,13 +37,17 @@ export interface Hosts extends Network {
   /** Starts containerd on a host. It has `busyboxImage`, which is also its pause image. */
   startContainerd(host: Host): Promise<Daemon>;
   /** A client of the API server at `port` of a host (default: 6443), with the credentials of a kubeconfig on that host. */
-  apiClient(host: Host, kubeconfig: string, port?: number): Promise<ApiClient>;
+  apiClient(host: Pick<Host, 'path' | 'address'>, kubeconfig: string, port?: number): Promise<ApiClient>;
 }
 
 /** The value of tap's `skip` for a test on hosts. */
 export function hostsMissing(): string | false {
   if (process.getuid?.() !== 0 || !existsSync('/dev/loop-control')) return 'needs root, and loop devices';
   return missingTools('ip', 'nft', 'mkfs.ext4', 'busybox', 'umoci', 'skopeo');
+}
+
+export function bootedHostsMissing(): string | false {
+  return hostsMissing() || missingTools('systemd-nspawn', 'ssh') || skipWithout('debian-booted');
 }
 
 export async function openHosts(t: Teardown): Promise<Hosts> {
@@ -66,23 +74,21 @@ export async function openHosts(t: Teardown): Promise<Hosts> {
   t.teardown(() => network.close());
 
   let lastNumber = 10;
+  const nextPlace = (name: string): HostPlace => ({
+    name,
+    number: ++lastNumber,
+    directory: join(directory, 'hosts', name),
+    cgroups: cgroups.map((parent) => join(parent, name)),
+    outside,
+    enterOutside,
+  });
   let archive: Promise<string> | undefined;
   const busyboxArchive = (): Promise<string> => (archive ??= buildBusyboxArchive(directory));
   return {
     ...network,
     directory,
-    add: (name, options = {}) =>
-      createHost(
-        {
-          name,
-          number: ++lastNumber,
-          directory: join(directory, 'hosts', name),
-          cgroups: cgroups.map((parent) => join(parent, name)),
-          outside,
-          enterOutside,
-        },
-        options,
-      ),
+    add: (name, options = {}) => createHost(nextPlace(name), options),
+    boot: (name, options = {}) => bootHost(nextPlace(name), options),
     limitCpu: (cores) => cgroups.forEach((cgroup) => setCpuLimit(cgroup, cores)),
     busyboxArchive,
     startContainerd: async (host) => startContainerd(host, await busyboxArchive()),

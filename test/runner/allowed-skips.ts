@@ -83,6 +83,11 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'it stays up with a webhook that refuses every write',
         'a webhook that refuses Nodes costs no pod when the ranges move',
       ],
+      'e2e/lifecycle/ssh-login.long.test.ts': [
+        'the logout stops its pods gracefully',
+        'it survives the logout after the printed command, and as a service a reboot too',
+        "without the user's D-Bus it says what is missing, and whether logind kills it",
+      ],
       'e2e/lifecycle/user-service.long.test.ts': ['its service follows a move and a migration, and is removed with it'],
       'e2e/machines/backups.long.test.ts': [
         'exactly one server takes the backup after the loss of the one that set it up',
@@ -105,6 +110,10 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'up with syncs of 500 ms',
       ],
       'e2e/machines/failover.long.test.ts': ['faults of machines', 'a Swarm of three machines'],
+      'e2e/machines/firewalls.long.test.ts': [
+        'join names the firewall that is in its way, and the commands that it prints help',
+        'a server with firewalld and a worker with ufw, both enabled later',
+      ],
       'e2e/machines/recovery.long.test.ts': ['day two, and disasters, on three servers and a worker'],
       'e2e/machines/set-up.long.test.ts': [
         'a join names the port that a firewall blocks',

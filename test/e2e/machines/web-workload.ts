@@ -19,7 +19,7 @@ export interface Kubectl {
 const transientError = /etcdserver: |ServiceUnavailable|unable to handle the request/;
 
 /** kubectl on a server, by default in {@link namespace}, with `flags` before each command. A command may run twice. */
-export function kubectlOn(server: Host, inNamespace = namespace, ...flags: readonly string[]): Kubectl {
+export function kubectlOn(server: Pick<Host, 'run'>, inNamespace = namespace, ...flags: readonly string[]): Kubectl {
   const argv = [
     kubernetesProgram('kubectl'),
     `--kubeconfig=${stateDirectory}/kubeconfig`,

@@ -1,0 +1,307 @@
+/** Machines that boot Debian with ufw or firewalld: `init` and `join` under systemd, published ports, reloads, a reboot, and `leave`. */
+import { readFileSync } from 'node:fs';
+import t, { type Test } from 'tap';
+import type { ApiClient } from '@flotilla/api-client';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import type { BootedHost } from '../../hosts/booted-host.ts';
+import { busyboxImage } from '../../hosts/containers.ts';
+import { type Hosts, bootedHostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { programPath, skipWithout } from '../../tools/programs.ts';
+import { missingTools } from '../support/tools.ts';
+import { eventually, stateDirectory } from './machines.ts';
+import { type Kubectl, kubectlOn, loadBalancer, namespace, podsOn } from './web-workload.ts';
+
+const firewalls = {
+  ufw: {
+    enable: 'ufw --force enable',
+    reload: 'ufw reload',
+    allow: (port: string) => `ufw allow ${port}`,
+  },
+  firewalld: {
+    enable: 'systemctl enable --now firewalld; firewall-cmd --state',
+    reload: 'firewall-cmd --reload',
+    allow: (port: string) => `firewall-cmd --add-port=${port}; firewall-cmd --permanent --add-port=${port}`,
+  },
+};
+
+type Machine = BootedHost & { readonly firewall: (typeof firewalls)['ufw'] };
+
+interface Bench {
+  readonly hosts: Hosts;
+  /** The server runs the sandbox, and the worker containerd. */
+  readonly machines: readonly [server: Machine, worker: Machine];
+}
+
+interface Cluster extends Bench {
+  readonly api: ApiClient;
+  readonly kubectl: Kubectl;
+}
+
+const ports = { ingress: 80, loadBalancer: 8000, hostPort: 8081, nodePort: 30080 };
+/** The firewalls never allow this node port. */
+const closedPort = 30081;
+
+const server = `trap 'echo term >>/marks/log; sleep 1; echo clean exit >>/marks/log; exit' TERM
+mkdir -p /tmp/www; echo hello >/tmp/www/index.html; httpd -f -h /tmp/www -p 0.0.0.0:8080 & wait`;
+const container = {
+  name: 'web',
+  image: busyboxImage,
+  command: ['sh', '-c', server],
+  ports: [{ containerPort: 8080, hostPort: ports.hostPort }],
+  volumeMounts: [{ name: 'marks', mountPath: '/marks' }],
+};
+const volumes = [{ name: 'marks', hostPath: { path: '/home/marks', type: 'DirectoryOrCreate' } }];
+const labels = { app: 'web' };
+const servicePorts = [
+  { name: 'open', port: ports.loadBalancer, targetPort: 8080, nodePort: ports.nodePort },
+  { name: 'closed', port: 8001, targetPort: 8080, nodePort: closedPort },
+];
+const workload = [
+  { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } },
+  {
+    apiVersion: 'apps/v1',
+    kind: 'DaemonSet',
+    metadata: { name: 'web' },
+    spec: {
+      selector: { matchLabels: labels },
+      template: { metadata: { labels }, spec: { containers: [container], volumes } },
+    },
+  },
+  loadBalancer('web', ports.loadBalancer, { ports: servicePorts }),
+  {
+    apiVersion: 'networking.k8s.io/v1',
+    kind: 'Ingress',
+    metadata: { name: 'web' },
+    spec: { defaultBackend: { service: { name: 'web', port: { number: ports.loadBalancer } } } },
+  },
+];
+
+async function bootMachines(t: Test, names: readonly [keyof typeof firewalls, keyof typeof firewalls]): Promise<Bench> {
+  const hosts = await openHosts(t);
+  const archive = await hosts.busyboxArchive();
+  const shared = [archive, programPath('kubernetes')];
+  const [a, b] = await Promise.all([hosts.boot('a', { shared }), hosts.boot('b', { shared, containerd: true })]);
+  await b.sh('ctr --namespace k8s.io images import "$1"', archive);
+  const machines = [
+    { ...a, firewall: firewalls[names[0]] },
+    { ...b, firewall: firewalls[names[1]] },
+  ] as const;
+  return { hosts, machines };
+}
+
+const onBoth = <T>({ machines }: Bench, step: (machine: Machine) => Promise<T>): Promise<T[]> =>
+  Promise.all(machines.map(step));
+
+/** Returns the blocks of firewall commands in the output of `init` or `join`. */
+const printedCommands = (output: string): readonly string[] =>
+  output.match(/(^ {4}sudo (ufw|firewall-cmd) .*\n?)+/gm) ?? [];
+
+const joinArguments = (initOutput: string): readonly string[] => [
+  'join',
+  /^flotilla join (\S+)$/m.exec(initOutput)?.[1] ?? '',
+  '--runtime=containerd',
+];
+
+async function deploy(bench: Bench): Promise<Cluster> {
+  const [a] = bench.machines;
+  await a.sh('flotilla image load "$1"', await bench.hosts.busyboxArchive());
+  const kubectl = kubectlOn(a);
+  await kubectl.apply(...workload);
+  return { ...bench, kubectl, api: await bench.hosts.apiClient(a, `${stateDirectory}/kubeconfig`) };
+}
+
+function untilPodsConnect({ api, kubectl }: Cluster): Promise<void> {
+  const script = `nslookup -timeout=2 -type=a web.${namespace}.svc.cluster.local; nc -w 2 10.96.0.1 443 </dev/null
+    for pod; do printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 2 $pod 8080 | grep hello; done`;
+  return eventually('each pod reaches DNS, the API and the other pod', async () => {
+    const pods = await podsOn(api, 'web', ['a', 'b']);
+    const addresses = pods.map(({ status }) => status?.podIP ?? '');
+    for (const { metadata } of pods)
+      await kubectl('exec', metadata.name, '--', 'sh', '-ec', script, 'sh', ...addresses);
+    return true;
+  });
+}
+
+/** True if a client outside the cluster gets the page. */
+async function answers({ hosts }: Bench, { address }: Machine, port: number): Promise<boolean> {
+  const curl = ['curl', '--noproxy', '*', '--silent', '--connect-timeout', '2', '--max-time', '30'];
+  return (await hosts.outside.run([...curl, `http://${address}:${port}`])).stdout.includes('hello');
+}
+
+/** Returns those of the ports of both machines that answer, as `NAME:PORT`. */
+async function listAnswering(bench: Bench, numbers: readonly number[]): Promise<readonly string[]> {
+  const asked = bench.machines.flatMap((machine) =>
+    numbers.map(async (port) => ((await answers(bench, machine, port)) ? [`${machine.name}:${port}`] : [])),
+  );
+  return (await Promise.all(asked)).flat();
+}
+
+async function testOpenPorts(t: Test, cluster: Cluster): Promise<void> {
+  await untilPodsConnect(cluster);
+  await onBoth(cluster, async (machine) => {
+    for (const port of Object.values(ports))
+      await eventually(`${machine.name} answers at port ${port}`, () => answers(cluster, machine, port));
+  });
+  t.strictSame(await listAnswering(cluster, [closedPort]), []);
+}
+
+/** The firewalls do not filter what a machine sends to itself. */
+function untilServed(bench: Bench): Promise<unknown> {
+  const script = `for port; do echo -e 'GET / HTTP/1.0\\r\\n\\r' | { exec 3<>/dev/tcp/$0/$port; cat >&3; grep hello <&3; }; done`;
+  const numbers = [...Object.values(ports), closedPort].map(String);
+  return onBoth(bench, (machine) =>
+    eventually(`${machine.name} serves all ports`, async () => {
+      return (await machine.run(['timeout', '10', 'bash', '-ec', script, machine.address, ...numbers])).code === 0;
+    }),
+  );
+}
+
+function openServicePorts(bench: Bench): Promise<unknown> {
+  const numbers = [ports.loadBalancer, ports.hostPort, ports.nodePort];
+  return onBoth(bench, ({ sh, firewall }) => sh(numbers.map((port) => firewall.allow(`${port}/tcp`)).join('\n')));
+}
+
+/**
+ * Lists a machine's files, units, links, routes, rules, mounts, cgroups, sysctls and processes. It leaves out what belongs to the test, to
+ * systemd and to containerd, and the rules that the test adds to the firewalls. firewalld keeps the chains of an empty zone until a reload.
+ */
+async function describeMachine(host: BootedHost): Promise<readonly string[]> {
+  const listing = await host.sh(`set +e; exec 2>/dev/null
+    find / /var/lib /run /dev/shm /tmp -xdev \\( -path /usr -o -path /var/log -o -path /run/systemd -o -path /run/log \\) -prune -o -print
+    find /etc -type f -exec md5sum {} +
+    systemctl list-units --all --plain --no-legend --type=service,scope,slice,mount | cut -d' ' -f1 | grep -E 'flotilla|netns|cri-'
+    ip -brief link | cut -d@ -f1; ip -4 address | grep inet; ip -4 route show table all; ip rule; cut -d' ' -f2,3 /proc/mounts
+    nft list tables; nft --stateless list ruleset | grep -E 'flotilla|10\\.244\\.'; iptables -S | grep flotilla
+    find /sys/fs/cgroup -type d ! -name '*.service' ! -name '*.mount'; sysctl net.ipv4.conf net.ipv4.ip_forward; ps -eo comm | grep -E 'node|Main|perl|httpd|shim'
+    true`);
+  const foreign =
+    /containerd|k8s\.io|^\/var\/lib\/(cni|systemd|private)|^\/root\/\.kube|^\/tmp\/systemd-|^\/var\/tmp\/systemd-|ufw\.lock|ufw\/user6?\.rules|zones\/public\.xml/;
+  return [...new Set(listing.split('\n').filter((line) => !foreign.test(line)))].sort();
+}
+
+async function leave({ machines: [a, b] }: Bench): Promise<void> {
+  await b.sh('flotilla leave');
+  await a.sh('flotilla leave --force');
+}
+
+function listChanges(before: readonly string[], after: readonly string[]): readonly string[] {
+  const only = (lines: readonly string[], others: readonly string[]) => lines.filter((line) => !others.includes(line));
+  return [...only(before, after).map((line) => `- ${line}`), ...only(after, before).map((line) => `+ ${line}`)];
+}
+
+const skip = bootedHostsMissing() || missingTools('containerd', 'curl') || skipWithout('kubernetes');
+
+void t.test('a server with ufw and a worker with firewalld', { skip }, async (t) => {
+  const bench = await bootMachines(t, ['ufw', 'firewalld']);
+  const [a, b] = bench.machines;
+  await onBoth(bench, ({ sh, firewall }) => sh(firewall.enable));
+  const before = await onBoth(bench, describeMachine);
+
+  const initOutput = await a.sh('flotilla init');
+  t.match(initOutput, /^ufw is active/m);
+  await t.test(
+    'join names the firewall that is in its way, and the commands that it prints help',
+    fullSizeOnly,
+    async (t) => {
+      const closedServer = (await b.flotilla(...joinArguments(initOutput))).stderr;
+      t.match(closedServer, /6443: .*open this TCP port there.*\nIf ufw is active there/);
+      await a.sh(printedCommands(closedServer)[0] ?? '');
+      const closedWorker = (await b.flotilla(...joinArguments(initOutput))).stderr;
+      t.match(closedWorker, /UDP port 4789.*\nNo packet .* has arrived here.\nfirewalld is active on this machine/);
+      await b.sh(printedCommands(closedWorker)[0] ?? '');
+      await a.sh(`ufw prepend deny 4789/udp`);
+      const closedTunnel = (await b.flotilla(...joinArguments(initOutput))).stderr;
+      t.match(closedTunnel, /Packets of the pod network arrive here.*\nIf ufw is active there.*\n.* 4789 proto udp/);
+      await a.sh(`ufw delete deny 4789/udp`);
+    },
+  );
+  const [serverPorts = '', serverIngress = ''] = printedCommands(initOutput);
+  await Promise.all([a.sh(serverPorts), b.sh(b.firewall.allow('4789/udp'))]);
+  const [workerPorts = '', workerIngress = ''] = printedCommands(
+    await b.sh('flotilla "$@"', ...joinArguments(initOutput)),
+  );
+  await b.sh(workerPorts);
+  const cluster = await deploy(bench);
+
+  await t.test(
+    'pods reach DNS, the API and each other, and nothing that is published gets past the firewalls',
+    async (t) => {
+      await untilPodsConnect(cluster);
+      await untilServed(bench);
+      t.strictSame(await listAnswering(bench, Object.values(ports)), []);
+    },
+  );
+  await t.test('published ports answer once they are opened', async (t) => {
+    await Promise.all([a.sh(serverIngress), b.sh(workerIngress)]);
+    await openServicePorts(bench);
+    await testOpenPorts(t, cluster);
+  });
+  await t.test('all holds after a reload of the firewalls', async (t) => {
+    await onBoth(bench, ({ sh, firewall }) => sh(firewall.reload));
+    await testOpenPorts(t, cluster);
+  });
+  await t.test('a reboot stops the pods gracefully, and all holds afterwards', async (t) => {
+    await onBoth(bench, ({ reboot }) => reboot());
+    for (const { path } of bench.machines) t.equal(readFileSync(path('/home/marks/log'), 'utf8'), 'term\nclean exit\n');
+    await testOpenPorts(t, cluster);
+  });
+  await t.test('leave leaves nothing behind', async (t) => {
+    await leave(bench);
+    const after = await onBoth(bench, describeMachine);
+    t.strictSame(
+      after.map((lines, i) => listChanges(before[i] ?? [], lines)),
+      [[], []],
+    );
+  });
+});
+
+void t.test(
+  'a server with firewalld and a worker with ufw, both enabled later',
+  { skip: skip || fullSizeOnly.skip },
+  async (t) => {
+    const bench = await bootMachines(t, ['firewalld', 'ufw']);
+    const [a, b] = bench.machines;
+    const initOutput = await a.sh('flotilla init');
+    t.strictSame(printedCommands(initOutput), []);
+    await b.sh('flotilla "$@"', ...joinArguments(initOutput));
+    const cluster = await deploy(bench);
+    await eventually(
+      'a port answers without firewalls',
+      async () => (await listAnswering(bench, [closedPort])).length === 2,
+    );
+
+    await onBoth(bench, ({ sh, firewall }) => sh(firewall.enable));
+    // The same commands resume the machines, and print the ports.
+    const serverCommands = printedCommands(await a.sh('flotilla init'));
+    await a.sh(serverCommands[0] ?? '');
+    const workerCommands = printedCommands(await b.sh('flotilla "$@"', ...joinArguments(initOutput)));
+    await b.sh(workerCommands[0] ?? '');
+    await untilPodsConnect(cluster);
+    await untilServed(bench);
+    t.strictSame(await listAnswering(bench, Object.values(ports)), []);
+    await Promise.all([a.sh(serverCommands[1] ?? ''), b.sh(workerCommands[1] ?? '')]);
+    await openServicePorts(bench);
+    await testOpenPorts(t, cluster);
+
+    await t.test(
+      'all holds after a restart of the firewalls, after a flush of all rules, and after a reboot',
+      async (t) => {
+        await Promise.all([a.sh('systemctl restart firewalld'), b.sh('ufw disable; ufw --force enable')]);
+        await testOpenPorts(t, cluster);
+        await Promise.all([
+          a.sh('nft flush ruleset; systemctl restart firewalld flotilla; firewall-cmd --state'),
+          b.sh('nft flush ruleset; ufw --force enable; systemctl restart flotilla'),
+        ]);
+        await testOpenPorts(t, cluster);
+        await onBoth(bench, ({ reboot }) => reboot());
+        await testOpenPorts(t, cluster);
+      },
+    );
+    await t.test("leave keeps the administrator's part of the zone, also while firewalld is stopped", async (t) => {
+      await a.sh('firewall-cmd --permanent --zone=trusted --add-source=198.51.100.0/24; systemctl stop firewalld');
+      await leave(bench);
+      t.equal(await a.sh('firewall-offline-cmd --zone=trusted --list-sources'), '198.51.100.0/24');
+      t.notMatch(await b.sh('iptables -S; nft list tables'), 'flotilla');
+    });
+  },
+);
