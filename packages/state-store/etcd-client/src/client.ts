@@ -12,7 +12,7 @@ import { createLease } from './lease.ts';
 import type { Lease } from './lease-shapes.ts';
 import { createCluster, createMaintenance } from './maintenance.ts';
 import type { Cluster, Maintenance } from './maintenance-shapes.ts';
-import { preferFirst } from './preferred-endpoint.ts';
+import { type EndpointOutage, preferFirst } from './preferred-endpoint.ts';
 import { openWatch } from './watch.ts';
 import type { Watch, WatchOptions } from './watch-shapes.ts';
 
@@ -31,7 +31,7 @@ export interface EtcdClientOptions {
    */
   readonly isHeavyWriter?: boolean;
   /**
-   * For a client beside a member: uses the first endpoint whenever it is a voter that has a leader, and the others only
+   * For a client beside a member: uses the first endpoint whenever it is a voter that answers reads, and the others only
    * meanwhile. It then does not follow the leader, and refuses endpoints with another cluster ID than the first that
    * answered. Default: false.
    */
@@ -50,6 +50,8 @@ export interface EtcdClient {
   watch(options: WatchOptions): Watch;
   /** The endpoints, as given. */
   readonly endpoints: readonly string[];
+  /** With `prefersFirst`: defined while the client uses other endpoints because the first one fails. */
+  firstEndpointOutage(): EndpointOutage | undefined;
   /** Cancels all watches and lease keepers, and closes all connections. Idempotent. */
   close(): void;
 }
@@ -70,7 +72,7 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
     randomness,
     logger,
   });
-  if (prefersFirst) preferFirst(endpoints, clock);
+  const firstEndpointOutage = prefersFirst ? preferFirst(endpoints, clock) : () => undefined;
   const caller = createCaller({
     endpoints,
     clock,
@@ -85,6 +87,7 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
     cluster: createCluster(caller),
     watch: (watchOptions) => openWatch(watchOptions, { endpoints, clock, randomness, logger }),
     endpoints: [...options.endpoints],
+    firstEndpointOutage,
     close: () => endpoints.close(),
   };
 }

@@ -5,32 +5,60 @@ import type { Endpoint, Endpoints } from './endpoints.ts';
 
 /** How often a client that had to leave the first endpoint asks whether it serves again. */
 const checkPeriodMs = 500;
+const checkTimeoutMs = 3_000;
 
-/** Starts with the first endpoint, and returns to it after each failover, until the client is closed. */
-export function preferFirst(endpoints: Endpoints, clock: Clock): void {
+/** The preferred endpoint does not serve, although it should. */
+export interface EndpointOutage {
+  /** Time since the client left it. */
+  readonly durationMs: number;
+  readonly reason: string;
+}
+
+type Condition = { readonly type: 'serves' | 'learner' } | { readonly type: 'fails'; readonly reason: string };
+
+/**
+ * Starts with the first endpoint, and returns to it after each failover, until the client is closed.
+ * @returns a function that describes the present outage of that endpoint. Being a learner is none.
+ */
+export function preferFirst(endpoints: Endpoints, clock: Clock): () => EndpointOutage | undefined {
   const [first] = endpoints.all;
-  if (!first || endpoints.all.length === 1) return;
+  if (!first || endpoints.all.length === 1) return () => undefined;
   const { closed } = endpoints;
+  let condition: Condition = { type: 'serves' };
+  let lastWellMs = 0;
   const check = async (): Promise<void> => {
     if (closed.aborted) return;
-    if (await serves(first, closed)) return use('it serves again');
+    condition = await examine(first, closed);
+    if (condition.type === 'serves') return use('it serves again');
+    if (condition.type === 'learner') lastWellMs = clock.monotonicMs();
     checkLater();
   };
   const checkLater = (): void => void clock.after(checkPeriodMs, () => void check(), { unref: true });
+  const onLeft = (): void => {
+    lastWellMs = clock.monotonicMs();
+    checkLater();
+  };
   const use = (reason: string): void => {
     endpoints.moveTo(first, reason);
-    endpoints.moved.addEventListener('abort', checkLater, { once: true });
+    endpoints.moved.addEventListener('abort', onLeft, { once: true });
   };
   use('it is preferred');
+  return () =>
+    condition.type === 'fails' ? { durationMs: clock.monotonicMs() - lastWellMs, reason: condition.reason } : undefined;
 }
 
-async function serves(endpoint: Endpoint, signal: AbortSignal): Promise<boolean> {
+async function examine(endpoint: Endpoint, signal: AbortSignal): Promise<Condition> {
+  const limits = { timeoutMs: checkTimeoutMs, signal };
   try {
     await endpoint.connect({ timeoutMs: Infinity, signal });
-    const { leader, isLearner } = await endpoint.maintenance.Status({}, { timeoutMs: checkPeriodMs * 4, signal });
-    return toId(leader) !== 0n && isLearner !== true;
+    const { leader, isLearner } = await endpoint.maintenance.Status({}, limits);
+    if (isLearner === true) return { type: 'learner' };
+    if (toId(leader) === 0n) return { type: 'fails', reason: 'it has no leader' };
+    // A member whose disk is full or hangs still knows its leader, but it can't catch up for a linearizable read.
+    await endpoint.kv.Range({ key: Uint8Array.of(0), count_only: true }, limits);
+    return { type: 'serves' };
   } catch (error) {
-    if (error instanceof RpcError) return false;
+    if (error instanceof RpcError) return { type: 'fails', reason: error.message };
     throw error;
   }
 }

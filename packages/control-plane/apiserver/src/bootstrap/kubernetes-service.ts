@@ -1,12 +1,14 @@
 /**
  * Reconciles the Service `default/kubernetes`, through which pods reach the API servers. Each server holds a leased key
- * in the store, and derives the Service's endpoints from all such keys. A dead server drops out when its lease expires.
+ * in the store while it is ready, and derives the Service's endpoints from all such keys. A dead server drops out when its lease expires.
+ * The endpoints are never empty: if no server is ready, one that can still write names itself.
  */
 import { randomUUID } from 'node:crypto';
 import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, allEnded, errorMessageOf, sleep } from '@flotilla/base';
 import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
+import type { HealthCheck } from '../discovery/health.ts';
 import type { AddressRange } from '../registry/services/address-range.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
@@ -19,6 +21,8 @@ export interface AdvertisedAddress {
 
 export interface AdvertiseOptions {
   readonly own: AdvertisedAddress;
+  /** The checks of `/readyz`. */
+  readonly readiness: Readonly<Record<string, HealthCheck>>;
   readonly registry: Registry;
   readonly client: EtcdClient;
   readonly storeWatch: StoreWatch;
@@ -38,19 +42,23 @@ const keyTtlSeconds = 15;
 /** Resync period, which reverts changes by others. */
 const repairEveryMs = 60_000;
 const retryMs = 5_000;
+const readinessEveryMs = 5_000;
 
 /** Runs until the context's signal is aborted. */
 export async function advertiseServer(options: AdvertiseOptions): Promise<void> {
-  const { context, storeWatch, clock, logger } = options;
+  await allEnded([keepPresence(options), keepService(options)]);
+}
+
+async function keepService(options: AdvertiseOptions): Promise<void> {
+  const { own, context, storeWatch, clock, logger } = options;
   const { signal } = context;
   const changes = changesBelow(storeWatch, [keyPrefix]);
-  const presence = keepPresence(options);
   while (!signal.aborted) {
     const ends = [signal, changes.next()];
     let pauseMs = repairEveryMs;
     try {
-      ends.push(await presence.ensure());
-      await writeService(options, await livingServers(options));
+      const ready = await readyServers(options);
+      await writeService(options, ready.some(({ port }) => port === own.port) ? ready : [own]);
     } catch (error) {
       if (!signal.aborted) logger.warn('failed to reconcile the kubernetes Service', { error: errorMessageOf(error) });
       pauseMs = retryMs;
@@ -58,39 +66,60 @@ export async function advertiseServer(options: AdvertiseOptions): Promise<void> 
     await sleep(clock, pauseMs, AbortSignal.any(ends));
   }
   changes.end();
+}
+
+/** Holds this server's key while its checks pass. Each may take the store client's whole timeout, so that a slow server stays. */
+async function keepPresence(options: AdvertiseOptions): Promise<void> {
+  const { readiness, context, clock, logger } = options;
+  const { signal } = context;
+  const presence = createPresence(options);
+  let wasReady = true;
+  while (!signal.aborted) {
+    try {
+      for (const check of Object.values(readiness)) await check(signal);
+      await presence.ensure();
+      if (!wasReady) logger.info('this server is an endpoint of the kubernetes Service again');
+      wasReady = true;
+    } catch (error) {
+      if (wasReady && !signal.aborted)
+        logger.warn('this server is not ready, and leaves the kubernetes Service', { reason: errorMessageOf(error) });
+      wasReady = false;
+      await presence.end();
+    }
+    await sleep(clock, readinessEveryMs, signal);
+  }
   await presence.end();
 }
 
 interface Presence {
-  /**
-   * Creates the key that shows that this server is alive, if it is missing. Resolves with a signal that is aborted when
-   * the key is lost.
-   */
-  ensure(): Promise<AbortSignal>;
+  /** Creates the key that shows that this server is ready, if it is missing. */
+  ensure(): Promise<void>;
+  /** Removes the key. Idempotent. */
   end(): Promise<void>;
 }
 
-function keepPresence({ client, own }: AdvertiseOptions): Presence {
+function createPresence({ client, own }: AdvertiseOptions): Presence {
   const key = `${keyPrefix}${randomUUID()}`;
   let lease: ReturnType<EtcdClient['lease']['keepAlive']> | undefined;
   return {
     async ensure() {
-      if (lease && !lease.lost.aborted) return lease.lost;
+      if (lease && !lease.lost.aborted) return;
       const { id, ttlSeconds } = await client.lease.grant({ ttlSeconds: keyTtlSeconds });
       await client.kv.put({ key, value: JSON.stringify(own), lease: id });
       lease = client.lease.keepAlive(id, { ttlSeconds });
-      return lease.lost;
     },
     async end() {
-      await lease?.close();
-      // The store may be gone already; the key then expires with its lease.
-      if (lease) await client.lease.revoke(lease.id).catch(() => undefined);
+      const held = lease;
+      lease = undefined;
+      await held?.close();
+      // The store may be unreachable; the key then expires with its lease.
+      if (held) await client.lease.revoke(held.id).catch(() => undefined);
     },
   };
 }
 
 /** Returns each address once, in a fixed order. Several servers may share the address of a load balancer. */
-async function livingServers({ client, context: { signal } }: AdvertiseOptions): Promise<readonly AdvertisedAddress[]> {
+async function readyServers({ client, context: { signal } }: AdvertiseOptions): Promise<readonly AdvertisedAddress[]> {
   const { kvs } = await client.kv.range(prefixRange(keyPrefix), { signal });
   const values = new Set(kvs.map(({ value }) => Buffer.from(value).toString()));
   return [...values].sort().map((value) => JSON.parse(value) as AdvertisedAddress);

@@ -13,6 +13,7 @@ import { toFailure } from '../request/failure.ts';
 import { runCompactor } from '../store/compactor.ts';
 import type { Core } from './core.ts';
 import type { ApiServerOptions } from './options.ts';
+import { readinessChecks } from './readiness.ts';
 
 /** Resolves when the system objects exist and all CRDs and APIServices are served. Retries while the store is unavailable. */
 export async function bootstrap(core: Core, abort: AbortSignal | undefined): Promise<void> {
@@ -80,7 +81,14 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   if (legacyUses) tasks.run('legacy token tracking', () => legacyUses.run(common));
   if (advertised && range) {
     tasks.run('kubernetes Service', () =>
-      advertiseServer({ ...common, context: exempt, client, range, own: advertised }),
+      advertiseServer({
+        ...common,
+        context: exempt,
+        client,
+        range,
+        own: advertised,
+        readiness: readinessChecks(client, options),
+      }),
     );
   }
 }

@@ -18,7 +18,7 @@ import { createAuditor } from '../audit/auditor.ts';
 import { openAuditLog } from '../audit/log-file.ts';
 import { storeMembers } from '../dashboard/store-members.ts';
 import { liveDocuments } from '../discovery/documents.ts';
-import { type HealthCheck, createHealth } from '../discovery/health.ts';
+import { createHealth } from '../discovery/health.ts';
 import { servedGroups } from '../discovery/served-groups.ts';
 import { proxiedAddress } from '../egress/proxied-address.ts';
 import type { Filters } from '../filters/chain.ts';
@@ -50,6 +50,7 @@ import { resourceMetricsHandlers } from '../subresources/resource-metrics.ts';
 import { reviewHandlers } from '../subresources/reviews.ts';
 import type { Core } from './core.ts';
 import type { ApiServerOptions } from './options.ts';
+import { readinessChecks, storeCheck } from './readiness.ts';
 
 export interface Serving extends Pick<SecurePort, 'address' | 'accept'> {
   close(): Promise<void>;
@@ -133,7 +134,7 @@ function openSubresources(core: Core, options: ApiServerOptions): { readonly dis
   const { audiences } = authenticator;
   const dispatch = createDispatch(registry, {
     ...bindingHandlers(registry),
-    'componentstatuses/': componentStatusesHandler({ registry, clock, store: storeCheck(core) }),
+    'componentstatuses/': componentStatusesHandler({ registry, clock, store: storeCheck(core.client) }),
     'pods/eviction': evictionHandler(registry, clock),
     'pods/log': podLogHandler(registry, kubelets),
     ...podConnectionHandlers(registry, kubelets),
@@ -161,9 +162,10 @@ function openSubresources(core: Core, options: ApiServerOptions): { readonly dis
 
 function restHandler(
   core: Core,
-  { tlsCert, dashboardDirectory, serverKeys, sharedImagesDirectory, checkCluster }: ApiServerOptions,
+  options: ApiServerOptions,
   { filters, dispatch, signal }: Pipeline & { readonly signal: AbortSignal },
 ): HttpHandler {
+  const { tlsCert, dashboardDirectory, serverKeys, sharedImagesDirectory, checkCluster } = options;
   const { kinds, registry, access, aggregation: aggregated, address, requestTimeoutMs, clock, logger } = core;
   const route = createRouter({
     kinds,
@@ -172,7 +174,7 @@ function restHandler(
     resources: createResources({ registry, dispatch, clock }),
     aggregated,
     documents: liveDocuments({ kinds, aggregated, address }),
-    health: createHealth({ etcd: storeCheck(core) }),
+    health: createHealth(readinessChecks(core.client, options)),
     tokenDocuments: access.tokenDocuments,
     serverKeys: serverKeys && serverKeysHandler(serverKeys, { registry, objects: access.objects }),
     sharedImages: sharedImagesDirectory === undefined ? undefined : sharedImagesHandler(sharedImagesDirectory),
@@ -238,10 +240,4 @@ function grpcServer(core: Core, { filters, dispatch }: Pipeline, rest: HttpHandl
       ServerReflectionInfo: (requests, context) => calls.stream(context, discovery, () => reflect(requests)),
     });
   return server;
-}
-
-function storeCheck({ client }: Core): HealthCheck {
-  return async (signal) => {
-    await client.kv.range({ key: '/registry/health', countOnly: true }, { signal });
-  };
 }

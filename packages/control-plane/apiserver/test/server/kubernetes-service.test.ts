@@ -52,3 +52,24 @@ t.test('a service kept from a server with another range gets an address of the r
   t.equal((await after.get(`${services}/headless`)).json.spec.clusterIP, 'None');
   await until(async () => (await read(after, `${services}/kubernetes`))?.spec.clusterIP === '10.96.0.1');
 });
+
+t.test(
+  'a server whose own member fails answers through another, and is an endpoint only as the last one',
+  async (t) => {
+    const cluster = await startCluster({ advertised: { address: '10.243.0.1', port: 6443 } });
+    t.teardown(() => cluster.stop());
+    const sick = await cluster.another({
+      advertised: { address: '10.243.0.2', port: 6443 },
+      etcdServers: ['http://127.0.0.1:1', cluster.etcd.endpoint],
+      etcdPrefersFirst: true,
+    });
+    const client = cluster.client(cluster.admin, sick);
+    const untilAddresses = (expected: string) =>
+      until(async () => (await client.get(slice)).text.match(/10\.243\.0\.\d/g)?.join() === expected);
+    await until(async () => (await client.get('/readyz')).text.includes('[-]etcd-member failed'));
+    await untilAddresses('10.243.0.1');
+    t.equal((await client.create(services, service('web'))).code, 201);
+    await cluster.server.close();
+    await t.resolves(untilAddresses('10.243.0.2'));
+  },
+);
