@@ -129,6 +129,9 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'a machine on containerd, without systemd',
       ],
       'e2e/machines/status.long.test.ts': ['status on sick machines'],
+      'e2e/machines/unready-server.long.test.ts': [
+        'a server that is not ready leaves the endpoints of default/kubernetes',
+      ],
       'e2e/machines/volumes.long.test.ts': [
         'after the source loses power during a move, the database starts there again',
         'a move whose target loses power leaves the database where it was',

@@ -1,10 +1,11 @@
-/** One server with `/etc/flotilla/config.yaml` and a folder of manifests. Each test begins where the one before has ended. */
+/** One server with `/etc/flotilla/config.yaml`, a folder of manifests, and at last a full disk. Each test begins where the one before has ended. */
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { leases, nodes, pods, quantityUnits } from '@flotilla/api';
 import t from 'tap';
 import type { Host } from '../../hosts/host.ts';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { missingTools } from '../support/tools.ts';
+import { testGreedyPod } from './full-disk.ts';
 import { adminClient, eventually, startMachine, stateDirectory, tracesOn } from './machines.ts';
 
 const issuer = 'https://127.0.0.1:8443';
@@ -71,6 +72,7 @@ void t.test(
     await writeFile(host, 'config.yaml', config);
     await writeFile(host, 'policy.yaml', policy);
     await writeFile(host, 'manifests/pod.yaml', manifest);
+    await host.sh('rm -f /etc/resolv.conf; printf "nameserver 192.0.2.53\\nsearch .\\n" >/etc/resolv.conf');
     const machine = startMachine(host, 'init');
     await machine.ready();
     const api = await adminClient(hosts, machine);
@@ -104,6 +106,12 @@ void t.test(
       );
     });
 
+    await t.test('the pod and its commands have their own OOM score, and no `search .`', async (t) => {
+      const exec =
+        'kubectl --kubeconfig "$1/kubeconfig" exec from-folder -- cat /proc/1/oom_score_adj /proc/self/oom_score_adj /etc/resolv.conf';
+      t.match(await host.sh(exec, stateDirectory), /^1000\n1000\nsearch .* cluster.local\n/);
+    });
+
     await t.test('after a broken edit the machine starts with its previous settings, and says so', async (t) => {
       t.equal(await machine.daemon.stop(), 0);
       await writeFile(host, 'policy.yaml', 'rules: 1');
@@ -119,6 +127,11 @@ void t.test(
         return 'flotilla.dev/config-problem' in annotations;
       });
       t.match((await host.flotilla('status')).stdout, /a has rejected its config/);
+    });
+
+    await t.test('the store takes writes while a pod keeps the disk full, and the pod is evicted', async (t) => {
+      await api.resource(pods).delete(pod);
+      await testGreedyPod(t, host, api);
     });
   },
 );

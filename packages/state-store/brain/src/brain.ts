@@ -54,7 +54,7 @@ export interface Brain extends Running {
  */
 export async function startBrain(given: BrainOptions): Promise<Brain> {
   const { logger = silentLogger } = given;
-  const options = { ...openDisk(given.settings, logger), ...given };
+  const options = { ...openDisk(given, logger), ...given };
   const { extensiveMetrics, featureGates, idleFlags } = options.settings;
   const { on: gatesOn, idle } = featureGates;
   if (idle.length > 0) logger.warn('ignoring feature gates that have no effect', { gates: idle });

@@ -5,9 +5,11 @@
  * `--unsafe-no-fsync` is for tests: a write then counts as durable as soon as the operating system has it. A process
  * that is killed loses nothing; a machine that stops may lose what was acknowledged, and a vote that was given.
  */
-import type { Logger } from '@flotilla/base';
+import { type Clock, type Logger, systemClock } from '@flotilla/base';
 import { type OpenDatabase, type StateDirectory, openDiskDatabase, openStateDirectory } from '@flotilla/store';
+import { defaultSegmentBytes } from './log/durable-log.ts';
 import type { Files } from './log/files.ts';
+import { reserveSegments } from './log/segment-reserve.ts';
 import { createSystemFiles } from './log/system-files.ts';
 import type { BrainSettings } from './config/options.ts';
 
@@ -17,7 +19,17 @@ export interface Disk {
   readonly openStateDirectory: (path: string) => StateDirectory;
 }
 
-export function openDisk({ unsafeNoFsync, dataDir }: BrainSettings, logger: Logger): Disk {
+interface DiskOptions {
+  readonly settings: BrainSettings;
+  readonly clock?: Clock;
+  readonly segmentBytes?: number;
+}
+
+export function openDisk(
+  { settings, clock = systemClock, segmentBytes = defaultSegmentBytes }: DiskOptions,
+  logger: Logger,
+): Disk {
+  const { unsafeNoFsync, dataDir, spareLogSegments: spares } = settings;
   const syncs = !unsafeNoFsync;
   if (!syncs) {
     logger.warn(
@@ -26,8 +38,9 @@ export function openDisk({ unsafeNoFsync, dataDir }: BrainSettings, logger: Logg
       { directory: dataDir },
     );
   }
+  const files = createSystemFiles({ syncs });
   return {
-    files: createSystemFiles({ syncs }),
+    files: spares > 0 ? reserveSegments(files, { directory: dataDir, spares, segmentBytes, clock, logger }) : files,
     openDatabase: (options) => openDiskDatabase({ ...options, syncs }),
     openStateDirectory: (path) => openStateDirectory(path, { syncs }),
   };

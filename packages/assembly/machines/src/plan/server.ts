@@ -34,6 +34,8 @@ export function extendMember(): Addition<PlannedMemberOptions> {
       'strict-reconfig-check': false,
       'max-learners': 32,
       'follow-peer-urls': true,
+      // The pods of a server share its disk.
+      'spare-log-segments': 3,
       // A machine with several addresses may dial from another than its member's.
       'peer-skip-client-san-verification': true,
     },

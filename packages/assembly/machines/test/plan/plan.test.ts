@@ -149,6 +149,7 @@ t.test('the standard components get the options of a machine', async (t) => {
       'strict-reconfig-check': false,
       'max-learners': 32,
       'follow-peer-urls': true,
+      'spare-log-segments': 3,
       'peer-skip-client-san-verification': true,
       'initial-cluster-state': 'new',
       'client-cert-auth': true,

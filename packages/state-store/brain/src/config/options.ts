@@ -126,6 +126,13 @@ export const brainOptionTable = {
     min: 0,
     help: 'Memory for the current values of keys, in bytes; further ones are read from disk',
   },
+  'spare-log-segments': {
+    kind: 'integer',
+    default: 0,
+    min: 0,
+    max: 1_000,
+    help: 'Files of 80 MiB that are allocated in advance for the log, so that it outlasts a full disk; needs the program fallocate',
+  },
   'max-request-bytes': { kind: 'integer', default: 1.5 * 1024 ** 2, min: 1, help: 'Maximum request size in bytes' },
   ...connectionOptionTable,
   'max-txn-ops': { kind: 'integer', default: 128, min: 1, help: 'Maximum number of operations in a transaction' },
@@ -260,6 +267,8 @@ export interface BrainSettings extends MemberTlsSettings {
   readonly catchUpEntries: number;
   readonly quotaBytes: number;
   readonly valueCacheBytes: number;
+  /** 0: no disk space is reserved for the log. */
+  readonly spareLogSegments: number;
   readonly maxRequestBytes: number;
   readonly clientConnections: ConnectionSettings;
   readonly maxTxnOps: number;
@@ -340,6 +349,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     catchUpEntries: values['snapshot-catchup-entries'],
     quotaBytes: quotaOf(values['quota-backend-bytes']),
     valueCacheBytes: values['value-cache-bytes'],
+    spareLogSegments: values['spare-log-segments'],
     maxRequestBytes: values['max-request-bytes'],
     clientConnections: connectionSettings(values),
     maxTxnOps: values['max-txn-ops'],

@@ -135,7 +135,7 @@ function memberOptions(given: {
 function onOneDisk(members: readonly BrainOptions[]): readonly BrainOptions[] {
   const [first] = members;
   if (!first) return members;
-  const { files } = openDisk(first.settings, silentLogger);
+  const { files } = openDisk(first, silentLogger);
   return members.map((options) => ({ files, ...options }));
 }
 

@@ -45,7 +45,7 @@ export interface DataDirectory<State> {
   readonly state: State;
 }
 
-const logName = 'log';
+export const logName = 'log';
 const stateName = 'state';
 
 /** @throws OperatingError if the directory is corrupt, incomplete, or belongs to another or a removed member. */

@@ -1,0 +1,67 @@
+/** A member on a small disk, beside a program that takes every block as soon as it is free. */
+import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
+import { existsSync, readdirSync, statSync, statfsSync } from 'node:fs';
+import { parseOptions, systemClock } from '@flotilla/base';
+import { brainOptionTable, brainSettings, startBrain } from '@flotilla/brain';
+import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { createRecordingLogger, override, startScript, until } from '@flotilla/linux/test/support/bench';
+import t, { type Test } from 'tap';
+
+const disk = '/run/disk';
+const segmentBytes = 1024 * 1024;
+const value = Buffer.alloc(100_000, 'x');
+
+async function startMember(t: Test) {
+  const argv = [`--data-dir=${disk}/data`, '--spare-log-segments=3'];
+  const settings = brainSettings(parseOptions(brainOptionTable, { argv, env: {} }));
+  const after: typeof systemClock.after = (delayMs, ...rest) =>
+    systemClock.after(delayMs === 10_000 ? 20 : delayMs, ...rest);
+  const logger = createRecordingLogger();
+  const brain = await startBrain({ settings, segmentBytes, logger, clock: { ...systemClock, after } });
+  const { kv, close } = createEtcdClient({ endpoints: brain.clientUrls });
+  const stop = (): Promise<void> => brain.close().finally(close);
+  t.teardown(stop);
+  await brain.ready;
+  return { kv, stop, logger };
+}
+
+function countSpares(): number {
+  const directory = `${disk}/data/reserve`;
+  const names = existsSync(directory) ? readdirSync(directory) : [];
+  return names.filter((name) => 512 * statSync(`${directory}/${name}`).blocks > segmentBytes).length;
+}
+
+t.test(
+  'a member writes and restarts on a full disk, and then refills its reserve',
+  onOwnMachine('fallocate'),
+  async (t) => {
+    sh(`mkdir ${disk}; mount -t tmpfs -o size=80m none ${disk}`);
+    const first = await startMember(t);
+    await until(() => countSpares() === 3);
+    const filler = await startScript(
+      t,
+      `echo; while :; do cat /dev/zero >>${disk}/filler 2>/dev/null; sleep 0.01; done`,
+    );
+    await until(() => statfsSync(disk).bfree === 0);
+    for (let i = 0; i < 28; i++) await first.kv.put({ key: `k/${i}`, value });
+    t.equal(countSpares(), 1, 'two spare files have become segments');
+    process.kill(filler.pid, 'SIGKILL');
+    await first.stop();
+
+    sh(`cat /dev/zero >>${disk}/filler || :`);
+    const second = await startMember(t);
+    await second.kv.put({ key: 'k/last', value });
+    t.equal((await second.kv.range({ ...prefixRange('k/'), countOnly: true })).count, 29);
+    sh(`rm ${disk}/filler`);
+    await until(() => countSpares() === 3);
+  },
+);
+
+t.test('a member whose file system reserves nothing says so, and works', onOwnMachine('fallocate'), async (t) => {
+  sh(`rm -r ${disk}/data`);
+  standIn(t, 'fallocate', 'echo Operation not supported >&2; exit 1');
+  override(t, process.env, 'PATH', '/usr/local/sbin:/usr/bin:/bin');
+  const { kv, logger } = await startMember(t);
+  await until(() => logger.lines.some(([, message]) => message === 'failed to reserve disk space for the log'));
+  await t.resolves(kv.put({ key: 'k', value }));
+});

@@ -1,0 +1,121 @@
+/**
+ * Reserves disk space for the log, so that a member keeps working while another program fills the disk. The log is all that it needs
+ * meanwhile, because the applied state waits in memory (`member/held-state.ts`).
+ *
+ * Space that is freed on demand would go to whoever writes first. So the log writes into blocks that its files already own: those of
+ * the present segment, and of empty spare files that become the next segments. The blocks lie beyond the files' ends, so the format
+ * of the log is unchanged. Node has no `fallocate`, so this runs the program of util-linux.
+ */
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  statfsSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import { logName } from './data-directory.ts';
+import type { Files } from './files.ts';
+
+export interface SegmentReserveOptions {
+  /** The member's data directory. */
+  readonly directory: string;
+  /** Number of spare files. They take at most a sixteenth of the disk. */
+  readonly spares: number;
+  readonly segmentBytes: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** A segment ends only after the batch that exceeds its size. */
+const allocationFactor = 1.25;
+const maxDiskShare = 1 / 16;
+/** Opening the state's database writes up to this much. The reserve never takes the last free space. */
+const workingBytes = 32 * 1024 * 1024;
+const refillEveryMs = 10_000;
+
+/** Returns files whose log segments have their space reserved. On a full disk it frees one spare file, so that the member can start. */
+export function reserveSegments(files: Files, options: SegmentReserveOptions): Files {
+  const [spare] = listSpares(options);
+  if (spare !== undefined && measureDisk(options).freeBytes < workingBytes) rmSync(spare);
+  return {
+    ...files,
+    async open(path, mode) {
+      if (dirname(path) !== join(options.directory, logName)) return await files.open(path, mode);
+      const isSpare = mode === 'create' && !existsSync(path) && takeSpare(path, options);
+      const file = await files.open(path, isSpare ? 'existing' : mode);
+      const closed = new AbortController();
+      void keepReserve(path, options, closed.signal);
+      return {
+        ...file,
+        close() {
+          closed.abort();
+          return file.close();
+        },
+      };
+    },
+  };
+}
+
+const spareDirectory = ({ directory }: SegmentReserveOptions): string => join(directory, 'reserve');
+
+function listSpares(options: SegmentReserveOptions): readonly string[] {
+  const directory = spareDirectory(options);
+  return existsSync(directory) ? readdirSync(directory).map((name) => join(directory, name)) : [];
+}
+
+function takeSpare(segment: string, options: SegmentReserveOptions): boolean {
+  for (const spare of listSpares(options)) {
+    const { size, nlink } = statSync(spare);
+    if (size === 0 && nlink === 1) {
+      renameSync(spare, segment);
+      return true;
+    }
+    // A power loss during the rename has left a segment with its old name too.
+    rmSync(spare);
+  }
+  return false;
+}
+
+function measureDisk({ directory }: SegmentReserveOptions): { readonly freeBytes: number; readonly sizeBytes: number } {
+  const { bsize, blocks, bfree, bavail } = statfsSync(directory);
+  return { freeBytes: bsize * (process.getuid?.() === 0 ? bfree : bavail), sizeBytes: bsize * blocks };
+}
+
+/** Runs while the segment is open, until the reserve is complete. Never rejects: the log also works without a reserve. */
+async function keepReserve(segment: string, options: SegmentReserveOptions, signal: AbortSignal): Promise<void> {
+  try {
+    while (!signal.aborted && !(await refill(segment, options, signal)))
+      await sleep(options.clock, refillEveryMs, signal);
+  } catch (error) {
+    if (!signal.aborted)
+      options.logger.warn('failed to reserve disk space for the log', { reason: errorMessageOf(error) });
+  }
+}
+
+/** @returns false if the disk is too full for now. @throws Error if the file system can't reserve space */
+async function refill(segment: string, options: SegmentReserveOptions, signal: AbortSignal): Promise<boolean> {
+  const bytes = Math.ceil(allocationFactor * options.segmentBytes);
+  const count = Math.min(options.spares, Math.floor((maxDiskShare * measureDisk(options).sizeBytes) / bytes));
+  const spares = Array.from({ length: count }, (_, i) => join(spareDirectory(options), `spare-${i}`));
+  const isAllocated = (path: string): boolean =>
+    512 * (statSync(path, { throwIfNoEntry: false })?.blocks ?? 0) >= bytes;
+  const isFull = (): boolean => measureDisk(options).freeBytes < bytes + 2 * workingBytes;
+  for (const path of [segment, ...spares].filter((one) => !isAllocated(one))) {
+    if (signal.aborted || isFull()) return false;
+    mkdirSync(spareDirectory(options), { recursive: true, mode: 0o700 });
+    if (path !== segment) closeSync(openSync(path, 'a', 0o600));
+    const { stderr } = await runProgram(['fallocate', '--keep-size', '--length', String(bytes), path]);
+    if (isAllocated(path)) continue;
+    // The disk may have filled meanwhile.
+    if (isFull()) return false;
+    throw new Error(stderr.trim() || 'the file system does not allocate space in advance');
+  }
+  return true;
+}
