@@ -1,4 +1,5 @@
 /** Three servers, of which one has a member that can't serve. */
+import { setTimeout } from 'node:timers/promises';
 import { endpointSlices, namespaces } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
@@ -14,7 +15,11 @@ void t.test(
     const [first, ...others] = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c')]);
     const a = startMachine(first, 'init');
     await a.ready();
-    for (const host of others) await startMachine(host, 'join', await createToken(a, 'server')).ready();
+    const servers = [a];
+    for (const host of others) {
+      servers.push(startMachine(host, 'join', await createToken(a, 'server')));
+      await servers.at(-1)?.ready();
+    }
     const [sick, healthy] = await Promise.all([adminClient(hosts, a), adminClient(hosts, { host: others[0] })]);
     const untilEndpoints = (expected: readonly { readonly address: string }[]) =>
       eventually(`${expected.length} servers are the endpoints`, async () => {
@@ -39,6 +44,8 @@ void t.test(
       await untilEndpoints([first, ...others]);
     };
     await untilEndpoints([first, ...others]);
+    // The API server of `a` began with one member, and lists the members every 10 s.
+    await setTimeout(11_000);
 
     await t.test('when its disk is full, and its reserve is used up', async (t) => {
       // Truncating a file to its own size frees the blocks beyond its end.
@@ -55,6 +62,24 @@ void t.test(
       const pid = String(a.processOf('brain')?.pid);
       await first.sh('kill -STOP "$1"', pid);
       await checkOutage(t, () => first.sh('kill -CONT "$1"', pid));
+    });
+
+    await t.test('when no member serves, a request is refused at once, and the endpoints stay', async (t) => {
+      const signalMembers = (signal: string) =>
+        Promise.all(
+          servers.map(({ host, processOf }) => host.sh('kill "$1" "$2"', signal, String(processOf('brain')?.pid))),
+        );
+      await signalMembers('-STOP');
+      const get = 'kubectl --kubeconfig "$1/kubeconfig" --request-timeout 5s get --raw "$2" 2>&1 || :';
+      await eventually('a refuses requests', async () =>
+        (await first.sh(get, stateDirectory, '/api/v1/namespaces/default')).includes('this API server is not ready'),
+      );
+      t.match(
+        await first.sh(get, stateDirectory, '/apis/discovery.k8s.io/v1/endpointslices?resourceVersion=0'),
+        first.address,
+      );
+      await signalMembers('-CONT');
+      await untilEndpoints([first, ...others]);
     });
   },
 );

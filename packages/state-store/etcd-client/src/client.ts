@@ -12,7 +12,7 @@ import { createLease } from './lease.ts';
 import type { Lease } from './lease-shapes.ts';
 import { createCluster, createMaintenance } from './maintenance.ts';
 import type { Cluster, Maintenance } from './maintenance-shapes.ts';
-import { type EndpointOutage, preferFirst } from './preferred-endpoint.ts';
+import { type EndpointOutage, learnMembers, preferFirst } from './preferred-endpoint.ts';
 import { openWatch } from './watch.ts';
 import type { Watch, WatchOptions } from './watch-shapes.ts';
 
@@ -33,7 +33,7 @@ export interface EtcdClientOptions {
   /**
    * For a client beside a member: uses the first endpoint whenever it is a voter that answers reads, and the others only
    * meanwhile. It then does not follow the leader, and refuses endpoints with another cluster ID than the first that
-   * answered. Default: false.
+   * answered. Voters that join later become endpoints too. Default: false.
    */
   readonly prefersFirst?: boolean;
   readonly clock?: Clock;
@@ -80,11 +80,13 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
     timeoutMs: options.timeoutMs ?? 10_000,
     attemptTimeoutMs: options.attemptTimeoutMs ?? 3_000,
   });
+  const cluster = createCluster(caller);
+  if (prefersFirst) learnMembers(endpoints, { cluster, clock, logger });
   return {
     kv: createKv(caller, isHeavyWriter ? heavyWriter(caller, { endpoints, clock, prefersFirst }) : caller),
     lease: createLease({ caller, endpoints, clock }),
     maintenance: createMaintenance(caller, endpoints),
-    cluster: createCluster(caller),
+    cluster,
     watch: (watchOptions) => openWatch(watchOptions, { endpoints, clock, randomness, logger }),
     endpoints: [...options.endpoints],
     firstEndpointOutage,

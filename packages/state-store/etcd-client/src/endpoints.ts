@@ -56,6 +56,8 @@ export interface Endpoints {
   named(name: string): Endpoint;
   /** Reports that a call failed because of `endpoint`. If it is still in use, the client moves to the next one. */
   failed(endpoint: Endpoint, reason: string): void;
+  /** Adds an endpoint behind the others, unless it is known. @throws OperatingError `ETCD_ENDPOINTS` */
+  add(name: string): void;
   /** Uses this endpoint from now on. */
   moveTo(endpoint: Endpoint, reason: string): void;
   /** Aborted when the client moves to another endpoint. */
@@ -76,12 +78,17 @@ export interface EndpointsOptions {
 
 export function createEndpoints(options: EndpointsOptions): Endpoints {
   const { logger, randomness } = options;
-  const channels = parseEndpoints(options.endpoints, options.tls).map(({ name, target, tls }) => ({
-    name,
-    channel: openChannel({ target, maxReceiveBytes: largestMessageBytes, ...(tls && { tls }) }),
-  }));
   const pin = options.pinsCluster ? createClusterPin() : undefined;
-  const endpoints = channels.map(({ name, channel }) => connectEndpoint(name, channel, pin));
+  const channels: Channel[] = [];
+  const endpoints: Endpoint[] = [];
+  const open = (names: readonly string[]): void => {
+    for (const { name, target, tls } of parseEndpoints(names, options.tls)) {
+      const channel = openChannel({ target, maxReceiveBytes: largestMessageBytes, ...(tls && { tls }) });
+      channels.push(channel);
+      endpoints.push(connectEndpoint(name, channel, pin));
+    }
+  };
+  open(options.endpoints);
   const closing = new AbortController();
   // Calls to all endpoints may listen to this signal at the same time.
   setMaxListeners(0, closing.signal);
@@ -115,6 +122,9 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
       use((inUse + 1) % endpoints.length);
       logger.info('etcd endpoint failed', { endpoint: endpoint.name, next: endpoints[inUse]?.name, reason });
     },
+    add(name) {
+      if (!closing.signal.aborted && !endpoints.some((endpoint) => endpoint.name === name)) open([name]);
+    },
     moveTo(endpoint, reason) {
       if (closing.signal.aborted || endpoints[inUse] === endpoint) return;
       use(endpoints.indexOf(endpoint));
@@ -126,7 +136,7 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
     closed: closing.signal,
     close() {
       closing.abort();
-      for (const { channel } of channels) channel.close();
+      for (const channel of channels) channel.close();
     },
   };
 }

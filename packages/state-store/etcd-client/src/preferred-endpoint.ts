@@ -1,7 +1,8 @@
 /** Keeps a client with the member on its own machine, where the death of another machine does not stall it. */
-import type { Clock } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf } from '@flotilla/base';
 import { RpcError, toId } from '@flotilla/wire';
 import type { Endpoint, Endpoints } from './endpoints.ts';
+import type { Cluster } from './maintenance-shapes.ts';
 
 /** How often a client that had to leave the first endpoint asks whether it serves again. */
 const checkPeriodMs = 500;
@@ -22,7 +23,7 @@ type Condition = { readonly type: 'serves' | 'learner' } | { readonly type: 'fai
  */
 export function preferFirst(endpoints: Endpoints, clock: Clock): () => EndpointOutage | undefined {
   const [first] = endpoints.all;
-  if (!first || endpoints.all.length === 1) return () => undefined;
+  if (!first) return () => undefined;
   const { closed } = endpoints;
   let condition: Condition = { type: 'serves' };
   let lastWellMs = 0;
@@ -61,4 +62,25 @@ async function examine(endpoint: Endpoint, signal: AbortSignal): Promise<Conditi
     if (error instanceof RpcError) return { type: 'fails', reason: error.message };
     throw error;
   }
+}
+
+const memberListPeriodMs = 10_000;
+
+/** Adds the voters that join later to the endpoints, so that the client has others to use when the first one fails. */
+export function learnMembers(
+  endpoints: Endpoints,
+  { cluster, clock, logger }: { readonly cluster: Cluster; readonly clock: Clock; readonly logger: Logger },
+): void {
+  const { closed } = endpoints;
+  const learn = async (): Promise<void> => {
+    try {
+      const voters = (await cluster.memberList({ signal: closed })).filter(({ isLearner }) => !isLearner);
+      for (const url of voters.flatMap(({ clientUrls }) => clientUrls)) endpoints.add(url);
+    } catch (error) {
+      logger.debug('failed to list the members', { reason: errorMessageOf(error) });
+    }
+    if (!closed.aborted) learnLater();
+  };
+  const learnLater = (): void => void clock.after(memberListPeriodMs, () => void learn(), { unref: true });
+  learnLater();
 }

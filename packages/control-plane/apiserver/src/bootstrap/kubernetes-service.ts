@@ -43,6 +43,8 @@ const keyTtlSeconds = 15;
 const repairEveryMs = 60_000;
 const retryMs = 5_000;
 const readinessEveryMs = 5_000;
+/** Requests may be refused until the next check passes. */
+const unreadyEveryMs = 500;
 
 /** Runs until the context's signal is aborted. */
 export async function advertiseServer(options: AdvertiseOptions): Promise<void> {
@@ -86,7 +88,7 @@ async function keepPresence(options: AdvertiseOptions): Promise<void> {
       wasReady = false;
       await presence.end();
     }
-    await sleep(clock, readinessEveryMs, signal);
+    await sleep(clock, wasReady ? readinessEveryMs : unreadyEveryMs, signal);
   }
   await presence.end();
 }

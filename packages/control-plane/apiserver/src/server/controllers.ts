@@ -87,7 +87,7 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
         client,
         range,
         own: advertised,
-        readiness: readinessChecks(client, options),
+        readiness: readinessChecks(core, options),
       }),
     );
   }

@@ -47,6 +47,7 @@ import { type AddressRange, addressRanges } from '../registry/services/address-r
 import { type ServiceAllocator, serviceAllocator } from '../registry/services/allocator.ts';
 import { StandingWatches } from '../registry/standing-watches.ts';
 import type { Attributes } from '../request/attributes.ts';
+import { type GuardedStore, guardAgainstOutage } from '../store/outage-guard.ts';
 import { type Access, createAccess } from './access.ts';
 import type { ApiServerOptions } from './options.ts';
 
@@ -66,6 +67,7 @@ interface Storage {
   /** Bypasses encryption. */
   readonly rawClient: EtcdClient;
   readonly client: EtcdClient;
+  readonly checkStore: GuardedStore['check'];
   readonly storeWatch: ReturnType<typeof createStoreWatch>;
   readonly caches: KindCaches;
   readonly freshness: Freshness;
@@ -185,13 +187,14 @@ function openStorage(options: ApiServerOptions, { kinds, clock, randomness, logg
     randomness,
     logger,
   });
+  const { client: guarded, check: checkStore } = guardAgainstOutage(rawClient);
   const client = encryption
     ? encryptingClient(
-        rawClient,
+        guarded,
         () => encryption,
         () => kinds.current,
       )
-    : rawClient;
+    : guarded;
   const storeWatch = createStoreWatch(client, logger);
   const caches = createKindCaches(kinds, {
     client,
@@ -205,7 +208,7 @@ function openStorage(options: ApiServerOptions, { kinds, clock, randomness, logg
     },
     queue: { capacity: options.watcherCapacity ?? 4_096, maxBytes: watcherMaxBytes },
   });
-  return { rawClient, client, storeWatch, caches, freshness: createFreshness(createFreshRevision(client)) };
+  return { rawClient, client, checkStore, storeWatch, caches, freshness: createFreshness(createFreshRevision(client)) };
 }
 
 function createResources(

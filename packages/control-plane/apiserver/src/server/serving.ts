@@ -50,7 +50,7 @@ import { resourceMetricsHandlers } from '../subresources/resource-metrics.ts';
 import { reviewHandlers } from '../subresources/reviews.ts';
 import type { Core } from './core.ts';
 import type { ApiServerOptions } from './options.ts';
-import { readinessChecks, storeCheck } from './readiness.ts';
+import { readinessChecks } from './readiness.ts';
 
 export interface Serving extends Pick<SecurePort, 'address' | 'accept'> {
   close(): Promise<void>;
@@ -134,7 +134,7 @@ function openSubresources(core: Core, options: ApiServerOptions): { readonly dis
   const { audiences } = authenticator;
   const dispatch = createDispatch(registry, {
     ...bindingHandlers(registry),
-    'componentstatuses/': componentStatusesHandler({ registry, clock, store: storeCheck(core.client) }),
+    'componentstatuses/': componentStatusesHandler({ registry, clock, store: core.checkStore }),
     'pods/eviction': evictionHandler(registry, clock),
     'pods/log': podLogHandler(registry, kubelets),
     ...podConnectionHandlers(registry, kubelets),
@@ -174,7 +174,7 @@ function restHandler(
     resources: createResources({ registry, dispatch, clock }),
     aggregated,
     documents: liveDocuments({ kinds, aggregated, address }),
-    health: createHealth(readinessChecks(core.client, options)),
+    health: createHealth(readinessChecks(core, options)),
     tokenDocuments: access.tokenDocuments,
     serverKeys: serverKeys && serverKeysHandler(serverKeys, { registry, objects: access.objects }),
     sharedImages: sharedImagesDirectory === undefined ? undefined : sharedImagesHandler(sharedImagesDirectory),
