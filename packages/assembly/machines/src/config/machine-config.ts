@@ -2,9 +2,10 @@
  * The schema of `/etc/flotilla/config.yaml`. docs/machine-config.md documents each key. A key that the config of a local cluster also
  * has is spelt as it is there, and those below `kubelet` as in a KubeletConfiguration.
  */
+import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { type Path, type Report, type Schema, checkDocument, optional } from '@flotilla/base/schema';
-import type { Timings } from '@flotilla/cluster';
+import type { MachineRecord, Timings } from '@flotilla/cluster';
 import {
   apiServerFlagList,
   checkStoreTimings,
@@ -20,6 +21,16 @@ export const machineConfigFile = '/etc/flotilla/config.yaml';
 
 /** Relative paths start at the directory of the config. */
 export const resolveConfigPath = (path: string): string => resolve(dirname(machineConfigFile), path);
+
+export const defaultManifestFolder = (): string => resolveConfigPath('manifests');
+
+/** Returns a warning if a worker has a folder of manifests. */
+export function unusedFolderWarnings(role: MachineRecord['role']): readonly string[] {
+  const path = defaultManifestFolder();
+  return role === 'worker' && existsSync(path)
+    ? [`${path} has no effect on a worker: put the manifests on a server`]
+    : [];
+}
 
 const folder: Schema<string> = (value, path, report) =>
   resolveConfigPath(text(/./, 'the path of a folder')(value, path, report));

@@ -18,7 +18,7 @@ import type { MemberUpkeepOptions } from '../components/member-upkeep.ts';
 import type { NodeObjectsOptions } from '../components/node-objects.ts';
 import type { SnapshotScheduleOptions } from '../components/snapshot-schedule.ts';
 import type { StoreReportOptions } from '../components/store-report.ts';
-import { resolveConfigPath } from '../config/machine-config.ts';
+import { defaultManifestFolder } from '../config/machine-config.ts';
 import { type MachineInput, reservedPorts } from './data-plane.ts';
 
 /** Dependencies of a component that uses the administrator's client and the API server beside it. */
@@ -119,7 +119,7 @@ export function planNodeObjects({ spec, machine }: MachineInput): readonly Plann
 
 export function planManifests({ spec, machine }: MachineInput): readonly Planned<ManifestsOptions>[] {
   const { manifests } = spec.config;
-  const folder = manifests ?? resolveConfigPath('manifests');
+  const folder = manifests ?? defaultManifestFolder();
   const options = { nodeName: machine.name, folder, isRequired: manifests !== undefined };
   return machine.server ? [{ ...needsApi, options }] : [];
 }

@@ -22,6 +22,7 @@ import { checkRunc } from '@flotilla/runtime';
 import { type ClusterClients, withClients } from '../clients/clients.ts';
 import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';
 import { checkMachineConfig } from '../config/check-config.ts';
+import { unusedFolderWarnings } from '../config/machine-config.ts';
 import { type MachineContext, machinePids, refuseCopiedState, requireRecord } from '../context.ts';
 import { readDatastore, saveDatastore } from '../datastore.ts';
 import { learnersDue, listMembers, markCandidate } from '../membership/members.ts';
@@ -86,8 +87,9 @@ export async function setUpMachine(request: MachineRequest, options: SetUpOption
 }
 
 async function checkConfig(request: MachineRequest, { report }: SetUpOptions): Promise<CheckedConfig | undefined> {
-  const config = await checkMachineConfig(requestedRole(request));
-  for (const warning of config?.warnings ?? []) report(`warning: ${warning}`);
+  const role = requestedRole(request);
+  const config = await checkMachineConfig(role);
+  for (const warning of [...(config?.warnings ?? []), ...unusedFolderWarnings(role)]) report(`warning: ${warning}`);
   return config;
 }
 

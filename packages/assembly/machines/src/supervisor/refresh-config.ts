@@ -4,12 +4,13 @@ import { errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { hostEnvironment, packageFiles } from '@flotilla/cluster';
 import { acceptConfig, removeUnusedCopies } from '../config/accepted-config.ts';
-import { machineConfigFile } from '../config/machine-config.ts';
-import type { MachineContext } from '../context.ts';
+import { machineConfigFile, unusedFolderWarnings } from '../config/machine-config.ts';
+import { type MachineContext, requireRecord } from '../context.ts';
 
 /** Reports each problem and warning of the file. @returns the first problem, if the file was rejected */
 export async function refreshConfig(context: MachineContext): Promise<string | undefined> {
   const { state, report, signal } = context;
+  for (const warning of unusedFolderWarnings(requireRecord(state).role)) report(`warning: ${warning}`);
   const problems = await acceptFile(context).catch((error: unknown) => [errorMessageOf(error)]);
   const [first, ...others] = problems;
   if (signal.aborted) return undefined;

@@ -26,6 +26,7 @@ import t, { type Test } from 'tap';
 import { processGroup } from '../../dist/supervisor/process-group.js';
 import { readMachineSpec } from '../../dist/supervisor/read-spec.js';
 import { awaitProcesses } from '../../dist/supervisor/readiness.js';
+import { refreshConfig } from '../../dist/supervisor/refresh-config.js';
 import { foregroundService, stopMachine, stopMachinePods, systemdService } from '../../dist/supervisor/service.js';
 import { startShutdownUnit } from '../../dist/system/systemd-units.js';
 import { type TestContext, createContext, serverRecord, signal } from '../support/bench.ts';
@@ -310,6 +311,17 @@ t.test(
     t.match(await startWithScoreFile('ro'), [/^0$/, /oom_score_adj stays 0.*not shielded from the OOM killer/]);
   },
 );
+
+t.test('a worker says that it does not apply manifests', onOwnSystem, async (t) => {
+  createFiles('/etc/flotilla', { 'manifests/': '' });
+  t.teardown(() => rmSync('/etc/flotilla/manifests', { recursive: true }));
+  const [worker, server] = [machineWith(t, { ...serverRecord, role: 'worker' }), machineWith(t)];
+  await Promise.all([worker, server].map(refreshConfig));
+  t.strictSame(
+    [worker.said(), server.said()],
+    [['warning: /etc/flotilla/manifests has no effect on a worker: put the manifests on a server'], []],
+  );
+});
 
 t.test('the supervisor waits for an address, and its service tells why it has ended', onOwnSystem, async (t) => {
   const context = machineWith(t, { ...serverRecord, address: '10.0.0.1', interface: 'lo' });
