@@ -74,7 +74,7 @@ chain check-icmp {
 }
 chain tracked {
   type filter hook prerouting priority -150
-  meta l4proto { icmp, ipv6-icmp } ${fromPod(input)} goto check-icmp
+  meta l4proto { icmp, icmpv6 } ${fromPod(input)} goto check-icmp
 }`;
 }
 

@@ -31,7 +31,7 @@ t.test("a pod's link is known by the names that its maker gives, and is never th
     const input = { ...ipv4, linkMaker, uplink: 'eth0' };
     t.strictSame(readChain(linkRules(input), 'arriving'), [`${fromPod} goto check-addresses`]);
     t.strictSame(readChain(linkRules(input), 'tracked'), [
-      `meta l4proto { icmp, ipv6-icmp } ${fromPod} goto check-icmp`,
+      `meta l4proto { icmp, icmpv6 } ${fromPod} goto check-icmp`,
     ]);
     t.strictSame(readChain(arpRules(input), 'arriving'), [`${fromPod} goto check-arp`]);
     t.match(
