@@ -108,7 +108,9 @@ export function createCgroup(cgroup: Cgroup): void {
 export function createParentCgroup(cgroup: Cgroup): void {
   createCgroup(cgroup);
   for (const { path } of cgroup.filter(({ version }) => version === 2)) {
-    const enabled = wordsIn(join(path, 'cgroup.controllers')).filter((name) => usedControllers.has(name));
+    const available = wordsIn(join(path, 'cgroup.controllers'));
+    // `cpuset` limits nothing, but programs in a container count their CPUs by its files, as they do under containerd.
+    const enabled = available.filter((name) => usedControllers.has(name) || name === 'cpuset');
     writeFileSync(join(path, 'cgroup.subtree_control'), enabled.map((name) => `+${name}`).join(' '));
   }
 }

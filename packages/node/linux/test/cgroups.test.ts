@@ -150,7 +150,7 @@ t.test('a cgroup is created in all its hierarchies, but not below a parent that 
 t.test('a parent on v2 passes on the controllers that pods use', async (t) => {
   const { top, cgroup, read } = createHybrid(t, { 'two/pods/cgroup.controllers': 'cpuset cpu io memory rdma pids\n' });
   createParentCgroup(childCgroup(cgroup, 'pods'));
-  t.equal(read('two/pods/cgroup.subtree_control'), '+cpu +io +memory +pids');
+  t.equal(read('two/pods/cgroup.subtree_control'), '+cpuset +cpu +io +memory +pids');
   t.strictSame(readdirSync(join(top, 'one/pods')), []);
 });
 
