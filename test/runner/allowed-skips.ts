@@ -207,6 +207,8 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'embedding/installed-package.test.ts': ['runs a pod on a system that looks like macOS'],
       'embedding/test-runners.test.ts': ['the example for Vitest'],
+      'guests/arm64.long.test.ts': ['a guest with an arm64 kernel'],
+      'guests/cgroup-v2.long.test.ts': ['pods in a guest with cgroup v2'],
       'interop/helm.test.ts': ['a chart as `helm create` makes it is taken'],
       'interop/kubectl.long.test.ts': ['the releases of kubectl on this machine'],
       'swap/swap.long.test.ts': [
@@ -298,7 +300,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'interop/envtest.test.ts': ['the suite of an operator'],
     },
   },
-  // `test/tools/in-vm.sh` runs these under Debian's kernel and systemd.
+  // `test/guests/main.ts` runs these under Debian's kernel and systemd.
   {
     reason: 'the kernel does not track connections of SCTP',
     dependsOnMachine: true,

@@ -24,7 +24,7 @@ const cheaperOnNode24 = [
   /^packages\/state-store\/(brain|raft|simulator|store)\//,
   /^packages\/control-plane\/(api|apiserver|cel|controllers|dashboard|scheduler)\//,
   /^packages\/addons\//,
-  /^test\/(chaos|components|conformance|corruption|csi|differential|e2e|interop|swap)\//,
+  /^test\/(chaos|components|conformance|corruption|csi|differential|e2e|guests|interop|swap)\//,
 ];
 
 /**
@@ -62,8 +62,8 @@ function preloads(source: string): readonly string[] {
 function isolation(source: string): readonly string[] {
   if (process.getuid?.() !== 0) return [];
   const text = readFileSync(resolve(root, source), 'utf8');
-  // containerd's CNI plugins add links and routes, turn on forwarding, and cache their results.
-  if (/containerd-(bench|cluster)/.test(text)) {
+  // containerd's CNI plugins add links and routes, turn on forwarding, and cache their results. A guest adds a link and routes too.
+  if (/containerd-(bench|cluster)|bootGuest/.test(text)) {
     const script = 'PATH=$PATH:/usr/sbin ip link set lo up; mount --mkdir -t tmpfs none /var/lib/cni; exec "$@"';
     return ['unshare', '--net', '--mount', 'sh', '-ec', script, 'sh'];
   }

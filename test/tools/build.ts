@@ -3,7 +3,17 @@
  * it is `make tools`: all that need no Go or Java build.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  utimesSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { buildDebianRoot } from './debian-root.ts';
 import {
@@ -49,6 +59,17 @@ function installPackages(manifest: string, directory: string): void {
   run('npm', ['install', '--prefix', directory, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
 }
 
+/** Unpacks `bin/node` from the manifest's one dependency. `npm install` refuses a package for another architecture. */
+function unpackNode(manifest: string, directory: string): void {
+  const { dependencies } = JSON.parse(readFileSync(join(toolSources, manifest), 'utf8')) as { dependencies: object };
+  const packages = Object.entries(dependencies).map(([name, version]) => `${name}@${version}`);
+  mkdirSync(directory);
+  const pack = ['pack', '--prefer-offline', '--loglevel=error', ...packages];
+  const archive = join(directory, execFileSync('npm', pack, { cwd: directory, encoding: 'utf8' }).trim());
+  run('tar', ['-xzf', archive, '--directory', directory, '--strip-components=1', 'package/bin/node']);
+  rmSync(archive);
+}
+
 function installPythonPackages(manifest: string, directory: string): void {
   const quietly = ['--quiet', '--no-warn-conflicts', '--disable-pip-version-check'];
   run('python3', ['-m', 'pip', 'install', ...quietly, '--target', directory, '--requirement', manifest]);
@@ -61,6 +82,9 @@ function createDebianRoot(manifest: string, directory: string): void {
 const install: Readonly<Record<Library, (manifest: string, directory: string, finalPath: string) => void>> = {
   buildah: createEnvironment,
   'debian-booted': createDebianRoot,
+  'debian-kernel-amd64': createDebianRoot,
+  'debian-qemu': createDebianRoot,
+  'debian-root-arm64': createDebianRoot,
   'docker-compose': createEnvironment,
   kubernetes: createEnvironment,
   'add-ons': createEnvironment,
@@ -68,6 +92,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   grpcurl: createEnvironment,
   minio: createEnvironment,
   mongodb: createEnvironment,
+  'node-arm64': unpackNode,
   redis: createEnvironment,
   tilt: createEnvironment,
   'python-grpc': installPythonPackages,
@@ -110,6 +135,8 @@ function build(tool: Tool): void {
   try {
     if (isLibrary(tool)) install[tool](libraryManifests[tool], unfinished, path);
     else buildGo(tool, unfinished);
+    // An unpacked folder can have the date of a package, and `deleteOld` of another clone goes by the date.
+    utimesSync(unfinished, new Date(), new Date());
     // Another clone may have been faster.
     if (!existsSync(path)) renameSync(unfinished, path);
   } finally {

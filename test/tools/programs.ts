@@ -28,6 +28,9 @@ export type GoProgram = keyof typeof goPackages;
 export const libraryManifests = {
   buildah: 'buildah/environment.yml',
   'debian-booted': 'debian/booted.json',
+  'debian-kernel-amd64': 'debian/kernel-amd64.json',
+  'debian-qemu': 'debian/qemu.json',
+  'debian-root-arm64': 'debian/root-arm64.json',
   'docker-compose': 'docker-compose/environment.yml',
   'guestbook-packages': '../../examples/compose/web/package.json',
   kubernetes: 'kubernetes/environment.yml',
@@ -36,6 +39,7 @@ export const libraryManifests = {
   grpcurl: 'grpcurl/environment.yml',
   minio: 'minio/environment.yml',
   mongodb: 'mongodb/environment.yml',
+  'node-arm64': 'node-arm64/package.json',
   redis: 'redis/environment.yml',
   tilt: 'tilt/environment.yml',
   'python-grpc': '../../examples/grpc/requirements.txt',

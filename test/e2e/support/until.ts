@@ -6,6 +6,13 @@ export const timeoutMs = 120_000;
 
 const maxBackOffMs = 1_200;
 
+let maxWaitMs = timeoutMs;
+
+/** Gives every later `until` of this process more time, for tests of an emulated machine. */
+export function extendWaits(ms: number): void {
+  maxWaitMs = ms;
+}
+
 /**
  * Resolves when `condition` holds. What it throws ends the wait at once. A costly condition, such as one that runs kubectl, is polled
  * less often as the wait goes on.
@@ -15,7 +22,7 @@ export async function until(what: string, condition: () => boolean | Promise<boo
   const startMs = performance.now();
   for (let askedMs = startMs; !(await condition()); askedMs = performance.now()) {
     const [tookMs, waitedMs] = [performance.now() - askedMs, performance.now() - startMs];
-    if (waitedMs > timeoutMs) throw new Error(`timed out waiting until ${what}`);
+    if (waitedMs > maxWaitMs) throw new Error(`timed out waiting until ${what}`);
     await delay(Math.max(pauseMs, Math.min(4 * tookMs, waitedMs, maxBackOffMs)));
   }
 }

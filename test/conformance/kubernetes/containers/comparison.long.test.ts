@@ -2,11 +2,11 @@
  * containerd with runc defines what a container is. The same probing image runs there and in the sandbox, and each
  * difference must be in the list of `docs/pods.md`, which in turn must name none that does not show.
  */
-import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { events } from '@flotilla/api';
+import { hasSystemd } from '@flotilla/linux';
 import { buildImage, copyImage, openRegistry, temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import { plainUid, runAgain } from '@flotilla/runtime/test/support/other-users';
@@ -14,45 +14,9 @@ import { type Cluster, longTimeouts, smallCluster, startCluster } from '../../..
 import { apply, adminClient, pollApi } from '../../../e2e/support/objects.ts';
 import { missingTools } from '../../../e2e/support/tools.ts';
 import { startContainerdCluster } from '../pods/containerd-cluster.ts';
+import { checkReference, compare, containerdConditions } from './differences.ts';
 import { type Observations, observe, probingImage } from './observations.ts';
 import { openOutside } from './outside.ts';
-
-interface ListedDifference {
-  readonly when: string;
-  readonly keys: readonly RegExp[];
-}
-
-/** The rows of the table: difference, reason, when, keys. In a key, `*` stands for any text and `(a,b)` for either. */
-function listedDifferences(): readonly ListedDifference[] {
-  const page = readFileSync(new URL('../../../../docs/pods.md', import.meta.url), 'utf8');
-  const section = page.split(/^## /m).find((text) => text.startsWith('Differences from containerd')) ?? '';
-  const rows = section.split('\n').filter((line) => line.startsWith('|'));
-  return rows.slice(2).map((row) => {
-    const [when = '', keys = ''] = row.split('|').slice(3);
-    const patterns = [...keys.matchAll(/`(.+?)`/g)].map(([, key = '']) =>
-      key.replaceAll('*', '.*').replaceAll(',', '|'),
-    );
-    return { when: when.trim(), keys: patterns.map((pattern) => new RegExp(`^\\S+ \\S+ ${pattern}$`)) };
-  });
-}
-
-function compare(
-  t: Test,
-  found: { containerd: Observations; sandbox: Observations },
-  conditions: readonly string[],
-): void {
-  const { containerd, sandbox } = found;
-  const keys = listedDifferences().flatMap(({ when, keys }) => (conditions.includes(when) ? keys : []));
-  const differing = [...new Set([...containerd.keys(), ...sandbox.keys()])].filter(
-    (key) => containerd.get(key) !== sandbox.get(key),
-  );
-  const unlisted = differing.filter((key) => !keys.some((listed) => listed.test(key)));
-  const described = unlisted.map(
-    (key) => `${key}: ${containerd.get(key)} under containerd, ${sandbox.get(key)} in the sandbox`,
-  );
-  t.ok(described.length === 0, 'each difference is listed', { unlisted: described });
-  t.same(keys.filter((listed) => !differing.some((key) => listed.test(key))).map(String), [], 'each listed one shows');
-}
 
 /** Waits for an event, and returns its message. */
 async function eventMessage(cluster: Cluster, fieldSelector: string): Promise<string | undefined> {
@@ -72,16 +36,15 @@ async function checkAll(t: Test): Promise<void> {
   let containerd: Observations = new Map();
   await t.test('the image observes its container under containerd', async (t) => {
     containerd = await observe(await startContainerdCluster(t), image);
-    t.equal(containerd.get('restricted probe status:Uid'), '1234 1234 1234 1234');
-    t.equal(containerd.get('default hook syscall:428'), 'denied');
-    t.equal(containerd.get('default main resolve:db'), '203.0.113.7');
-    t.equal(containerd.get('default exec connect:closed'), 'Connection refused');
+    checkReference(t, containerd);
   });
+  const hasCgroupV2 = existsSync('/sys/fs/cgroup/cgroup.controllers');
   const ofMachine = [
-    'always',
-    ...(existsSync('/sys/fs/cgroup/cgroup.controllers') ? [] : ['cgroup v1']),
-    ...(/ v?1\./.test(execFileSync('containerd', ['--version'], { encoding: 'utf8' })) ? ['containerd 1'] : []),
+    ...containerdConditions(),
+    ...(hasCgroupV2 ? [] : ['cgroup v1']),
+    ...(hasSystemd() ? ['systemd'] : []),
   ];
+  const rootless = [...ofMachine, 'rootless', ...(hasCgroupV2 ? ['rootless v2'] : [])];
   const shape = { ...smallCluster, ...longTimeouts, runtime: 'sandbox' } as const;
 
   await t.test('the sandbox of root differs as listed', fullSizeOnly, async (t) => {
@@ -91,7 +54,7 @@ async function checkAll(t: Test): Promise<void> {
 
   await t.test('the sandbox of an ordinary user differs as listed', async (t) => {
     const cluster = await startCluster(t, shape);
-    compare(t, { containerd, sandbox: await observe(cluster, image) }, [...ofMachine, 'rootless']);
+    compare(t, { containerd, sandbox: await observe(cluster, image) }, rootless);
     const containers = [{ name: 'main', image, command: ['sh'], volumeMounts: [{ name: 'data', mountPath: '/data' }] }];
     for (const field of ['runAsUser', 'fsGroup']) {
       const spec = {
@@ -112,7 +75,7 @@ async function checkAll(t: Test): Promise<void> {
 
   await t.test('the sandbox of a user without subordinate ids differs as listed', fullSizeOnly, async (t) => {
     const cluster = await startCluster(t, { ...shape, uid: Number(plainUid) });
-    compare(t, { containerd, sandbox: await observe(cluster, image) }, [...ofMachine, 'rootless', 'one uid']);
+    compare(t, { containerd, sandbox: await observe(cluster, image) }, [...rootless, 'one uid']);
     const advice = await eventMessage(cluster, 'reason=OnlyOneUser');
     t.match(advice, new RegExp(`sudo usermod .* ${plainUid}$`), 'the advice names the user');
     t.match((await cluster.flotilla('why', 'default')).stdout, `OnlyOneUser: ${advice}`, '`flotilla why` shows it');

@@ -9,11 +9,11 @@ import { outsideAddress } from './outside.ts';
 /** `POD PROCESS KEY` → value, e.g. `restricted exec status:CapBnd` → `0000000000000000`. */
 export type Observations = ReadonlyMap<string, string>;
 
-export function probingImage(): ImageRecipe {
+/** @param programs busybox, and `/usr/bin/perl` with its libraries. Default: those of this machine */
+export function probingImage(programs = [...busyboxEntries(), ...programEntries('/usr/bin/perl')]): ImageRecipe {
   const script = new URL('../../../../test/conformance/kubernetes/containers/observe.pl', import.meta.url);
   const entries = [
-    ...busyboxEntries(),
-    ...programEntries('/usr/bin/perl'),
+    ...programs,
     { name: 'bin/perl', type: 'symlink', linkname: '/usr/bin/perl' } as const,
     { name: 'observe.pl', text: readFileSync(script) },
     { name: 'bin/no-format', text: 'true\n', mode: 0o755 },
@@ -67,21 +67,46 @@ const endings = {
 
 const processes = ['main', 'hook', 'probe', 'exec'];
 
-export async function observe(cluster: Cluster, image: string): Promise<Observations> {
-  const command = (name: string): readonly string[] => ['perl', '/observe.pl', `/out/${name}`];
-  const observers = Object.entries(variants).map(([name, settings]) =>
-    podOf(name, 'observer', [
-      {
-        name: 'main',
-        image,
-        command: command('main'),
-        lifecycle: { postStart: { exec: { command: command('hook') } } },
-        startupProbe: { exec: { command: command('probe') }, timeoutSeconds: 100, periodSeconds: 1 },
-        volumeMounts: [{ name: 'out', mountPath: '/out' }],
-        ...settings,
-      },
-    ]),
-  );
+const observerCommand = (name: string): readonly string[] => ['perl', '/observe.pl', `/out/${name}`];
+
+function observerPod(name: string, image: string, settings: object): object {
+  const container = {
+    name: 'main',
+    image,
+    command: observerCommand('main'),
+    lifecycle: { postStart: { exec: { command: observerCommand('hook') } } },
+    startupProbe: { exec: { command: observerCommand('probe') }, timeoutSeconds: 600, periodSeconds: 1 },
+    volumeMounts: [{ name: 'out', mountPath: '/out' }],
+    ...settings,
+  };
+  return podOf(name, 'observer', [container]);
+}
+
+async function readObservations(cluster: Cluster, pod: string): Promise<Observations> {
+  const files = processes.map((name) => `/out/${name}`);
+  const lines = await kubectlOutput(cluster, 'exec', '-i', pod, '--', ...observerCommand('exec'), ...files);
+  return new Map([...lines.matchAll(/^\/out\/(.*)\t(.*)$/gm)].map(([, key, value = '']) => [`${pod} ${key}`, value]));
+}
+
+/** Runs one pod, named `default`, with the default seccomp profile and the given limits. It does not try the network. */
+export async function observeOnePod(cluster: Cluster, image: string, limits: object): Promise<Observations> {
+  await apply(cluster, observerPod('default', image, { securityContext: filtered, resources: { limits } }));
+  await untilReady(cluster, 1, 'app=observer');
+  return readObservations(cluster, 'default');
+}
+
+interface ObserveOptions {
+  /** Starts each pod when the one before it is ready. An emulated containerd misses its own deadlines otherwise. Default: false. */
+  readonly oneByOne?: boolean;
+}
+
+/** Runs a pod of each variant, and containers that end in different ways. */
+export async function observe(
+  cluster: Cluster,
+  image: string,
+  { oneByOne = false }: ObserveOptions = {},
+): Promise<Observations> {
+  const observers = Object.entries(variants).map(([name, settings]) => observerPod(name, image, settings));
   const ending = [
     ...Object.entries(endings).map(([name, command]) => ({ name, image, command })),
     {
@@ -90,13 +115,15 @@ export async function observe(cluster: Cluster, image: string): Promise<Observat
       command: ['perl', '-ne', '/^Seccomp:\\s(\\d)/ and exit $1', '/proc/self/status'],
     },
   ];
-  await apply(cluster, ...observers, podOf('ending', 'ending', ending));
+  for (const [index, pod] of oneByOne ? observers.entries() : []) {
+    await apply(cluster, pod);
+    await untilReady(cluster, index + 1, 'app=observer');
+  }
+  await apply(cluster, ...(oneByOne ? [] : observers), podOf('ending', 'ending', ending));
   await untilReady(cluster, observers.length, 'app=observer');
   const found = new Map([...(await exitCodes(cluster)), ...(await execExitCodes(cluster))]);
   for (const pod of Object.keys(variants)) {
-    const files = processes.map((name) => `/out/${name}`);
-    const lines = await kubectlOutput(cluster, 'exec', '-i', pod, '--', ...command('exec'), ...files);
-    for (const [, key, value = ''] of lines.matchAll(/^\/out\/(.*)\t(.*)$/gm)) found.set(`${pod} ${key}`, value);
+    for (const [key, value] of await readObservations(cluster, pod)) found.set(key, value);
   }
   return found;
 }

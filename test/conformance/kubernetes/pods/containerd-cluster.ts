@@ -15,25 +15,14 @@ import { until } from '../../../e2e/support/until.ts';
 const nodeName = 'containerd';
 
 /** The node serves as the reference for what a container is, so it has Kubernetes' defaults where ours differ. */
-const kubernetesDefaults = { 'seccomp-default': false };
+export const kubernetesDefaults = { 'seccomp-default': false };
 
-export async function startContainerdCluster(t: Teardown, moreFlags: object = kubernetesDefaults): Promise<Cluster> {
-  const containerd = await startContainerd();
-  t.teardown(() => containerd.close());
-  const cluster = await startCluster(t, smallCluster);
-  await cluster.kubectl('cordon', 'node-1');
-  const pki = join(cluster.state, 'pki');
-  const flags = Object.entries({
-    runtime: 'containerd',
-    'container-runtime-endpoint': containerd.endpoint,
+/** Returns the arguments of `flotilla` for a kubelet that joins a test's cluster. `flags` are without their dashes. */
+export function kubeletArguments(cluster: Cluster, flags: object): readonly string[] {
+  const all = {
     kubeconfig: cluster.kubeconfig,
-    'hostname-override': nodeName,
-    'root-dir': join(containerd.directory, 'kubelet'),
     port: 0,
-    // Both nodes have the same address.
-    'tls-cert-file': join(pki, 'kubelet-node-1-serving.crt'),
-    'tls-private-key-file': join(pki, 'kubelet-node-1-serving.key'),
-    'client-ca-file': join(pki, 'ca.crt'),
+    'client-ca-file': join(cluster.state, 'pki', 'ca.crt'),
     'eviction-hard': 'memory.available<1',
     'image-gc-high-threshold': 100,
     'allow-localhost-registries': true,
@@ -41,9 +30,28 @@ export async function startContainerdCluster(t: Teardown, moreFlags: object = ku
     // The teardown does not wait for pods that ignore SIGTERM.
     'shutdown-grace-period': '1s',
     'log-level': 'error',
+    ...flags,
+  };
+  return ['kubelet', ...Object.entries(all).map(([flag, value]) => `--${flag}=${value}`)];
+}
+
+export async function startContainerdCluster(t: Teardown, moreFlags: object = kubernetesDefaults): Promise<Cluster> {
+  const containerd = await startContainerd();
+  t.teardown(() => containerd.close());
+  const cluster = await startCluster(t, smallCluster);
+  await cluster.kubectl('cordon', 'node-1');
+  const pki = join(cluster.state, 'pki');
+  const args = kubeletArguments(cluster, {
+    runtime: 'containerd',
+    'container-runtime-endpoint': containerd.endpoint,
+    'hostname-override': nodeName,
+    'root-dir': join(containerd.directory, 'kubelet'),
+    // Both nodes have the same address.
+    'tls-cert-file': join(pki, 'kubelet-node-1-serving.crt'),
+    'tls-private-key-file': join(pki, 'kubelet-node-1-serving.key'),
     ...moreFlags,
-  }).map(([flag, value]) => `--${flag}=${value}`);
-  const kubelet = spawn('setpriv', ['--pdeathsig', 'KILL', process.execPath, flotillaCommand, 'kubelet', ...flags], {
+  });
+  const kubelet = spawn('setpriv', ['--pdeathsig', 'KILL', process.execPath, flotillaCommand, ...args], {
     stdio: ['ignore', 'ignore', 'inherit'],
   });
   const exited = once(kubelet, 'exit');

@@ -75,9 +75,11 @@ exit`;
 /** runc passes process IDs to systemd, so both need the same PID namespace. */
 const besideSystemd = 'containerd --config "$1/config.toml" 2>>"$1/log" & cat; kill $!; wait';
 
-export async function startContainerd({ systemdCgroup = false } = {}): Promise<Containerd> {
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-containerd-'));
-  const couldForward = readFileSync(forwarding, 'utf8');
+/** Writes containerd's settings into `directory`, which also gets its state, and an archive of {@link testImage}. */
+export async function prepareContainerd(
+  directory: string,
+  { systemdCgroup }: { readonly systemdCgroup: boolean },
+): Promise<Readonly<Record<'archive' | 'configFile' | 'socket', string>>> {
   const archive = join(directory, 'image.tar');
   const recipe = {
     layers: [[...busyboxEntries(), ...moreEntries]],
@@ -85,6 +87,13 @@ export async function startContainerd({ systemdCgroup = false } = {}): Promise<C
   };
   await copyImage(await buildImage(directory, 'busybox', recipe), `oci-archive:${archive}:${testImage}`);
   writeSettings(directory, systemdCgroup);
+  return { archive, configFile: join(directory, 'config.toml'), socket: join(directory, 'containerd.sock') };
+}
+
+export async function startContainerd({ systemdCgroup = false } = {}): Promise<Containerd> {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-containerd-'));
+  const couldForward = readFileSync(forwarding, 'utf8');
+  const { archive, socket } = await prepareContainerd(directory, { systemdCgroup });
   const subPathDirectory = join(directory, 'kubelet', 'sub-paths');
   mkdirSync(subPathDirectory, { recursive: true });
   execFileSync('mount', ['--bind', '--make-shared', subPathDirectory, subPathDirectory]);
@@ -97,11 +106,11 @@ export async function startContainerd({ systemdCgroup = false } = {}): Promise<C
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
   });
-  const ctr = ['--address', join(directory, 'containerd.sock'), '--namespace', 'k8s.io'];
+  const ctr = ['--address', socket, '--namespace', 'k8s.io'];
   while (spawnSync('ctr', [...ctr, 'images', 'import', archive]).status !== 0) {
     if (child.exitCode !== null) throw new Error(readFileSync(join(directory, 'log'), 'utf8'));
   }
-  const endpoint = `unix://${directory}/containerd.sock`;
+  const endpoint = `unix://${socket}`;
   const seccompDirectory = join(directory, 'seccomp');
   return {
     directory,
@@ -124,7 +133,7 @@ export async function startContainerd({ systemdCgroup = false } = {}): Promise<C
       const [name, file] = [`localhost/user:${user}`, join(directory, `user-${user}.tar`)];
       const users = [{ name: 'etc/' }, { name: 'etc/passwd', text: 'web:x:101:102::/:/bin/sh\n' }];
       const image = await buildImage(directory, `user-${user}`, {
-        layers: [...recipe.layers, users],
+        layers: [[...busyboxEntries(), ...moreEntries], users],
         config: [['user', user]],
       });
       await copyImage(image, `oci-archive:${file}:${name}`);

@@ -1,0 +1,136 @@
+/** A cluster whose pods run in a guest. Only a kubelet and its runtime run there; the control plane runs on this machine, at full speed. */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { nodes } from '@flotilla/api';
+import {
+  type ImageRecipe,
+  buildImage,
+  copyImage,
+  openRegistry,
+  temporaryDirectory,
+} from '@flotilla/oci/test/support/image-bench';
+import { prepareContainerd } from '@flotilla/runtime/test/support/containerd-bench';
+import type { Test } from 'tap';
+import { kubeletArguments } from '../conformance/kubernetes/pods/containerd-cluster.ts';
+import {
+  type Cluster,
+  type Teardown,
+  flotillaCommand,
+  longTimeouts,
+  smallCluster,
+  startCluster,
+} from '../e2e/support/cluster.ts';
+import { adminClient, kubectlOutput, pollApi } from '../e2e/support/objects.ts';
+import { until } from '../e2e/support/until.ts';
+import { type Guest, guestAddress, shellWords } from './guest.ts';
+
+export const guestNodeName = 'guest';
+
+/** A kubelet that lives for minutes does not earn back what V8's optimizing compilers cost under emulation. */
+const withoutOptimizers = ['--no-opt', '--no-maglev'];
+
+interface GuestNodeOptions {
+  /** The kubelet's flags, without their dashes. */
+  readonly flags: object;
+  /** The user who runs the kubelet. Default: root. */
+  readonly user?: 'nobody';
+}
+
+/** Starts a cluster, and a kubelet in the guest as its only schedulable node. Both end with the test. */
+export async function startGuestNode(t: Teardown, guest: Guest, { flags, user }: GuestNodeOptions): Promise<Cluster> {
+  const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts });
+  await kubectlOutput(cluster, 'cordon', 'node-1');
+  const serving = issueServingCertificate(cluster);
+  for (const path of [cluster.kubeconfig, join(cluster.state, 'pki')]) await guest.copyIn(path);
+  const [, server = ''] = /https:\/\/([\d.:]+)/.exec(readFileSync(cluster.kubeconfig, 'utf8')) ?? [];
+  await guest.forwardPort(server);
+
+  const directory = (await guest.run('mktemp -d')).trim();
+  const command = kubeletArguments(cluster, {
+    'hostname-override': guestNodeName,
+    'node-ip': guestAddress,
+    address: guestAddress,
+    'root-dir': join(directory, 'kubelet'),
+    'image-dir': join(directory, 'images'),
+    'cni-conf-dir': '',
+    'tls-cert-file': serving.certificate,
+    'tls-private-key-file': serving.key,
+    'node-lease-duration-seconds': 300,
+    'log-level': 'warn',
+    ...flags,
+  });
+  const become = user === undefined ? [] : ['setpriv', `--reuid=${user}`, '--regid=nogroup', '--clear-groups'];
+  const script = `chown -R ${user ?? 'root'} ${directory} ${shellWords([cluster.state])}
+    HOME=${directory} exec ${shellWords([...become, guest.node, ...withoutOptimizers, flotillaCommand, ...command])}`;
+  const checkKubelet = startDaemon(t, guest, 'kubelet', script);
+  const client = (await adminClient(cluster)).resource(nodes);
+  await pollApi('the node in the guest is ready', async () => {
+    checkKubelet();
+    const [node] = (await client.list({ fieldSelector: `metadata.name=${guestNodeName}` })).items;
+    return node?.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
+  });
+  return cluster;
+}
+
+/** Pushes an image to a registry that the guest reaches, and returns the image's name. */
+export async function serveImage(t: Test, guest: Guest, recipe: ImageRecipe): Promise<string> {
+  const { host } = await openRegistry(t);
+  await guest.forwardPort(host);
+  const image = `${host}/test:1`;
+  await copyImage(await buildImage(temporaryDirectory(t), 'test', recipe), `docker://${image}`);
+  return image;
+}
+
+/** The API server verifies that a kubelet's certificate has the node's address. */
+function issueServingCertificate({ state }: Cluster): { readonly certificate: string; readonly key: string } {
+  const inPki = (name: string): string => join(state, 'pki', name);
+  const [certificate, key] = [inPki('guest.crt'), inPki('guest.key')];
+  const options = [
+    ['-x509', '-noenc', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256'],
+    ['-CA', inPki('ca.crt'), '-CAkey', inPki('ca.key'), '-subj', `/CN=${guestNodeName}`],
+    ['-addext', `subjectAltName=IP:${guestAddress}`, '-addext', 'basicConstraints=CA:FALSE'],
+    ['-out', certificate, '-keyout', key],
+  ];
+  execFileSync('openssl', ['req', ...options.flat()], { stdio: 'pipe' });
+  return { certificate, key };
+}
+
+/** Starts the tests' containerd in the guest, and returns the kubelet's flags for it. */
+export async function startGuestContainerd(t: Teardown, guest: Guest): Promise<object> {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-containerd-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const { archive, configFile, socket } = await prepareContainerd(directory, { systemdCgroup: false });
+  await guest.copyIn(directory);
+  // The shims log each start, whatever containerd's level is.
+  const script = `exec ${shellWords(['containerd', '--config', configFile])} &> >(grep --line-buffered -v level=info)`;
+  const checkContainerd = startDaemon(t, guest, 'containerd', script);
+  const ctr = shellWords(['ctr', '--address', socket, '--namespace', 'k8s.io', 'images', 'import', archive]);
+  const hasImported = async (): Promise<boolean> => {
+    checkContainerd();
+    return (await guest.start(`test -S ${shellWords([socket])} && ${ctr}`).exited) === 0;
+  };
+  await until('containerd has imported the image of its pod sandboxes', hasImported, 1000);
+  return { runtime: 'containerd', 'container-runtime-endpoint': `unix://${socket}` };
+}
+
+/**
+ * Starts a script that ends with an `exec`, passes its output on to the standard error, and stops it with the test.
+ * @returns a function that throws if the daemon has ended
+ */
+export function startDaemon(t: Teardown, guest: Guest, name: string, script: string): () => void {
+  const daemon = guest.start(`echo $BASHPID > /run/${name}.pid\n${script}`, (text) => process.stderr.write(text));
+  let end: unknown;
+  const ended = daemon.exited.then(
+    (status) => (end = new Error(`${name} exited with ${status}`)),
+    (error: unknown) => (end = error),
+  );
+  t.teardown(async () => {
+    if (end === undefined) await guest.run(`kill $(< /run/${name}.pid)`);
+    await ended;
+  });
+  return () => {
+    if (end !== undefined) throw new Error(`${name} has ended in the guest`, { cause: end });
+  };
+}

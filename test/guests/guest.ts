@@ -1,0 +1,169 @@
+/**
+ * A virtual machine in QEMU with Debian's kernel and systemd, for what the kernel of CI lacks: the controllers of cgroup v2, SCTP and arm64.
+ *
+ * The amd64 guest sees the files of this machine as its root, so it has the same containerd, runc and Perl. The arm64 guest has a small
+ * root of its own. Both can read the repository, and their changes end with them. Without KVM, Node runs about 30 times slower in a guest,
+ * so a test keeps outside whatever does not depend on the kernel.
+ *
+ * A guest's shell asks for no password, so a guest boots only in a network namespace that has no route to another machine.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import type { Teardown } from '../e2e/support/cluster.ts';
+import { nodeBinaryPath } from '../e2e/support/tools.ts';
+import { extendWaits } from '../e2e/support/until.ts';
+import { root as repository } from '../runner/suites.ts';
+import { programPath } from '../tools/programs.ts';
+
+type Architecture = 'amd64' | 'arm64';
+
+/** The guest's connections to this address arrive at the test's loopback. */
+export const hostAddress = '198.18.0.1';
+export const guestAddress = '198.18.0.2';
+const shellPort = 2222;
+
+/** An emulated kubelet on a busy machine can take minutes for a few pods. */
+const maxWaitMs = 20 * 60_000;
+
+interface GuestCommand {
+  /** Resolves to the exit status, and rejects if the guest ends first. */
+  readonly exited: Promise<number>;
+  /** The standard output and error so far. */
+  output(): string;
+}
+
+export interface Guest {
+  /** The path of Node 24 for the guest's architecture. */
+  readonly node: string;
+  /** Starts a bash script as root. */
+  start(script: string, onOutput?: (text: string) => void): GuestCommand;
+  /** Runs a bash script as root, and returns its output. Throws as soon as one of its commands fails. */
+  run(script: string): Promise<string>;
+  /** Copies a file or a directory of this machine to the same path in the guest. */
+  copyIn(path: string): Promise<void>;
+  /** Makes a server on the test's loopback, such as `127.0.0.1:5000`, answer at the same address in the guest. */
+  forwardPort(address: string): Promise<void>;
+}
+
+/** Quotes the words of a command for bash. */
+export function shellWords(words: readonly string[]): string {
+  return words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ');
+}
+
+/** Returns the value of tap's `skip`: false if this machine can boot guests, once their tools are built. */
+export function guestsUnsupported(): string | false {
+  const isSupported = process.getuid?.() === 0 && process.arch === 'x64' && existsSync('/lib/systemd/systemd');
+  return !isSupported && 'guests need root on Debian for amd64, with the package systemd';
+}
+
+function describeMachine(architecture: Architecture) {
+  const emulation = ['-accel', 'tcg,tb-size=512'];
+  if (architecture === 'arm64') {
+    const root = programPath('debian-root-arm64');
+    return {
+      command: ['qemu-system-aarch64', '-machine', 'virt', ...emulation, '-cpu', 'cortex-a72'],
+      variables: { KERNEL: root, ROOT: root, CONSOLE: 'ttyAMA0' },
+      node: join(programPath('node-arm64'), 'bin/node'),
+    };
+  }
+  const processor = existsSync('/dev/kvm') ? ['-accel', 'kvm', ...emulation] : emulation;
+  return {
+    command: ['qemu-system-x86_64', ...processor, '-cpu', 'Westmere'],
+    variables: { KERNEL: programPath('debian-kernel-amd64'), ROOT: '/', CONSOLE: 'ttyS0' },
+    node: nodeBinaryPath('24'),
+  };
+}
+
+/**
+ * Boots a guest with one CPU, which ends with the test. A process can boot only one, and its `until` then waits longer.
+ * @throws if the network namespace has a route, or with the console's text if the guest does not boot
+ */
+export async function bootGuest(t: Teardown, architecture: Architecture): Promise<Guest> {
+  if (readFileSync('/proc/net/route', 'utf8').trim().includes('\n'))
+    throw new Error('a guest needs a network namespace of its own: use the test runner, or `unshare --net`');
+  extendWaits(maxWaitMs);
+  const { command, variables, node } = describeMachine(architecture);
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-guest-'));
+  const env = {
+    ...process.env,
+    ...variables,
+    QEMU: programPath('debian-qemu'),
+    SHARED: [repository, ...(node.startsWith(repository) ? [] : [dirname(node)])].join('\n'),
+    HOST_ADDRESS: hostAddress,
+    GUEST_ADDRESS: guestAddress,
+    SHELL_PORT: String(shellPort),
+  };
+  const script = join(repository, 'test/guests/boot.sh');
+  const qemu = spawn('setpriv', ['--pdeathsig', 'KILL', 'bash', script, ...command], {
+    cwd: directory,
+    env,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const ended = new AbortController();
+  const exited = once(qemu, 'close');
+  t.teardown(async () => {
+    qemu.kill('SIGKILL');
+    await exited;
+    rmSync(directory, { recursive: true });
+  });
+  let printed = '';
+  await new Promise<void>((resolve, reject) => {
+    qemu.stdout.setEncoding('utf8').on('data', (text: string) => {
+      printed += text;
+      if (printed.includes('the guest is ready')) resolve();
+    });
+    qemu.once('close', () => {
+      const error = new Error(`the guest has ended; its console says:\n${printed}`);
+      ended.abort(error);
+      reject(error);
+    });
+  });
+  return connectToGuest(node, ended.signal);
+}
+
+/** @param ended aborts when QEMU has ended, which closes no connection */
+function connectToGuest(node: string, ended: AbortSignal): Guest {
+  const start: Guest['start'] = (script, onOutput) => startScript(script, ended, onOutput);
+  const run: Guest['run'] = async (script) => {
+    const command = start(`set -e\n${script}`);
+    const status = await command.exited;
+    if (status !== 0) throw new Error(`in the guest, ${script} exited with ${status}:\n${command.output()}`);
+    return command.output();
+  };
+  return {
+    node,
+    start,
+    run,
+    async copyIn(path) {
+      await run(`cd /machine && ${shellWords(['cp', '--archive', '--parents', `.${path}`, '/'])}`);
+    },
+    async forwardPort(address) {
+      const port = address.slice(address.lastIndexOf(':') + 1);
+      await run(`/guest/busybox nc -ll -p ${port} -e /guest/busybox nc ${hostAddress} ${port} &> /dev/null &`);
+    },
+  };
+}
+
+/** The exit status follows the script's output, after a NUL. A process that the script has left behind may keep the connection open. */
+function startScript(script: string, ended: AbortSignal, onOutput?: (text: string) => void): GuestCommand {
+  const socket = connect({ host: guestAddress, port: shellPort, signal: ended }).setEncoding('utf8');
+  socket.write(`(\n${script}\n) < /dev/null 2>&1; printf '\\0%d\\n' $?; exit\n`);
+  let [output, status]: [string, string?] = [''];
+  const exited = new Promise<number>((resolve, reject) => {
+    socket.on('data', (chunk: string) => {
+      const [text = '', rest] = status === undefined ? chunk.split('\0') : ['', status + chunk];
+      [output, status] = [output + text, rest];
+      onOutput?.(text);
+      if (status?.includes('\n') !== true) return;
+      resolve(Number.parseInt(status));
+      socket.destroy();
+    });
+    socket.on('error', (error) => reject(ended.aborted ? (ended.reason as Error) : error));
+    socket.on('close', () => reject(new Error(`the guest's shell ended before ${script} did:\n${output}`)));
+  });
+  return { exited, output: () => output };
+}

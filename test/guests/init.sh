@@ -1,0 +1,33 @@
+#!/bin/busybox sh
+# The first process of a guest. It mounts the root, with the guest's disk for all changes, and hands over to systemd, which starts
+# guest.service and nothing else. The guest can read the files of the real machine below /machine.
+set -e
+/bin/busybox --install -s /bin
+. /guest/settings
+mkdir -p /dev /disk /machine /new
+mount -t devtmpfs none /dev
+modprobe -a virtio_pci virtio_blk 9pnet_virtio 9p overlay crc32c_generic ext4
+mount -t 9p -o ro,cache=loose,msize=512000 machine /machine
+mount -t ext4 /dev/vda /disk
+mkdir /disk/upper /disk/work
+mount -t overlay -o "lowerdir=/machine$ROOT,upperdir=/disk/upper,workdir=/disk/work" none /new
+
+bind() { mkdir -p "/new$2" && mount -o bind "$1" "/new$2"; }
+bind /machine /machine
+bind "/machine$KERNEL/lib/modules" /lib/modules
+echo "$SHARED" | while read -r directory; do bind "/machine$directory" "$directory"; done
+# The runtimes put overlays here, and the upper directory of an overlay can't lie on another overlay.
+mkdir -m 1777 /disk/tmp
+bind /disk/tmp /tmp
+
+cp -a /guest /new/
+cp /bin/busybox /new/guest/
+ln -s busybox /new/guest/modprobe
+mkdir -p /new/etc/systemd/system
+cp /guest/guest.service /new/etc/systemd/system/
+# A root that was only unpacked has no users.
+[ -e /new/etc/passwd ] || echo 'root:x:0:0::/root:/bin/sh' > /new/etc/passwd
+# With this file systemd would believe that it runs in a container.
+rm -f /new/.dockerenv
+# The generators of the real machine would take half of the time of the boot.
+SYSTEMD_GENERATOR_PATH=/nonexistent exec switch_root /new /lib/systemd/systemd --unit=guest.service
