@@ -30,9 +30,7 @@ t.test("a pod's link is known by the names that its maker gives, and is never th
   for (const [linkMaker, fromPod] of cases) {
     const input = { ...ipv4, linkMaker, uplink: 'eth0' };
     t.strictSame(readChain(linkRules(input), 'arriving'), [`${fromPod} goto check-addresses`]);
-    t.strictSame(readChain(linkRules(input), 'tracked'), [
-      `meta l4proto { icmp, icmpv6 } ${fromPod} goto check-icmp`,
-    ]);
+    t.strictSame(readChain(linkRules(input), 'tracked'), [`meta l4proto { icmp, icmpv6 } ${fromPod} goto check-icmp`]);
     t.strictSame(readChain(arpRules(input), 'arriving'), [`${fromPod} goto check-arp`]);
     t.match(
       readChain(arpRules(input), 'leaving')[0],
