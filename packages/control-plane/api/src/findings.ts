@@ -23,6 +23,7 @@ export const findingCodes = [
   'api-unreachable',
   'dns-unreachable',
   'kubelet-unreachable',
+  'virtual-address',
   'config-problem',
   'claim-stranded',
   'claim-missing',

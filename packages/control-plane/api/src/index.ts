@@ -262,6 +262,16 @@ export { internalAddressOf, probeAddressIn } from './service/node-addresses.ts';
 export { namedPort, portEndpoints } from './service/port-endpoints.ts';
 export type { PortEndpoint } from './service/port-endpoints.ts';
 export {
+  type AddressSettings,
+  addressSettings,
+  isPublicAddress,
+  isServableAddress,
+  parseAddressSettings,
+  publicAddressesAnnotation,
+  publicAddressesMax,
+  publicAddressesOf,
+} from './service/published-addresses.ts';
+export {
   type CauseReason,
   type StatusReason,
   ApiError,

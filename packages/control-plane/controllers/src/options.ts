@@ -59,6 +59,11 @@ export const controllersOptions = {
     default: false,
     help: "Serve LoadBalancer Services at the nodes' own addresses; the proxies need --node-load-balancers too",
   },
+  'virtual-address': {
+    kind: 'string',
+    placeholder: 'IP',
+    help: "With --node-load-balancers: an address that one of the nodes always has, which a LoadBalancer's status then lists",
+  },
   'reserved-node-ports': {
     kind: 'list',
     default: [],

@@ -27,6 +27,7 @@ export interface ExternalIpOptions {
   readonly needsAllowList: boolean;
   /** The cluster's pod CIDRs. */
   readonly clusterRanges: readonly string[];
+  readonly virtualAddress: string | undefined;
   readonly onRefused: (service: Service, message: string) => void;
   /** Called when `apply` would give another result. */
   readonly onChange: () => void;
@@ -40,7 +41,8 @@ const syncTimeoutMs = 10_000;
 const hasExternalIps = ({ spec }: Service): boolean => (spec.externalIPs ?? []).length > 0;
 
 export function createExternalIpFilter(group: TaskGroup, options: ExternalIpOptions): ExternalIpFilter {
-  const { nodeName, client, needsAllowList, clusterRanges, onRefused, onChange, clock, logger } = options;
+  const { nodeName, client, needsAllowList, clusterRanges, virtualAddress, onRefused, onChange, clock, logger } =
+    options;
   const { namespace, name } = externalIpAllowList;
   const lists = createInformer(client, configMaps, {
     clock,
@@ -90,7 +92,7 @@ export function createExternalIpFilter(group: TaskGroup, options: ExternalIpOpti
         return services.map((one) => (hasExternalIps(one) ? { ...one, spec: { ...one.spec, externalIPs: [] } } : one));
       }
       const allowList = needsAllowList ? parseAllowList(lists.list()[0]) : undefined;
-      const rules = { allowList, podRanges, clusterIps: collectClusterIps(services) };
+      const rules = { allowList, podRanges, clusterIps: collectClusterIps(services), virtualAddress };
       // Only the node that has an address knows which of its ports are in use. So the others leave that address to it.
       const others = allNodes.list().filter(({ metadata }) => metadata.name !== nodeName);
       const elsewhere = new Set(

@@ -1,4 +1,5 @@
 /** Service load balancing and network policies of a node. */
+export { chooseAddresses } from './further-addresses.ts';
 export { readBoundPorts } from './machine-sockets.ts';
 export { createPortClashes } from './port-clashes.ts';
 export { parseProxyMode, proxyOptions } from './options.ts';

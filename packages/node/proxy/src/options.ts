@@ -18,6 +18,21 @@ export const proxyOptions = {
     default: false,
     help: 'Serve LoadBalancer Services at --nodeport-addresses; the controller manager needs this flag too',
   },
+  'further-addresses': {
+    kind: 'boolean',
+    default: false,
+    help: "Also serve at the machine's other addresses, as the ConfigMap kube-system/flotilla-addresses says",
+  },
+  'external-addresses': {
+    kind: 'list',
+    default: [],
+    help: 'With --further-addresses: addresses at which clients reach this machine through NAT, for the status of LoadBalancers',
+  },
+  'virtual-address': {
+    kind: 'string',
+    placeholder: 'IP',
+    help: "With --further-addresses: the cluster's virtual address, which serves LoadBalancers while this machine has it",
+  },
   'reserved-node-ports': {
     kind: 'list',
     default: [],

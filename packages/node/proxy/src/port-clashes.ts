@@ -13,7 +13,7 @@ import type { Denial } from './table/dataplane.ts';
 import { type Protocol, type Route, routeKey } from './table/route.ts';
 
 /** An address and port at which a Service wants to be served. */
-export type PortClaim = Pick<Route, 'protocol' | 'host' | 'port' | 'owner'>;
+export type PortClaim = Pick<Route, 'protocol' | 'host' | 'port' | 'owner' | 'isAtFurtherAddress'>;
 
 export interface PortClashes {
   /** Takes all present claims, and returns the keys (`routeKey`) of those that must not be served. */
@@ -112,12 +112,14 @@ function takeReading({ reservedPorts, nodeAddresses, readPorts = readBoundPorts 
     );
     return ownAddresses.has(host);
   };
-  return ({ protocol, host, port }: PortClaim): string | undefined => {
-    if (reservedPorts.includes(`${port}/${protocol}`) && isOwn(host)) return 'Flotilla itself';
+  return ({ protocol, host, port, isAtFurtherAddress = false }: PortClaim): string | undefined => {
+    // A floating address may have left since the table was computed, and can return before the next check.
+    const isLocal = (): boolean => isAtFurtherAddress || isOwn(host);
+    if (reservedPorts.includes(`${port}/${protocol}`) && isLocal()) return 'Flotilla itself';
     if (!bound.has(protocol)) bound.set(protocol, readPorts(protocol));
     const addresses = bound.get(protocol)?.get(port) ?? [];
     // A socket at `::` usually receives IPv4 too, and /proc does not say whether it does.
     const hasWildcard = addresses.includes('::') || (ipFamilyOf(host) === 'IPv4' && addresses.includes('0.0.0.0'));
-    return addresses.includes(host) || (hasWildcard && isOwn(host)) ? 'a program of this node' : undefined;
+    return addresses.includes(host) || (hasWildcard && isLocal()) ? 'a program of this node' : undefined;
   };
 }

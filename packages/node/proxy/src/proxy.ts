@@ -25,6 +25,7 @@ import { createTableKeeper } from '@flotilla/linux';
 import { createServiceEvents } from './service-events.ts';
 import { type Dataplane, withLocalhostIn } from './table/dataplane.ts';
 import { createExternalIpFilter } from './external-ips.ts';
+import { type NamedAddresses, followFurtherAddresses } from './further-addresses.ts';
 import { type HealthCheck, createHealthServers, healthChecks } from './health-checks.ts';
 import { proxyMetrics } from './metrics.ts';
 import { nftablesDataplane, nftablesProblem, usableFamilies } from './nftables/dataplane.ts';
@@ -57,6 +58,8 @@ export interface ProxyOptions {
   readonly hostPortNodes?: readonly string[];
   /** Whether `nodePortAddresses` serve the built-in load balancers. Default: false. */
   readonly nodeLoadBalancers?: boolean;
+  /** Makes the machine's other addresses serve as the ConfigMap `addressSettings` says. Default: they serve nothing. */
+  readonly furtherAddresses?: NamedAddresses | undefined;
   /** Ports of the machine's addresses that no Service gets even while nothing listens there, such as `6443/TCP`. Default: none. */
   readonly reservedPorts?: readonly string[];
   /** Whether `externalIPs` are served only if the ConfigMap `externalIpAllowList` allows them. Default: false. */
@@ -141,9 +144,20 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     nodeName,
     client,
     clusterRanges,
+    virtualAddress: options.furtherAddresses?.virtualAddress,
     needsAllowList: options.needsExternalIpAllowList ?? false,
     onRefused: onExternalIpRefused,
   });
+  const further =
+    options.furtherAddresses &&
+    followFurtherAddresses(group, {
+      ...reacting,
+      ...options.furtherAddresses,
+      client,
+      ownNode: informers.nodes,
+      nodePortAddresses,
+      clusterRanges,
+    });
   const machinePorts = {
     ...reacting,
     reservedPorts: options.reservedPorts ?? [],
@@ -163,6 +177,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
       slices: localDns === undefined || group.signal.aborted ? slices : withLocalDns(slices, localDns),
       pods: podsByNode.flatMap((informer) => informer.list()),
       nodePortAddresses,
+      furtherAddresses: further?.current(),
       node: isOutside ? undefined : { name: nodeName, zone: node?.metadata.labels?.[zoneLabel] },
       clusterAddresses: !isOutside,
       clusterOnly: options.clusterOnly,
@@ -187,7 +202,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     }
   };
   const converge = async (): Promise<void> => {
-    await externalIps.prepare(informers.services.list());
+    await Promise.all([externalIps.prepare(informers.services.list()), further?.prepare(informers.services.list())]);
     scheduled = false;
     if (group.signal.aborted) return;
     await apply();

@@ -19,8 +19,12 @@ function openMachine({ servesBySockets = false } = {}) {
     clock,
     logger: silentLogger,
   });
-  const isServed = ({ host = own, port = 22, protocol = 'TCP' as Protocol } = {}): boolean =>
-    clashes.findClashes([{ protocol, host, port, owner }]).size === 0;
+  const isServed = ({
+    host = own,
+    port = 22,
+    protocol = 'TCP' as Protocol,
+    isAtFurtherAddress = false,
+  } = {}): boolean => clashes.findClashes([{ protocol, host, port, owner, isAtFurtherAddress }]).size === 0;
   return { clock, bound, messages, isServed };
 }
 
@@ -44,6 +48,13 @@ t.test("Flotilla's ports are not served even while nothing listens there", async
   const { messages, isServed } = openMachine();
   t.same([isServed({ port: 6443 }), isServed({ port: 6443, host: foreign })], [false, true]);
   t.same(messages, ['Flotilla itself uses the port; choose another one']);
+});
+
+t.test("a floating address has the machine's ports also in a moment in which it is away", async (t) => {
+  const { bound, isServed } = openMachine();
+  bound.add('0.0.0.0');
+  const served = [22, 6443, 80].map((port) => isServed({ port, host: foreign, isAtFurtherAddress: true }));
+  t.same(served, [false, false, true]);
 });
 
 t.test('a program gets its port when it starts later, and keeps it through a restart', async (t) => {

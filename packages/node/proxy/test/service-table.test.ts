@@ -224,6 +224,21 @@ t.test('a load balancer on the node has only the ports in its status, and yields
   t.same(clashes, ['web yields to later']);
 });
 
+t.test('further addresses serve load balancers and node ports as chosen, and yield to an external IP', async (t) => {
+  const status = {
+    loadBalancer: { ingress: [{ ip: '192.0.2.1', ipMode: 'Proxy', ports: [{ port: 80, protocol: 'TCP' }] }] },
+  };
+  const web = { ...service('web', { type: 'LoadBalancer', ports: [{ port: 80, nodePort: 30_080 }] }), status };
+  const allowed = service('allowed', { externalIPs: ['192.0.2.3'], ports: [{ port: 80 }] }, '2026-02-01T00:00:00Z');
+  const input = { services: [web, allowed], slices: [], nodePortAddresses: ['192.0.2.1'], nodeLoadBalancers: true };
+  const servedWith = (loadBalancers: readonly string[], nodePorts: readonly string[]) =>
+    [...serviceTable({ ...input, furtherAddresses: { loadBalancers, nodePorts } })]
+      .filter(([, { host }]) => host !== '192.0.2.1')
+      .map(([key, { owner }]) => `${key} ${owner.metadata.name}`);
+  t.same(servedWith(['192.0.2.2', '192.0.2.3'], []), ['TCP 192.0.2.2:80 web', 'TCP 192.0.2.3:80 allowed']);
+  t.same(servedWith([], ['192.0.2.2']), ['TCP 192.0.2.2:30080 web', 'TCP 192.0.2.3:80 allowed']);
+});
+
 t.test('a Service with very many ports serves all of them, with fewer endpoints on each node', async (t) => {
   const endpoints = Array.from({ length: 100 }, (_, i) => ({
     addresses: [`10.0.0.${i + 1}`],

@@ -38,6 +38,8 @@ export interface ExternalIpRules {
   readonly podRanges: readonly IpRange[];
   /** The cluster IPs of all Services. */
   readonly clusterIps: ReadonlySet<string>;
+  /** The address that the servers pass among them. Only its holder knows which of its ports are in use. Default: none. */
+  readonly virtualAddress?: string | undefined;
 }
 
 export interface ExternalIpVerdict {
@@ -80,13 +82,14 @@ export function collectClusterIps(services: readonly Service[]): ReadonlySet<str
 function refusalReason(
   address: string,
   namespace: string,
-  { allowList, podRanges, clusterIps }: ExternalIpRules,
+  { allowList, podRanges, clusterIps, virtualAddress }: ExternalIpRules,
 ): string | undefined {
   const [family, number = -1n] = [ipFamilyOf(address), ipNumber(address)];
   const isIn = (ranges: readonly IpRange[] = []): boolean =>
     ranges.some((range) => range.family === family && range.first <= number && number <= range.last);
   if (clusterIps.has(address)) return 'a cluster IP belongs to its own Service';
   if (isIn(podRanges)) return 'the pod network belongs to pods';
+  if (address === virtualAddress) return "the cluster's virtual address serves only Services of type LoadBalancer";
   if (!allowList) return undefined;
   if (isIn(allowList.ranges.get(namespace)) || isIn(allowList.ranges.get(allNamespaces))) {
     return isLoopbackAddress(address) ? 'a loopback address belongs to each machine' : undefined;

@@ -17,7 +17,7 @@ const nodeAddress = '192.0.2.11';
 
 for (const name of ['first', 'second']) await admin.create('/api/v1/namespaces', { metadata: { name } });
 await admin.create('/api/v1/nodes', {
-  metadata: { name: 'a' },
+  metadata: { name: 'a', annotations: { 'flotilla.dev/public-addresses': '192.0.2.211' } },
   spec: { podCIDRs: ['10.244.0.0/24'] },
   status: { addresses: [{ type: 'InternalIP', address: nodeAddress }] },
 });
@@ -68,6 +68,20 @@ t.test('a malformed allow list is rejected', async (t) => {
   t.match(outcome(patched), /^403 .*"192.0.2.1-9" is neither an IP address nor a CIDR/);
 });
 
+t.test('malformed settings for addresses are rejected', async (t) => {
+  const cases = [
+    [{ loadBalancers: 'all', nodePorts: '192.0.2.0/24, 198.51.100.7/32' }, /^accepted$/],
+    [{ loadBalancers: '' }, /^403 .*loadBalancers must be "cluster", "all", or IPv4 CIDRs/],
+    [{ nodePorts: '192.0.2.0/24, 2001:db8::/64' }, /^403 .*nodePorts must be/],
+    [{ loadbalancers: 'all' }, /^403 .*the key "loadbalancers" is neither/],
+  ] as const;
+  for (const [data, expected] of cases)
+    t.match(
+      outcome(await admin.create(`${configMaps}?dryRun=All`, { metadata: { name: 'flotilla-addresses' }, data })),
+      expected,
+    );
+});
+
 t.test('an address and port belongs to the namespace that used it first', async (t) => {
   const external = (address: string, port: number, protocol = 'TCP') => ({
     externalIPs: [address],
@@ -90,6 +104,7 @@ t.test('an address and port belongs to the namespace that used it first', async 
     balancer(30_001),
     nodePort(30_001),
     external(nodeAddress, 30_002),
+    external('192.0.2.211', 30_002),
     nodePort(30_002),
     { ...balancer(80), externalTrafficPolicy: 'Local', healthCheckNodePort: 30_002 },
     balancer(30_003),

@@ -1,21 +1,33 @@
 /**
- * Load balancers without a cloud: every node serves a Service's ports at its own address, as in Swarm's routing mesh. A port belongs to
+ * Load balancers without a cloud: every node serves a Service's ports at its own addresses, as in Swarm's routing mesh. A port belongs to
  * the first Service that asks for it. The status is the only durable record of that, and the proxies serve only the ports that it lists.
  */
-import { type EndpointSlice, type Node, type Service, internalAddressOf, isReady } from '@flotilla/api';
+import {
+  type EndpointSlice,
+  type Node,
+  type Service,
+  internalAddressOf,
+  isPublicAddress,
+  isReady,
+  publicAddressesOf,
+} from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import type { CloudProvider, ClusterView, LoadBalancers } from './provider.ts';
 
-/** @param reservedPorts ports that no Service gets, such as `6443/TCP` */
-export function nodePortsCloud(reservedPorts: readonly string[]): CloudProvider {
+/**
+ * @param reservedPorts ports that no Service gets, such as `6443/TCP`
+ * @param virtualAddress an address that one of the nodes always has. Default: none.
+ */
+export function nodePortsCloud(reservedPorts: readonly string[], virtualAddress?: string): CloudProvider {
   // In mode VIP, every proxy would also catch its own machine's traffic to these ports of the other nodes.
   return {
     loadBalancers: (cluster) =>
       sharedAddressBalancers(cluster, {
         reservedPorts,
         ipMode: 'Proxy',
-        addressesOf: (service, nodes) => addressesFor(service, servingNodes(service, nodes, cluster.slicesOf(service))),
+        addressesOf: (service, nodes) =>
+          addressesFor(service, servingNodes(service, nodes, cluster.slicesOf(service)), virtualAddress),
       }),
   };
 }
@@ -77,13 +89,31 @@ function servingNodes({ spec }: Service, nodes: readonly Node[], slices: readonl
   return [serving, ready].find((some) => some.length > 0) ?? nodes;
 }
 
-/** @throws OperatingError `NO_FREE_ADDRESS` */
-function addressesFor({ spec: { loadBalancerIP = '' } }: Service, nodes: readonly Node[]): readonly string[] {
-  const addresses = nodes.flatMap((node) => internalAddressOf(node) ?? []).sort();
-  if (loadBalancerIP === '') return addresses;
-  if (addresses.includes(loadBalancerIP)) return [loadBalancerIP];
-  const message = `loadBalancerIP ${loadBalancerIP} is not the address of a node that serves this Service; remove the field`;
-  throw new OperatingError('NO_FREE_ADDRESS', message);
+/**
+ * Users copy the status into DNS records. So it lists only public addresses once a node reports some, and the virtual address takes the
+ * place of the addresses that the nodes have in the cluster.
+ * @throws OperatingError `NO_FREE_ADDRESS`
+ */
+function addressesFor(
+  { spec }: Service,
+  nodes: readonly Node[],
+  virtualAddress: string | undefined,
+): readonly string[] {
+  const { loadBalancerIP = '', externalTrafficPolicy } = spec;
+  const internal = nodes.flatMap((node) => internalAddressOf(node) ?? []).sort();
+  const reported = nodes.flatMap(publicAddressesOf);
+  if (loadBalancerIP !== '') {
+    if ([virtualAddress, ...internal, ...reported].includes(loadBalancerIP)) return [loadBalancerIP];
+    const message = `loadBalancerIP ${loadBalancerIP} is not the address of a node that serves this Service; remove the field`;
+    throw new OperatingError('NO_FREE_ADDRESS', message);
+  }
+  // With the policy Local, the holder of the virtual address answers only if it has a pod of the Service.
+  if (virtualAddress !== undefined && externalTrafficPolicy !== 'Local')
+    return [...new Set([virtualAddress, ...reported.filter((one) => !internal.includes(one)).sort()])];
+  if (reported.length === 0) return internal;
+  const unreported = nodes.filter((node) => publicAddressesOf(node).length === 0);
+  const others = unreported.flatMap((node) => internalAddressOf(node) ?? []).filter(isPublicAddress);
+  return [...new Set([...reported, ...others])].sort();
 }
 
 interface Port {

@@ -13,6 +13,7 @@ import {
   internalAddressOf,
   isTerminating,
   nodes,
+  publicAddressesOf,
   services,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -114,5 +115,6 @@ function isBackend(node: Node): boolean {
 
 /** All of a node that may matter to a load balancer. */
 function backendOf(node: Node): readonly unknown[] {
-  return [isBackend(node), node.spec.providerID, findCondition(node, 'Ready')?.status, internalAddressOf(node)];
+  const addresses = [internalAddressOf(node), ...publicAddressesOf(node)];
+  return [isBackend(node), node.spec.providerID, findCondition(node, 'Ready')?.status, addresses];
 }

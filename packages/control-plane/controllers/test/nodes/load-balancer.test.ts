@@ -124,6 +124,45 @@ t.test("without a cloud, a load balancer is its ports on the nodes' addresses, a
   t.equal((await ingressOf('second')).length, 2, 'a port that is given up goes to the next Service');
 });
 
+t.test("the status lists the public addresses, and the virtual address in place of the nodes' own", async (t) => {
+  /** Each node is its address in the cluster, followed by the public addresses that it reports. */
+  const list = (described: readonly string[], virtual: string | undefined, spec: object) => {
+    const all = described.map((text, i) => {
+      const [address = '', reported = ''] = text.split(' ');
+      const metadata = { name: `n${i}`, annotations: { 'flotilla.dev/public-addresses': reported } };
+      return {
+        apiVersion: 'v1',
+        kind: 'Node',
+        metadata,
+        spec: {},
+        status: { addresses: [{ type: 'InternalIP', address }] },
+      } as const;
+    });
+    const service = {
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { name: 'web' },
+      spec: { ports: [{ port: 80 }], ...spec },
+    } as const;
+    const balancers = nodePortsCloud([], virtual).loadBalancers?.({ services: () => [], slicesOf: () => [] });
+    return balancers
+      ?.ensure(service, all, new AbortController().signal)
+      .then((entries) => entries.map(({ ip }) => ip).join());
+  };
+  const [virtual, local] = ['10.0.0.100', { externalTrafficPolicy: 'Local' }];
+  const cases = [
+    [['10.0.0.1', '192.0.2.2'], undefined, {}, '10.0.0.1,192.0.2.2'],
+    [['10.0.0.1 192.0.2.1', '10.0.0.2', '192.0.2.3'], undefined, {}, '192.0.2.1,192.0.2.3'],
+    [['10.0.0.1 192.0.2.9', '10.0.0.2 192.0.2.9'], undefined, {}, '192.0.2.9'],
+    [['10.0.0.1 127.0.0.1,web,::1,169.254.169.254'], undefined, {}, '10.0.0.1'],
+    [['10.0.0.1 192.0.2.1'], undefined, { loadBalancerIP: '10.0.0.1' }, '10.0.0.1'],
+    [['10.0.0.1 192.0.2.1', '192.0.2.2 192.0.2.2'], virtual, {}, '10.0.0.100,192.0.2.1'],
+    [['10.0.0.1', '10.0.0.2'], virtual, local, '10.0.0.1,10.0.0.2'],
+    [['10.0.0.1 192.0.2.1'], virtual, { loadBalancerIP: virtual }, virtual],
+  ] as const;
+  for (const [described, address, spec, expected] of cases) t.equal(await list(described, address, spec), expected);
+});
+
 t.test('a Service that gave up a port does not get it back from its next owner', async (t) => {
   const cluster = await startCluster();
   t.teardown(() => cluster.close());

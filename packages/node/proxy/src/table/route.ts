@@ -23,6 +23,8 @@ export interface Route {
   readonly isSelfChosen?: boolean;
   /** Whether it is a load balancer at the node's own address. It yields to node ports and host ports. */
   readonly isOnNode?: boolean;
+  /** Whether its address is one of the machine's further addresses. It yields even to an external IP, which an administrator has allowed. */
+  readonly isAtFurtherAddress?: boolean;
   /** The endpoints for new connections. */
   readonly endpoints: readonly Endpoint[];
   /** The endpoints for new connections from in-cluster clients, if those may use more endpoints than external ones. */

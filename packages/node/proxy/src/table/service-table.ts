@@ -24,6 +24,12 @@ import { hostPortRoutes } from './host-ports.ts';
 import { type Endpoint, type Protocol, type Route, type RouteTable, endpointKey, routeKey } from './route.ts';
 import { chooseSubstitutePort } from './substitute-port.ts';
 
+/** The addresses of the machine that serve in addition to `nodePortAddresses`. Host ports are not served there. */
+export interface FurtherAddresses {
+  readonly loadBalancers: readonly string[];
+  readonly nodePorts: readonly string[];
+}
+
 export interface ServiceTableInput {
   readonly services: readonly Service[];
   readonly slices: readonly EndpointSlice[];
@@ -31,6 +37,8 @@ export interface ServiceTableInput {
   readonly pods?: readonly Pod[];
   /** The addresses on which node ports and host ports are served. */
   readonly nodePortAddresses: readonly string[];
+  /** Default: none. */
+  readonly furtherAddresses?: FurtherAddresses | undefined;
   /** The node whose clients these routes are for; undefined for clients outside of the cluster. */
   readonly node?: NodePlace | undefined;
   /** Whether Services are also served at their cluster IPs; a proxy outside the cluster network omits those. Default: true. */
@@ -80,8 +88,8 @@ export function serviceTable(input: ServiceTableInput): RouteTable {
   return routes;
 }
 
-function isYielding({ isOnNode, isSelfChosen }: Route): boolean {
-  return isOnNode === true || isSelfChosen === true;
+function isYielding({ isOnNode, isSelfChosen, isAtFurtherAddress }: Route): boolean {
+  return isOnNode === true || isSelfChosen === true || isAtFurtherAddress === true;
 }
 
 /**
@@ -99,6 +107,7 @@ function serviceKeyOf(object: Service | EndpointSlice, name: string): string {
 interface Remembered {
   readonly slices: readonly EndpointSlice[];
   readonly nodePortAddresses: readonly string[];
+  readonly furtherAddresses: FurtherAddresses | undefined;
   readonly node: string;
   /** With their keys. */
   readonly routes: readonly (readonly [string, Route])[];
@@ -113,10 +122,13 @@ function serviceRoutes(
   { slices, node }: Pick<Remembered, 'slices' | 'node'>,
 ): Remembered['routes'] {
   const { nodePortAddresses } = input;
+  // A change of the machine's addresses must not rebuild the routes of thousands of ClusterIP Services.
+  const furtherAddresses = service.spec.type === 'ClusterIP' ? undefined : input.furtherAddresses;
   const known = remembered.get(service);
   const isSame =
     known?.node === node &&
     known.nodePortAddresses === nodePortAddresses &&
+    known.furtherAddresses === furtherAddresses &&
     known.slices.length === slices.length &&
     known.slices.every((slice, i) => slice === slices[i]);
   if (known && isSame) return known.routes;
@@ -130,7 +142,7 @@ function serviceRoutes(
     // The kernel knows an address by its bits, and refuses a whole change that names one address twice.
     .map((route) => (route.host.includes(':') ? { ...route, host: shortIpv6(route.host) } : route))
     .map((route) => [routeKey(route), route] as const);
-  remembered.set(service, { slices, nodePortAddresses, node, routes });
+  remembered.set(service, { slices, nodePortAddresses, furtherAddresses, node, routes });
   return routes;
 }
 
@@ -146,6 +158,7 @@ interface PortInput {
 function routesOf(
   {
     nodePortAddresses,
+    furtherAddresses,
     node,
     clusterAddresses = true,
     clusterOnly,
@@ -180,6 +193,10 @@ function routesOf(
     const own = ipFamilyOf(host);
     return family === (clusterAddresses || families.includes(own) ? own : families[0]);
   };
+  const placesWith = (further: readonly string[] = []) => [
+    ...nodePortAddresses.filter(isServed).map((host) => ({ host })),
+    ...further.filter(isServed).map((host) => ({ host, isAtFurtherAddress: true })),
+  ];
   const routes: Route[] = [];
   if (clusterAddresses) {
     for (const host of addressesOf(service).filter(isServed)) routes.push({ ...inside, host, port: port.port });
@@ -196,7 +213,8 @@ function routesOf(
   }
   if (clusterOnly === true) return routes;
   if (hasNodePorts(spec) && port.nodePort) {
-    for (const host of nodePortAddresses.filter(isServed)) routes.push({ ...outside, host, port: port.nodePort });
+    for (const place of placesWith(furtherAddresses?.nodePorts))
+      routes.push({ ...outside, ...place, port: port.nodePort });
   }
   for (const entry of status?.loadBalancer?.ingress ?? []) {
     const { ip, ipMode } = entry;
@@ -214,10 +232,10 @@ function routesOf(
     });
   }
   if (nodeLoadBalancers && hasNodeLoadBalancer(service, port)) {
-    for (const host of nodePortAddresses.filter(isServed)) {
+    for (const place of placesWith(furtherAddresses?.loadBalancers)) {
       routes.push({
         ...outside,
-        host,
+        ...place,
         port: port.port,
         isOnNode: true,
         ...(ranges.length > 0 && { sourceRanges: ranges }),
@@ -284,8 +302,9 @@ export function ipFamiliesOf({ spec: { ipFamilies = ['IPv4'] } }: Service): read
 }
 
 /** A text that sorts stronger claims first. */
-function claimOf({ owner: { metadata }, isSelfChosen, isOnNode }: Route): string {
-  return `${isSelfChosen === true ? 1 : 0}${isOnNode === true ? 1 : 0} ${metadata.creationTimestamp ?? ''} ${metadata.uid ?? ''}`;
+function claimOf({ owner: { metadata }, isAtFurtherAddress, isSelfChosen, isOnNode }: Route): string {
+  const rank = [isAtFurtherAddress, isSelfChosen, isOnNode].map((yields) => (yields === true ? 1 : 0)).join('');
+  return `${rank} ${metadata.creationTimestamp ?? ''} ${metadata.uid ?? ''}`;
 }
 
 interface NodePlace {

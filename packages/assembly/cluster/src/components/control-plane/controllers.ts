@@ -93,7 +93,7 @@ export const controllers: Daemon<typeof table> = {
 };
 
 function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud'] {
-  if (flags['node-load-balancers']) return nodePortsCloud(flags['reserved-node-ports']);
+  if (flags['node-load-balancers']) return nodePortsCloud(flags['reserved-node-ports'], flags['virtual-address']);
   const range = flags['load-balancer-range'];
   return range === undefined ? undefined : localCloud(range, flags['reserved-node-ports']);
 }

@@ -40,6 +40,9 @@ export const proxy: Daemon<typeof table> = {
           nodePortAddresses: flags['nodeport-addresses'],
           clusterRanges: flags['cluster-cidr'],
           nodeLoadBalancers: flags['node-load-balancers'],
+          furtherAddresses: flags['further-addresses']
+            ? { externalAddresses: flags['external-addresses'], virtualAddress: flags['virtual-address'] }
+            : undefined,
           reservedPorts: flags['reserved-node-ports'],
           needsExternalIpAllowList: flags['external-ip-allow-list'],
           clusterOnly: flags['cluster-only'],

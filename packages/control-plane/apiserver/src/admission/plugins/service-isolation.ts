@@ -9,13 +9,16 @@ import {
   type ConfigMap,
   type ExternalIpRules,
   type Service,
+  addressSettings,
   collectClusterIps,
   configMaps,
   externalIpAllowList,
   hasNodePorts,
   judgeExternalIps,
   nodes,
+  parseAddressSettings,
   parseAllowList,
+  publicAddressesOf,
   requestedExternalIps,
   services,
 } from '@flotilla/api';
@@ -26,7 +29,10 @@ export const serviceIsolation: AdmissionPlugin = {
   name: 'ServiceIsolation',
   resources: ['services', 'configmaps'],
   async validate(attributes, cluster) {
-    if (attributes.resource.resource === 'configmaps') return checkAllowList(attributes);
+    if (attributes.resource.resource === 'configmaps') {
+      checkAllowList(attributes);
+      return checkAddressSettings(attributes);
+    }
     const service = attributes.object as Service;
     if (!writesSpec(attributes) || requestedExternalIps(service).length === 0) return;
     const { rules } = await readCluster(cluster);
@@ -59,6 +65,13 @@ function checkAllowList(attributes: AdmissionAttributes): void {
   );
 }
 
+function checkAddressSettings(attributes: AdmissionAttributes): void {
+  const { namespace, name, object } = attributes;
+  if (namespace !== addressSettings.namespace || name !== addressSettings.name || !writesSpec(attributes)) return;
+  const [problem] = parseAddressSettings(object as ConfigMap).problems;
+  if (problem !== undefined) throw rejection(attributes, problem);
+}
+
 interface ClusterState {
   readonly services: readonly Service[];
   readonly nodeAddresses: ReadonlySet<string>;
@@ -74,7 +87,10 @@ async function readCluster(cluster: ClusterReader): Promise<ClusterState> {
   const addresses = allNodes.flatMap(({ status }) => status?.addresses ?? []).map(({ address }) => shortIpv6(address));
   return {
     services: allServices,
-    nodeAddresses: new Set(addresses.filter((address) => ipNumber(address) !== undefined)),
+    nodeAddresses: new Set([
+      ...addresses.filter((address) => ipNumber(address) !== undefined),
+      ...allNodes.flatMap(publicAddressesOf),
+    ]),
     rules: {
       allowList: parseAllowList(allowList),
       podRanges: allNodes.flatMap(({ spec }) => spec.podCIDRs ?? []).flatMap((cidr) => parseIpRange(cidr) ?? []),
