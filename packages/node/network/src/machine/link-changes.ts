@@ -17,7 +17,10 @@ export async function followLinkChanges(changed: () => void, signal: AbortSignal
   });
   createInterface({ input: child.stdout }).on('line', (line) => {
     // The neighbor entries of other links change all the time.
-    if (!line.startsWith('[NEIGH]') || line.includes(tunnel.name)) changed();
+    const isOtherNeighbor = line.startsWith('[NEIGH]') && !line.includes(tunnel.name);
+    // So does the lifetime of the cluster's virtual address. The pod network has no address with a lifetime.
+    const isRenewedAddress = /^\[ADDR\](?!Deleted).* dynamic /.test(line);
+    if (!isOtherNeighbor && !isRenewedAddress) changed();
   });
   child.stderr.on('data', changed);
   const kill = (): void => void child.kill('SIGKILL');
