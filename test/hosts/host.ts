@@ -47,7 +47,7 @@ export interface Host extends Commands {
   limitCpu(cores: number): void;
   /** Sets the wall clock this far from the true time, also in running programs. Statically linked ones keep the true time. */
   shiftClock(seconds: number): void;
-  /** Replaces the address by another of its segment. Works on a host that is off, too. */
+  /** Replaces the address by another of its segment, with a lifetime as DHCP gives it. Works on a host that is off, too. */
   changeAddress(address: string): Promise<void>;
 }
 
@@ -89,7 +89,7 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
   const configureLink = (): Promise<string> =>
     commands.sh(`ip link set eth0 up
       ip -4 address flush dev eth0
-      ip address add ${address}/24 dev eth0
+      ip address add ${address}/24 dev eth0 valid_lft 864000 preferred_lft 864000
       ip route replace default via ${router}`);
 
   const host: Host = {

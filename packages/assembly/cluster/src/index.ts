@@ -88,7 +88,7 @@ export {
   metricsPorts,
   serviceOffsets,
 } from './spec.ts';
-export { readApiServers, rememberApiServers, splitHostPort } from './state/api-servers.ts';
+export { forgetApiServer, readApiServers, rememberApiServers, splitHostPort } from './state/api-servers.ts';
 export {
   type ClusterSettings,
   type MachineRecord,

@@ -167,6 +167,8 @@ export interface AdminKubeconfigSpec {
   readonly isPermanent?: boolean;
   /** Whether it verifies the server by the name of its Service, and so works at any address that leads to one. Default: false. */
   readonly usesServiceName?: boolean;
+  /** The URL that it gives its users. Components still use that of the other kubeconfigs. Default: that URL. */
+  readonly server?: string;
 }
 
 /** The one address of all API servers. The catalog must have a component of the kind `api-load-balancer` that serves it. */

@@ -52,6 +52,11 @@ export interface MachineSpec extends ClusterSpec {
   readonly balancerPort: number;
   /** ClusterIP of the Service `kube-dns`. */
   readonly dnsAddress: string;
+  /** The interface of the machine's address. */
+  readonly interface: string;
+  /** The addresses at which clients reach the machine through NAT. */
+  readonly externalAddresses: readonly string[];
+  readonly virtualAddress: string | undefined;
   readonly config: MachineConfig;
   /** The reason why the config file was rejected, if `config` is an earlier one. */
   readonly configProblem?: string | undefined;
@@ -74,7 +79,8 @@ export interface MachineSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> 
 export function machineSpec(record: MachineRecord, options: MachineSpecOptions): MachineSpec {
   const { nodeName: name, address, settings } = record;
   const { stateDirectory, servers, ownNames, datastore, config = defaultMachineConfig() } = options;
-  const { podCidr, serviceCidr } = settings;
+  const { podCidr, serviceCidr, virtualAddress } = settings;
+  const externalAddresses = [...new Set([...(record.externalAddresses ?? []), ...config.externalAddresses])];
   const worker = { kubeletPort: machinePorts.kubelet, certSans: [] };
   const server: ServerRole = {
     member: datastore ? undefined : { name, clientPort: machinePorts.storeClients, peerPort: machinePorts.storePeers },
@@ -89,6 +95,8 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     ipAddressIn(serviceCidr, serviceOffsets.api),
     ...ownNames,
     ...record.tlsSans,
+    ...externalAddresses,
+    ...(virtualAddress === undefined ? [] : [virtualAddress]),
   ];
   return {
     name: machineClusterName,
@@ -104,7 +112,10 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     },
     authentication: 'certificates',
     pki: { keepsAuthorities: true, extraAuthorities: [kubeletAuthority], hasEncryptionKey: true },
-    adminKubeconfig: { usesServiceName: true },
+    adminKubeconfig: {
+      usesServiceName: true,
+      ...(virtualAddress !== undefined && { server: `https://${virtualAddress}:${machinePorts.api}` }),
+    },
     apiServer: {
       certSans: [...new Set(certSans)],
       options: apiServerOptions(stateDirectoryAt(stateDirectory), address),
@@ -116,6 +127,9 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     runtime: { ...record.runtime, keepPods: true },
     network: { podCidr, serviceCidr },
     dnsAddress: ipAddressIn(serviceCidr, serviceOffsets.dns),
+    interface: record.interface,
+    externalAddresses,
+    virtualAddress,
     metricsPorts: {
       [`scheduler-${name}`]: metricsPorts.scheduler,
       [`controllers-${name}`]: metricsPorts.controllers,

@@ -60,6 +60,7 @@ function addRestore(program: Command, context: ProgramContext): void {
   withRepository(withSetUp(program.command('restore [file]')))
     .description('bring a cluster back from a repository or a backup file, with this new machine as its only server')
     .option('--backup <id>', 'the backup of the store to use, from `backup list` (default: the newest)')
+    .option('--virtual-ip <address>', "the cluster's virtual address, or `none` (default: that of the backup)")
     .option(
       '--old-machines-are-off',
       "declare the old cluster's machines off: remove their nodes, and restore all volumes here",

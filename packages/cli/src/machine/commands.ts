@@ -13,6 +13,10 @@ export function addMachineCommands(program: Command, context: ProgramContext): v
     .description('create a cluster on this machine, which others can join')
     .option('--pod-cidr <cidr>', 'range of pod addresses (default: 10.244.0.0/16)')
     .option('--service-cidr <cidr>', 'range of Service addresses (default: 10.96.0.0/12)')
+    .option(
+      '--virtual-ip <address>',
+      "a free address of the servers' subnet, which one of them holds for the API, Ingresses and LoadBalancers",
+    )
     .option('--datastore-endpoint <urls>', 'keep the cluster in this existing etcd; URLs separated by commas')
     .option('--datastore-cafile <file>', "CA bundle that verifies the datastore's certificate")
     .option('--datastore-certfile <file>', 'client certificate for the datastore')
@@ -56,6 +60,11 @@ export function withSetUp(command: Command): Command {
     .option(
       '--address <address>',
       'IPv4 address or interface at which the other machines reach this one (default: detected)',
+    )
+    .option(
+      '--external-address <address>',
+      'IPv4 address at which clients reach this machine through NAT; may be repeated, and `none` removes all',
+      gather,
     )
     .option('--node-name <name>', "name of this machine's node (default: the host name)")
     .addOption(

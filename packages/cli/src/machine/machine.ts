@@ -32,6 +32,9 @@ export interface SetUpFlags extends ServiceFlags {
   readonly runtime?: 'sandbox' | 'containerd';
   readonly containerRuntimeEndpoint: string;
   readonly tlsSan?: readonly string[];
+  readonly externalAddress?: readonly string[];
+  /** Only `init` and `restore` have it. */
+  readonly virtualIp?: string;
 }
 
 export interface InitFlags extends SetUpFlags {
@@ -70,10 +73,19 @@ export function machineFlags({
   nodeName,
   runtime: type,
   tlsSan,
+  externalAddress,
+  virtualIp,
   containerRuntimeEndpoint,
 }: SetUpFlags): MachineFlags {
   const endpoint = containerRuntimeEndpoint.replace(/^\//, 'unix:///');
-  return { address, nodeName, tlsSans: tlsSan, runtime: type === 'containerd' ? { type, endpoint } : type && { type } };
+  return {
+    address,
+    nodeName,
+    tlsSans: tlsSan,
+    runtime: type === 'containerd' ? { type, endpoint } : type && { type },
+    ...(externalAddress && { externalAddresses: [...new Set(externalAddress)].filter((one) => one !== 'none') }),
+    ...(virtualIp !== undefined && { virtualIp }),
+  };
 }
 
 export function init(flags: InitFlags, program: ProgramContext): Promise<void> {
@@ -139,6 +151,7 @@ export function nextSteps(
   // The kubeconfig is root's, so a user of sudo can't just export its path.
   const sudo = env['SUDO_USER'] === undefined ? '' : 'sudo ';
   const stateFlag = root === defaultMachineState ? '' : ` --state-dir ${pathWord(root)}`;
+  const { virtualAddress } = record.settings;
   const indented = (...lines: readonly string[]): readonly string[] => [
     '',
     ...lines.map((line) => `    ${sudo}${line}`),
@@ -146,6 +159,9 @@ export function nextSteps(
   return [
     '',
     `This machine is ${record.role} ${record.nodeName} of the cluster, at ${record.address}.`,
+    ...(virtualAddress === undefined
+      ? []
+      : [`The API, Ingresses and LoadBalancers answer at the virtual address ${virtualAddress}.`]),
     ...(record.role === 'server'
       ? indented(
           `${ownCommand} status${stateFlag}`,

@@ -59,12 +59,16 @@ void t.test('join hides its token from the list of processes before it does anyt
 });
 
 void t.test('after a set-up the user is told what the machine is, and what to type next', async (t) => {
-  const steps = (role: string, joinString: string | undefined, root: string, env = {}) =>
+  const steps = (role: string, joinString: string | undefined, root: string, env = {}, settings = {}) =>
     nextSteps(
-      { record: { role, nodeName: 'a', address: '10.0.0.1' }, joinString } as never,
+      { record: { role, nodeName: 'a', address: '10.0.0.1', settings }, joinString } as never,
       { state: stateDirectoryAt(root), env } as never,
     ).join('\n');
   t.equal(steps('worker', undefined, '/st'), '\nThis machine is worker a of the cluster, at 10.0.0.1.');
+  t.match(
+    steps('worker', undefined, '/st', {}, { virtualAddress: '10.0.0.100' }),
+    /at the virtual address 10\.0\.0\.100\.$/,
+  );
   t.match(
     steps('server', undefined, `${home}/shop/st`),
     /10\.0\.0\.1\.\n\n {4}flotilla status --state-dir st\n {4}kubectl --kubeconfig st\/kubeconfig get nodes$/,

@@ -17,6 +17,8 @@ export interface StoreAccess {
 
 export interface AdminOptions {
   readonly kubeconfig: string;
+  /** The API server's URL. Default: that of the kubeconfig. */
+  readonly server?: string;
   readonly store: StoreAccess;
 }
 
@@ -27,8 +29,13 @@ export const adminClients: Component<AdminOptions> = {
   },
 };
 
-export async function openAdminClients({ kubeconfig, store }: AdminOptions): Promise<AdminClients & { close(): void }> {
-  let access = await loadKubeconfig(kubeconfig);
+export async function openAdminClients({
+  kubeconfig,
+  server,
+  store,
+}: AdminOptions): Promise<AdminClients & { close(): void }> {
+  const loaded = await loadKubeconfig(kubeconfig);
+  let access = { ...loaded, server: server ?? loaded.server };
   let etcd = openStoreClient(store);
   const { client: api, renew } = createRenewableClient({
     ...access,
@@ -37,7 +44,7 @@ export async function openAdminClients({ kubeconfig, store }: AdminOptions): Pro
     fieldManager: 'flotilla',
   });
   // The certificate for the store is renewed just before the kubeconfig's.
-  const renewals = followKubeconfig(kubeconfig, access, (credential) => {
+  const renewals = followKubeconfig(kubeconfig, loaded, (credential) => {
     renew(credential);
     access = { ...access, ...(access.tls && { tls: { ...access.tls, ...credential } }) };
     etcd.close();

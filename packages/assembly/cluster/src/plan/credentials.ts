@@ -107,7 +107,7 @@ export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsO
   const kubeconfigs = identities.map((identity) => ({
     file: componentKubeconfigPath(input, identity),
     clusterName: spec.name,
-    server: apiUrl(input, identity),
+    server: (identity === admin ? spec.adminKubeconfig?.server : undefined) ?? apiUrl(input, identity),
     authority: certificate(input, 'ca').certificate,
     // A TLS server name can't be an IP address, so components use the name that they would use in a pod.
     tlsServerName:

@@ -14,6 +14,7 @@ import {
   type Planned,
   admin,
   adminClient,
+  apiUrl,
   clientEndpoints,
   prefersFirstEndpoint,
   storeTls,
@@ -145,7 +146,12 @@ function planAdmin(input: PlanInput): readonly Planned<AdminOptions>[] {
     tls: storeTls(input, 'admin'),
     prefersFirst: prefersFirstEndpoint(spec),
   };
-  return [{ waitsFor: ['kubeconfigs'], uses: ['apiserver'], options: { kubeconfig: state.kubeconfig, store } }];
+  const options = {
+    kubeconfig: state.kubeconfig,
+    store,
+    ...(spec.adminKubeconfig?.server !== undefined && { server: apiUrl(input) }),
+  };
+  return [{ waitsFor: ['kubeconfigs'], uses: ['apiserver'], options }];
 }
 
 function planAddonWatch({ machine }: PlanInput): readonly Planned<AddonWatchOptions>[] {

@@ -30,6 +30,12 @@ export function rememberApiServers(file: string, servers: readonly string[]): vo
   if (!isDeepStrictEqual(all, known)) replaceFile(file, `${JSON.stringify(all)}\n`, { flush: true });
 }
 
+/** Removes a server from the list. */
+export function forgetApiServer(file: string, server: string): void {
+  const others = readApiServers(file).filter((one) => one !== server);
+  replaceFile(file, `${JSON.stringify(others)}\n`, { flush: true });
+}
+
 export function splitHostPort(server: string): { readonly host: string; readonly port: number } {
   const colon = server.lastIndexOf(':');
   return { host: server.slice(0, colon), port: Number(server.slice(colon + 1)) };

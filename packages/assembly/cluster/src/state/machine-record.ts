@@ -10,6 +10,8 @@ const format = 1;
 export interface ClusterSettings {
   readonly podCidr: string;
   readonly serviceCidr: string;
+  /** The address that one of the servers holds, if the cluster has one. */
+  readonly virtualAddress?: string | undefined;
 }
 
 export interface MachineRecord {
@@ -26,6 +28,8 @@ export interface MachineRecord {
   readonly interface: string;
   /** Further names for the API server's certificate. */
   readonly tlsSans: readonly string[];
+  /** The addresses at which clients reach this machine through NAT. Absent if there are none. */
+  readonly externalAddresses?: readonly string[];
   readonly runtime: { readonly type: 'sandbox' } | { readonly type: 'containerd'; readonly endpoint: string };
   readonly settings: ClusterSettings;
   /** The member's `--initial-cluster`, unless it founded the store at its present address. */

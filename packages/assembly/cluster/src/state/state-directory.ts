@@ -30,6 +30,7 @@
  *   nodes.json           the nodes that `flotilla node` has added, stopped or removed; `removed-nodes` in older versions
  *   machine.json         a machine's role, name and address, and the format version of this directory
  *   accepted-config/     a copy of the last valid /etc/flotilla/config.yaml, and of the files that it names
+ *   addresses.json       the other addresses that a machine has had, none of which may become its own
  *   api-servers.json     the API servers that a machine knows
  *   generation           the newest generation of the cluster that a machine has seen, once it was restored
  *   snapshots/           a server's snapshots of the store
@@ -61,6 +62,7 @@ export interface StateDirectory {
   readonly running: string;
   readonly machine: string;
   readonly acceptedConfig: string;
+  readonly addresses: string;
   readonly apiServers: string;
   readonly generation: string;
   readonly snapshots: string;
@@ -119,6 +121,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     running: join(root, 'running.json'),
     machine: join(root, 'machine.json'),
     acceptedConfig: join(root, 'accepted-config'),
+    addresses: join(root, 'addresses.json'),
     apiServers: join(root, 'api-servers.json'),
     generation: join(root, 'generation'),
     snapshots: join(root, 'snapshots'),

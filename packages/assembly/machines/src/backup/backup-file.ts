@@ -28,7 +28,11 @@ export interface BackupManifest {
 
 const manifestSchema = openRecord<BackupManifest>({
   takenAt: anyText,
-  settings: openRecord<ClusterSettings>({ podCidr: anyText, serviceCidr: anyText }),
+  settings: openRecord<ClusterSettings>({
+    podCidr: anyText,
+    serviceCidr: anyText,
+    virtualAddress: optional(anyText, undefined),
+  }),
   tlsSans: anyList(anyText),
   datastoreRevision: optional(anyNumber, undefined),
   schedule: optional(

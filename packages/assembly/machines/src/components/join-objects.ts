@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
-import { type Component, adminApi } from '@flotilla/cluster';
+import { type Component, adminApi, splitHostPort } from '@flotilla/cluster';
 import { ensure } from '@flotilla/cluster/objects';
 import { clusterInfo, readClusterInfo } from '../trust/cluster-info.ts';
 import { type JoinSettings, joinObjects as wantedObjects } from '../trust/objects.ts';
@@ -50,8 +50,10 @@ async function reconcile(api: ApiClient, options: JoinObjectsOptions, signal: Ab
   for (const last of objects.slice(-1)) await ensure(api, last, signal);
 }
 
-/** `cluster-info` has room for one API server. The present one stays as long as it is up. */
-async function publishedServer(api: ApiClient, { address }: JoinObjectsOptions, signal: AbortSignal): Promise<string> {
+/** `cluster-info` has room for one API server. Without a virtual address, the present one stays as long as it is up. */
+async function publishedServer(api: ApiClient, options: JoinObjectsOptions, signal: AbortSignal): Promise<string> {
+  const { address, virtualAddress } = options;
+  if (virtualAddress !== undefined) return `https://${virtualAddress}:${splitHostPort(address).port}`;
   const present = readClusterInfo((await unlessNotFound(api.resource(configMaps).get(clusterInfo, { signal }))) ?? {});
   const servers = ((await apiServers(api)) ?? []).map((one) => `https://${one}`);
   return servers.find((server) => server === present?.server) ?? `https://${address}`;

@@ -4,13 +4,15 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { type Path, type Report, type Schema, checkDocument, optional } from '@flotilla/base/schema';
+import { ipv4Number, isForbiddenTarget } from '@flotilla/base';
+import { type Path, type Report, type Schema, checkDocument, list, optional } from '@flotilla/base/schema';
 import type { MachineRecord, Timings } from '@flotilla/cluster';
 import {
   apiServerFlagList,
   checkStoreTimings,
   integer,
   mapping,
+  mustBe,
   text,
   timingSchemas,
   withDefault,
@@ -35,11 +37,20 @@ export function unusedFolderWarnings(role: MachineRecord['role']): readonly stri
 const folder: Schema<string> = (value, path, report) =>
   resolveConfigPath(text(/./, 'the path of a folder')(value, path, report));
 
+const address: Schema<string> = (value, path, report) => {
+  if (typeof value === 'string' && ipv4Number(value) !== undefined && !isForbiddenTarget(value, { onLoopback: false }))
+    return value;
+  report(path, mustBe('an IPv4 address at which clients can reach a machine', value));
+  return '';
+};
+
 export const machineConfigSchema = mapping({
   /** `api-server-flags.ts` lists those that a machine takes. `{name}` stands for the server's name. */
   apiServerFlags: withDefault(apiServerFlagList, []),
   /** Default: `manifests` beside the config, if it exists. */
   manifests: optional(folder, undefined),
+  /** They add to those of `--external-address`. */
+  externalAddresses: withDefault(list(address, { min: 0, max: 16 }), []),
   brain: withDefault(
     mapping({
       heartbeatIntervalMs: withDefault(timingSchemas.heartbeatIntervalMs, 200),

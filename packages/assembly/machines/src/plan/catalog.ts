@@ -35,6 +35,12 @@ const ungrouped: readonly Entry[] = [
     plan: dataPlane.planLoopbackBalancer,
   }),
   extendEntry(standard.brain, server.extendMember),
+  entry({
+    kind: 'virtual-address',
+    restartsOnRenewal: true,
+    load: async () => (await import('../components/virtual-address.ts')).virtualAddress,
+    plan: server.planVirtualAddress,
+  }),
   standard.certificateRenewal,
   standard.logRotation,
 ];

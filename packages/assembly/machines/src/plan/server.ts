@@ -8,6 +8,7 @@ import {
   certificateFiles,
   kubeletAuthority,
   memberUrl,
+  metricsPorts,
   storeTls,
 } from '@flotilla/cluster';
 import type { BackupScheduleOptions } from '../components/backup-schedule.ts';
@@ -18,6 +19,7 @@ import type { MemberUpkeepOptions } from '../components/member-upkeep.ts';
 import type { NodeObjectsOptions } from '../components/node-objects.ts';
 import type { SnapshotScheduleOptions } from '../components/snapshot-schedule.ts';
 import type { StoreReportOptions } from '../components/store-report.ts';
+import type { VirtualAddressOptions } from '../components/virtual-address.ts';
 import { defaultManifestFolder } from '../config/machine-config.ts';
 import { type MachineInput, reservedPorts } from './data-plane.ts';
 
@@ -63,6 +65,7 @@ export function extendControllers({ spec, state, machine }: MachineInput): Addit
     'cluster-signing-kubelet-serving-key-file': key,
     'node-load-balancers': true,
     'reserved-node-ports': reservedPorts(machine),
+    'virtual-address': spec.virtualAddress,
     'node-volumes': true,
   };
   return { options, waitsFor: ['apiserver'] };
@@ -70,6 +73,21 @@ export function extendControllers({ spec, state, machine }: MachineInput): Addit
 
 export function extendMulticluster(_: MachineInput, { hub }: MulticlusterOptions): Addition<MulticlusterOptions> {
   return { options: { hub: { ...hub, port: hubPort } } };
+}
+
+export function planVirtualAddress({ spec, state, machine }: MachineInput): readonly Planned<VirtualAddressOptions>[] {
+  const apiServer = machine.server?.apiServer;
+  if (spec.virtualAddress === undefined || !apiServer) return [];
+  const options = {
+    address: spec.virtualAddress,
+    nodeName: machine.name,
+    preferredLink: spec.interface,
+    kubeconfig: state.kubeconfig,
+    server: `https://${machine.address}:${apiServer.port}`,
+    agentReadiness: `https://${machine.address}:${metricsPorts.proxy}/readyz`,
+  };
+  // It stops first, so that the address moves before anything here stops serving.
+  return [{ waitsFor: ['kubeconfigs'], uses: ['control-plane', 'agent'], options }];
 }
 
 export function planMemberUpkeep(input: MachineInput): readonly Planned<MemberUpkeepOptions>[] {
@@ -107,6 +125,7 @@ export function planJoinObjects(input: MachineInput): readonly Planned<JoinObjec
     serviceCidr: spec.network.serviceCidr,
     podCidr: spec.network.podCidr,
     dnsAddress: spec.dnsAddress,
+    virtualAddress: spec.virtualAddress,
     address: `${machine.address}:${machine.server.apiServer.port}`,
     authorityFile: certificateFiles(input.state.pki, 'ca').certificate,
   };

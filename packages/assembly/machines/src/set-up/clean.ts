@@ -52,7 +52,7 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   if (hasSystemd()) await removeCgroupOfPods(context);
   // The record goes last: until then the command can be repeated.
   const files = [kubeconfig, etcdctl, apiServers, generation, origin, running, join(root, '.gitignore'), machine];
-  for (const file of [state.restoreProgress, ...files]) await removeTree(file);
+  for (const file of [state.restoreProgress, state.addresses, ...files]) await removeTree(file);
   if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
   for (const directory of [volumes, root, machineRunDirectory]) removeIfEmpty(directory);
 }

@@ -6,6 +6,7 @@ import { prefixRange } from '@flotilla/etcd-client';
 import type { MachineContext } from '../context.ts';
 import type { Datastore } from '../datastore.ts';
 import { overlappingRanges } from '../system/addresses.ts';
+import { virtualAddressProblems } from '../virtual-address/checks.ts';
 import { refuse, settingsProblems } from './preflight.ts';
 import { type InitRequest, newRecord, initialClusterSettings } from './request.ts';
 
@@ -16,8 +17,11 @@ const clusterPrefixes = ['/registry/', '/flotilla/'];
 export async function checkInit(request: InitRequest, context: MachineContext): Promise<MachineRecord> {
   const settings = initialClusterSettings(request);
   const overlaps = await overlappingRanges(settings);
+  const isFromBackup = request.backup !== undefined && request.virtualIp === undefined;
+  const hint = isFromBackup ? '. The backup has this address: give --virtual-ip another, or `none`' : '';
   refuse([
     ...settingsProblems(settings),
+    ...(await virtualAddressProblems(settings, context)).map((problem) => problem + hint),
     ...overlaps.map((problem) => `${problem}: choose another with --pod-cidr or --service-cidr`),
     ...(request.datastore ? await datastoreProblems(request.datastore, context.signal) : []),
   ]);

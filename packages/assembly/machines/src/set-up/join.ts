@@ -10,30 +10,34 @@ import {
   adminCredential,
   certificateFiles,
   findLastingProblem,
+  forgetApiServer,
   loadComponent,
   planComponents,
   rememberApiServers,
+  splitHostPort,
   startComponent,
   waitUntil,
   writeKeyFile,
   writeMachineRecord,
 } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
-import { type ClusterClients, withClients, withNodeClient } from '../clients/clients.ts';
+import { type ClusterClients, findServer, withClients, withNodeClient } from '../clients/clients.ts';
 import { isTransient, retryWhileUnavailable } from '../retry.ts';
 import { joinDisagreements, sharedSettings } from '../config/agreement.ts';
 import type { MachineContext } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import { addLearner, listMembers, withMembersLock } from '../membership/members.ts';
 import { machineCatalog } from '../plan/catalog.ts';
+import { machinePorts } from '../spec.ts';
 import { hasNodeRun, ownMember, readMachineSpec } from '../supervisor/read-spec.ts';
 import { chooseAddress, overlappingRanges } from '../system/addresses.ts';
-import type { ClusterInfo } from '../trust/cluster-info.ts';
+import { type ClusterInfo, flotillaConfig } from '../trust/cluster-info.ts';
 import { fetchClusterKeys } from '../trust/cluster-keys.ts';
 import { discoverCluster, mayBeFirewalled } from '../trust/discovery.ts';
 import { enrollNode } from '../trust/enrollment.ts';
 import { httpsCall } from '../trust/https-call.ts';
-import { flotillaConfig } from '../trust/objects.ts';
+import { apiServers } from '../trust/tokens.ts';
+import { checkBesideVirtualAddress } from './addresses.ts';
 import { adviseOpeningHere, adviseOpeningServer, readFirewallSite, withAdvice } from './firewall-advice.ts';
 import { serverLabel } from './leave.ts';
 import {
@@ -82,6 +86,7 @@ export async function checkJoin(
     token: request.join.token,
   });
   const settings = await retryWhileUnavailable(context, () => checkedSettings(api, context)).finally(() => api.close());
+  await checkBesideVirtualAddress({ ...record, settings }, context);
   return { cluster, record: { ...record, settings } };
 }
 
@@ -105,14 +110,18 @@ async function withServerAdvice(error: unknown, { address: given, join }: JoinRe
 }
 
 async function checkedSettings(api: ApiClient, { state, signal }: MachineContext): Promise<ClusterSettings> {
-  const { podCidr, serviceCidr } = (await api.resource(configMaps).get(flotillaConfig, { signal })).data ?? {};
+  const {
+    podCidr,
+    serviceCidr,
+    virtualAddress = '',
+  } = (await api.resource(configMaps).get(flotillaConfig, { signal })).data ?? {};
   if (podCidr === undefined || serviceCidr === undefined) {
     throw new OperatingError(
       'NOT_JOINABLE',
       `the ConfigMap kube-system/${flotillaConfig.name} lacks the cluster's ranges`,
     );
   }
-  const settings = { podCidr, serviceCidr };
+  const settings = { podCidr, serviceCidr, ...(virtualAddress !== '' && { virtualAddress }) };
   // The routes that an earlier attempt has added are the cluster's own.
   const overlaps = hasNodeRun(state) ? [] : await overlappingRanges(settings);
   refuse(overlaps.map((problem) => `${problem}: renumber that network, or create the cluster with other ranges`));
@@ -137,17 +146,37 @@ export async function obtainCredentials(
   }
   await retryWhileUnavailable(context, () => fetchClusterKeys({ ...node, join, claimFile }));
   report("fetched the cluster's keys");
-  if (!readDatastore(state)) {
-    const closed = await storeReachProblems(new URL(cluster.server).hostname);
-    const advice = closed.length > 0 ? adviseOpeningServer(record.address) : [];
-    refuse([...(await portProblems(memberPorts)), ...closed, ...advice]);
-  }
   await issueCertificates(record, context);
   const settings = await retryWhileUnavailable(context, () =>
     withClients(context, record, ({ api }) => checkedSettings(api, context)),
   );
+  await checkBesideVirtualAddress({ ...record, settings }, context);
+  const host = await retryWhileUnavailable(context, () => findServerAddress(cluster, { ...record, settings }, context));
+  if (!readDatastore(state)) {
+    const closed = await storeReachProblems(host);
+    const advice = closed.length > 0 ? adviseOpeningServer(record.address) : [];
+    refuse([...(await portProblems(memberPorts)), ...closed, ...advice]);
+  }
   await enrollNode({ ...node, credential: adminCredential(state) });
   return { ...record, settings };
+}
+
+/**
+ * A server looks for the store at the addresses of the API servers that it knows, and no member listens at the virtual address. So this
+ * replaces the virtual address in that list by the servers' own.
+ * @returns the address of one of the cluster's servers
+ */
+async function findServerAddress(
+  cluster: ClusterInfo,
+  record: MachineRecord,
+  context: MachineContext,
+): Promise<string> {
+  const [found, { virtualAddress }] = [new URL(cluster.server).hostname, record.settings];
+  if (virtualAddress === undefined) return found;
+  const servers = (await withClients(context, record, ({ api }) => apiServers(api))) ?? [];
+  rememberApiServers(context.state.apiServers, servers);
+  forgetApiServer(context.state.apiServers, `${virtualAddress}:${machinePorts.api}`);
+  return found === virtualAddress ? splitHostPort(await findServer(context, record)).host : found;
 }
 
 /** It needs the node's certificate, because a token may not list the Nodes. @throws OperatingError `PREFLIGHT_FAILED` */

@@ -22,6 +22,7 @@ import { checkRemoval, listMembers, removeLearner, removeMember } from '../membe
 import { ownMember } from '../supervisor/read-spec.ts';
 import { stopMachine, stopMachinePods } from '../supervisor/service.ts';
 import { revokeOwnNode } from '../trust/enrollment.ts';
+import { releaseLease } from '../virtual-address/lease.ts';
 import { cleanMachine } from './clean.ts';
 import { emptyDatastore } from './init.ts';
 import { privilegeProblems, refuse } from './preflight.ts';
@@ -140,6 +141,12 @@ async function withdraw(
   // The member must run until then: its own vote may be needed.
   if (store && (await removeMember(store, nodeName))) report('left the store');
   await stopMachine(context);
+  // The supervisor has removed the address, but without its member it may have been unable to release the Lease.
+  if (role === 'server' && record.settings.virtualAddress !== undefined) {
+    await releaseLease(api, nodeName, signal).catch((error: unknown) => {
+      if (!isReason(error, 'Conflict')) throw error;
+    });
+  }
   await (role === 'server' ? revokeNode(api, nodeName) : revokeOwnNode(api, nodeName));
   report(`node ${nodeName} is removed from the cluster`);
 }

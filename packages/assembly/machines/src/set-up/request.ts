@@ -16,6 +16,9 @@ export interface MachineFlags {
   readonly nodeName?: string | undefined;
   readonly runtime?: MachineRecord['runtime'] | undefined;
   readonly tlsSans?: readonly string[] | undefined;
+  readonly externalAddresses?: readonly string[] | undefined;
+  /** An address, or `none`. `join` does not have it. Default: that of the backup, if there is one. */
+  readonly virtualIp?: string | undefined;
 }
 
 export interface InitRequest extends MachineFlags {
@@ -55,7 +58,15 @@ export const chooseNodeName = ({ nodeName }: MachineFlags): string => nodeName ?
 export function initialClusterSettings(request: MachineRequest): ClusterSettings {
   if (request.type === 'join') return defaultSettings;
   const { podCidr = defaultSettings.podCidr, serviceCidr = defaultSettings.serviceCidr } = request;
-  return { podCidr, serviceCidr };
+  const { virtualIp: virtualAddress = request.backup?.settings.virtualAddress ?? 'none' } = request;
+  return { podCidr, serviceCidr, ...(virtualAddress !== 'none' && { virtualAddress }) };
+}
+
+/** Without the flag, the record keeps the addresses that it has. */
+function withExternalAddresses(record: MachineRecord, { externalAddresses }: MachineFlags): MachineRecord {
+  if (externalAddresses === undefined) return record;
+  const { externalAddresses: _, ...rest } = record;
+  return externalAddresses.length === 0 ? rest : { ...rest, externalAddresses };
 }
 
 /** @param peer the address of the server through which the machine joins */
@@ -66,7 +77,7 @@ export async function newRecord(
 ): Promise<MachineRecord> {
   const { why, ...own } = await chooseAddress({ given: request.address, peer });
   report(`using the address ${own.address} of ${own.interface}, ${why}`);
-  return {
+  const record: MachineRecord = {
     role: requestedRole(request),
     origin: request.type,
     backupId: request.type === 'init' ? request.backup?.id : undefined,
@@ -77,10 +88,11 @@ export async function newRecord(
     runtime: request.runtime ?? { type: 'sandbox' },
     settings: initialClusterSettings(request),
   };
+  return withExternalAddresses(record, request);
 }
 
 /**
- * Applies a repeated command to the record. The address and the certificate's names may change, and nothing else.
+ * Applies a repeated command to the record. The addresses and the certificate's names may change, and nothing else.
  * @throws OperatingError `PREFLIGHT_FAILED`, `ADDRESS_UNKNOWN`
  */
 export async function resumedRecord(record: MachineRecord, request: MachineRequest): Promise<MachineRecord> {
@@ -95,6 +107,7 @@ export async function resumedRecord(record: MachineRecord, request: MachineReque
     ['--runtime', record.runtime.type, request.runtime?.type],
     ['--pod-cidr', record.settings.podCidr, init?.podCidr],
     ['--service-cidr', record.settings.serviceCidr, init?.serviceCidr],
+    ['--virtual-ip', record.settings.virtualAddress ?? 'none', init?.virtualIp],
   ];
   refuse(
     fixed
@@ -104,8 +117,16 @@ export async function resumedRecord(record: MachineRecord, request: MachineReque
       ),
   );
   const { address: given, tlsSans = record.tlsSans, runtime = record.runtime } = request;
+  const { virtualAddress } = record.settings;
+  if (given !== undefined && given === virtualAddress)
+    refuse([
+      `--address ${given} is the cluster's virtual address, which moves between the servers: give this machine's own`,
+    ]);
   // The same command must work after the address that it names has gone.
-  const own = (await ownAddresses()).find((one) => one.address === given || one.interface === given);
-  if (!own || given === record.interface || own.address === record.address) return { ...record, tlsSans, runtime };
-  return { ...record, tlsSans, runtime, ...own, initialCluster: resumedCluster({ ...record, ...own }) };
+  const own = (await ownAddresses())
+    .filter(({ address }) => address !== virtualAddress)
+    .find((one) => one.address === given || one.interface === given);
+  const resumed = withExternalAddresses({ ...record, tlsSans, runtime }, request);
+  if (!own || given === record.interface || own.address === record.address) return resumed;
+  return { ...resumed, ...own, initialCluster: resumedCluster({ ...record, ...own }) };
 }

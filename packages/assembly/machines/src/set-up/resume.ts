@@ -9,6 +9,7 @@ import {
   certificateFiles,
   readApiServers,
   rememberApiServers,
+  splitHostPort,
   waitUntil,
   writeMachineRecord,
 } from '@flotilla/cluster';
@@ -36,7 +37,10 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
   if (request.type === 'join') {
     const isOurs = request.join.caHash === authorityHash(authority);
     refuse(isOurs ? [] : ['this machine belongs to another cluster: `flotilla leave` that one first']);
-    rememberApiServers(state.apiServers, request.join.servers);
+    // A server also looks for the store at these addresses, and no member listens at the virtual one.
+    const isUsable = (server: string): boolean =>
+      record.role === 'worker' || splitHostPort(server).host !== record.settings.virtualAddress;
+    rememberApiServers(state.apiServers, request.join.servers.filter(isUsable));
   }
   const hasChanged = !isDeepStrictEqual(record, requireRecord(state));
   if (hasChanged) writeMachineRecord(state, record);

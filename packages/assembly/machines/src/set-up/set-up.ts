@@ -33,6 +33,7 @@ import { awaitNode, awaitProcesses } from '../supervisor/readiness.ts';
 import { type MachineService, stopMachine } from '../supervisor/service.ts';
 import { checkPodNetwork } from '../system/pod-network.ts';
 import { createJoinString } from '../trust/tokens.ts';
+import { externalAddressProblems, publishAddresses } from './addresses.ts';
 import { checkPodServices } from './final-checks.ts';
 import {
   adviseOpeningTunnel,
@@ -77,6 +78,7 @@ export async function setUpMachine(request: MachineRequest, options: SetUpOption
   const known = readMachineRecord(state);
   refuseCopiedState(state);
   preflight.refuse([...preflight.toolProblems(), ...service.problems()]);
+  preflight.refuse(externalAddressProblems(request.externalAddresses));
   const config = await checkConfig(request, options);
   if (known?.isComplete === true)
     await resumeMachine(await resumedRecord(known, request), request, { ...options, config });
@@ -224,6 +226,7 @@ async function complete(options: SetUpOptions): Promise<void> {
   await awaitProcesses(options);
   const record = requireRecord(state);
   await awaitNode(record, options);
+  await publishAddresses(record, options);
   const node = { kubeconfig: state.kubeconfigOf(nodeCredentialId), nodeName: record.nodeName, signal, waits };
   if (record.origin === 'join') options.report(await checkPodNetwork(node).catch(blameFirewall(record)));
   // A restored cluster is kept whatever its objects do to the network.

@@ -12,6 +12,7 @@ import { observeMembers } from '../components/store-report.ts';
 import { configFindings } from '../config/agreement.ts';
 import type { MachineContext } from '../context.ts';
 import { statusReport } from '../trust/objects.ts';
+import { checkVirtualAddress } from './virtual-address.ts';
 
 const dayMs = 86_400_000;
 /** A certificate of one year is renewed with 120 days left. */
@@ -34,6 +35,7 @@ export function checkMachines(
         ...configFindings(all),
         ...all.flatMap((node) => certificateFindings(node, clock.wallMs())),
       ]),
+      'the virtual address': (signal) => checkVirtualAddress({ ...context, signal }),
       'the snapshots': (signal) => checkSnapshots({ ...context, signal }),
       'the backups': async (signal) => {
         const report = JSON.parse((await readPublished(api, signal))['backups'] ?? 'null') as BackupReport | null;

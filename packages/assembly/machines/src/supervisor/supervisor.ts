@@ -3,16 +3,7 @@
  * restarts them for ever, and starts over when the machine's address changes. It holds no client and no cache.
  */
 import { closeSync, openSync } from 'node:fs';
-import { networkInterfaces } from 'node:os';
-import {
-  type Logger,
-  OperatingError,
-  createLogger,
-  endAll,
-  errorMessageOf,
-  sleep,
-  systemRandomness,
-} from '@flotilla/base';
+import { type Logger, OperatingError, createLogger, endAll, errorMessageOf, systemRandomness } from '@flotilla/base';
 import {
   type MachineRecord,
   type ProcessEvent,
@@ -27,21 +18,18 @@ import {
   replaceFile,
   runningRecord,
   tuneForKubelet,
-  writeMachineRecord,
   writeRunning,
 } from '@flotilla/cluster';
 import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { machineCatalog } from '../plan/catalog.ts';
-import { presentAddress } from '../system/addresses.ts';
 import { noteForwarding } from '../system/forwarding.ts';
 import { startShutdownUnit } from '../system/systemd-units.ts';
-import { isMemberRemoved, readMachineSpec, resumedCluster } from './read-spec.ts';
+import { type AddressFollower, createAddressFollower } from './follow-address.ts';
+import { isMemberRemoved, readMachineSpec } from './read-spec.ts';
 import { refreshConfig } from './refresh-config.ts';
 
 export type { MachineContext };
-
-const addressCheckMs = 2_000;
 
 /** @throws OperatingError `ALREADY_UP` */
 export function refuseIfRunning(state: StateDirectory): void {
@@ -69,33 +57,19 @@ export async function runMachine(context: MachineContext): Promise<void> {
   );
   try {
     const configProblem = await refreshConfig(context);
+    const follower = createAddressFollower(context);
     while (!signal.aborted) {
-      const record = await followAddress(context);
-      if (record) await runAtAddress(record, { ...context, logger, configProblem });
+      const record = await follower.awaitAddress();
+      if (record) await runAtAddress(record, { ...context, logger, follower, configProblem });
     }
   } finally {
     await endAll([() => removeRunning(state.running), () => closeSync(fd)]);
   }
 }
 
-/** Waits until the machine has an address, and records it. @returns undefined if the signal was aborted first */
-async function followAddress({ state, clock, signal, report }: MachineContext): Promise<MachineRecord | undefined> {
-  const record = requireRecord(state);
-  let present = await presentAddress(record);
-  if (!present) report(`waiting for an address on ${record.interface}, which had ${record.address}`);
-  for (; !present; present = await presentAddress(record)) {
-    await sleep(clock, addressCheckMs, signal);
-    if (signal.aborted) return undefined;
-  }
-  if (present.address === record.address) return record;
-  report(`this machine's address has changed from ${record.address} to ${present.address}`);
-  const moved = { ...record, ...present, initialCluster: resumedCluster({ ...record, ...present }) };
-  writeMachineRecord(state, moved);
-  return moved;
-}
-
 interface SupervisorContext extends MachineContext {
   readonly logger: Logger;
+  readonly follower: AddressFollower;
   readonly configProblem: string | undefined;
 }
 
@@ -146,7 +120,7 @@ async function runAtAddress(record: MachineRecord, context: SupervisorContext): 
       return assembly.failed;
     });
     const signal = AbortSignal.any([context.signal, over.signal]);
-    await Promise.race([serving, untilAddressChanges(record, { ...context, signal })]);
+    await Promise.race([serving, context.follower.untilChanged(record, signal)]);
   } finally {
     over.abort();
     await assembly.close();
@@ -156,16 +130,4 @@ async function runAtAddress(record: MachineRecord, context: SupervisorContext): 
 /** A member's process has the name of its node. */
 export function processTitle({ nodeName }: MachineRecord, name: string): string {
   return name === nodeName ? "the store's member" : `the ${name.replace('-', ' ')}`;
-}
-
-/** Also resolves when the signal is aborted. */
-async function untilAddressChanges(record: MachineRecord, { clock, signal }: MachineContext): Promise<void> {
-  const isUp = (): boolean =>
-    networkInterfaces()[record.interface]?.some((one) => one.address === record.address) ?? false;
-  while (!signal.aborted) {
-    // The first check starts no process.
-    const present = isUp() ? record : await presentAddress(record);
-    if (present && present.address !== record.address) return;
-    await sleep(clock, addressCheckMs, signal);
-  }
 }

@@ -4,18 +4,34 @@ import { type ClusterSettings, type IpRoute, type MachineRecord, cidrsOverlap, q
 
 export type OwnAddress = Pick<MachineRecord, 'address' | 'interface'>;
 
+export interface AssignedAddress extends OwnAddress {
+  readonly prefixLength: number;
+  /** True if it has a lifetime, as an address from DHCP does. */
+  readonly isDynamic: boolean;
+  /** True on a link with broadcasts and ARP, such as Ethernet. WireGuard has neither. */
+  readonly hasArp: boolean;
+}
+
 /** An entry of `ip -json address`. */
 interface Link {
   readonly ifname?: string;
-  readonly addr_info?: readonly { readonly local?: string }[];
+  readonly flags?: readonly string[];
+  readonly addr_info?: readonly { readonly local?: string; readonly prefixlen?: number; readonly dynamic?: boolean }[];
 }
 
 /** The global addresses, also those of an interface whose cable is out. */
-export async function ownAddresses(): Promise<readonly OwnAddress[]> {
+export async function assignedAddresses(): Promise<readonly AssignedAddress[]> {
   const links = await queryIp<Link>('address', 'show', 'scope', 'global');
-  return links.flatMap(({ ifname = '', addr_info: infos = [] }) =>
-    infos.flatMap(({ local }) => (local === undefined ? [] : { address: local, interface: ifname })),
+  const hasArp = (flags: readonly string[]): boolean => flags.includes('BROADCAST') && !flags.includes('NOARP');
+  return links.flatMap(({ ifname = '', flags = [], addr_info: infos = [] }) =>
+    infos.flatMap(({ local, prefixlen: prefixLength = 32, dynamic: isDynamic = false }) =>
+      local === undefined ? [] : { address: local, interface: ifname, prefixLength, isDynamic, hasArp: hasArp(flags) },
+    ),
   );
+}
+
+export async function ownAddresses(): Promise<readonly OwnAddress[]> {
+  return (await assignedAddresses()).map((one) => ({ address: one.address, interface: one.interface }));
 }
 
 interface AddressChoice {
@@ -56,14 +72,10 @@ async function sourceAddress(all: readonly OwnAddress[], peer?: string): Promise
   return all.find((own) => own.address === route?.prefsrc) ?? all.find((own) => own.interface === route?.dev);
 }
 
-/** The recorded address while the machine has it; else its successor. Undefined while there is none, as during a DHCP renewal. */
-export async function presentAddress(recorded: OwnAddress): Promise<OwnAddress | undefined> {
-  const all = await ownAddresses();
-  const same = all.find((own) => own.address === recorded.address);
-  if (same) return same;
-  // A machine must not wander off to another network while its own interface is there.
-  const hasInterface = (await queryIp<Link>('link', 'show', 'dev', recorded.interface)).length > 0;
-  return hasInterface ? all.find((own) => own.interface === recorded.interface) : sourceAddress(all);
+/** The interface on which a machine looks for a new address. It must not wander off to another network while its own interface is there. */
+export async function successorInterface(recorded: string): Promise<string | undefined> {
+  if ((await queryIp<Link>('link', 'show', 'dev', recorded)).length > 0) return recorded;
+  return (await sourceAddress(await ownAddresses()))?.interface;
 }
 
 /** Returns a sentence for each range of the cluster that would hide a network of this machine. */

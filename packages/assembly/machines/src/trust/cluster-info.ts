@@ -4,6 +4,9 @@ import type { ConfigMap } from '@flotilla/api';
 
 export const clusterInfo = { namespace: 'kube-public', name: 'cluster-info' } as const;
 
+/** The ConfigMap with the settings that a machine needs to join: `ClusterSettings`. Unlike `cluster-info`, it needs a credential. */
+export const flotillaConfig = { namespace: 'kube-system', name: 'flotilla-config' };
+
 export interface ClusterInfo {
   /** `https://host:port` */
   readonly server: string;

@@ -2,6 +2,7 @@
 import {
   type KubeObject,
   addonSettings,
+  addressSettings,
   configMaps,
   externalIpAllowList,
   gitVersion,
@@ -14,7 +15,7 @@ import {
 import type { ApiClient } from '@flotilla/api-client';
 import { type WantedObject, bindClusterRole, grant, groupSubject, userSubject } from '@flotilla/cluster/objects';
 import { sharedImagesMap } from '@flotilla/oci/shared-images';
-import { type ClusterInfo, clusterInfo, clusterInfoKubeconfig } from './cluster-info.ts';
+import { type ClusterInfo, clusterInfo, clusterInfoKubeconfig, flotillaConfig } from './cluster-info.ts';
 import { workerTokenGroup } from './tokens.ts';
 
 export interface JoinSettings {
@@ -23,6 +24,7 @@ export interface JoinSettings {
   readonly podCidr: string | undefined;
   /** ClusterIP of the Service `kube-dns`. */
   readonly dnsAddress: string | undefined;
+  readonly virtualAddress?: string | undefined;
 }
 
 const apiGroup = 'rbac.authorization.k8s.io';
@@ -44,8 +46,6 @@ function readers(
   ];
 }
 
-/** The settings that a machine needs to join: `ClusterSettings`. */
-export const flotillaConfig = { namespace: 'kube-system', name: 'flotilla-config' };
 export const statusReport = { namespace: 'kube-system', name: 'flotilla-status' };
 export const snapshotSchedule = { namespace: 'kube-system', name: 'flotilla-snapshots' };
 const kubeadmConfig = { namespace: 'kube-system', name: 'kubeadm-config' };
@@ -62,6 +62,7 @@ const rights: readonly WantedObject[] = [
   ...readers('flotilla:snapshots', snapshotSchedule, [allNodes]),
   ...readers('flotilla:addons', addonSettings, [allNodes], ['get', 'list', 'watch']),
   ...readers('flotilla:external-ips', externalIpAllowList, [allNodes], ['get', 'list', 'watch']),
+  ...readers('flotilla:addresses', addressSettings, [allNodes], ['get', 'list', 'watch']),
   ...grant('kubeadm:get-nodes', workerTokens, [{ verbs: ['get'], apiGroups: [''], resources: ['nodes'] }]),
   bindClusterRole('kubeadm:kubelet-bootstrap', 'system:node-bootstrapper', workerTokens),
   bindClusterRole('kubeadm:node-autoapprove-bootstrap', `${certificateRole}:nodeclient`, workerTokens),
@@ -90,13 +91,16 @@ const rights: readonly WantedObject[] = [
 
 /** `cluster-info` comes last: once it exists, a token can be used. */
 export function joinObjects(settings: JoinSettings, info: ClusterInfo): readonly WantedObject[] {
+  const { podCidr = '', serviceCidr, virtualAddress = '' } = settings;
   const configMap = (metadata: KubeObject['metadata'], data: Record<string, string>): WantedObject => ({
     type: configMaps,
     object: { metadata, data },
   });
   return [
     ...rights,
-    configMap(flotillaConfig, { podCidr: settings.podCidr ?? '', serviceCidr: settings.serviceCidr }),
+    configMap(flotillaConfig, { podCidr, serviceCidr, virtualAddress }),
+    // These values change nothing for an upgraded cluster. `init` gives a new one others.
+    { ...configMap(addressSettings, { loadBalancers: 'cluster', nodePorts: 'cluster' }), isEditable: true },
     configMap(kubeadmConfig, { ClusterConfiguration: clusterConfiguration(settings) }),
     { ...configMap(kubeletConfig, { kubelet: kubeletConfiguration(settings) }), isEditable: true },
     ...[statusReport, snapshotSchedule].map((metadata) => ({ ...configMap(metadata, {}), isEditable: true })),

@@ -14,7 +14,7 @@ import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, assert, systemClock } from '@flotilla/base';
 import { type Round, type WaitContext, authorityHash, waitUntil } from '@flotilla/cluster';
 import { isTransient } from '../retry.ts';
-import { clusterInfo, readClusterInfo } from './cluster-info.ts';
+import { clusterInfo, flotillaConfig, readClusterInfo } from './cluster-info.ts';
 import { type MachineRole, formatJoinString } from './join-string.ts';
 
 export type { MachineRole };
@@ -57,10 +57,13 @@ export async function createJoinString(request: TokenRequest): Promise<string> {
     );
   }
   const readInfo = () => unlessNotFound(api.resource(configMaps).get(clusterInfo));
-  const { authority } = await eventually(request, 'the ConfigMap kube-public/cluster-info', async () =>
+  const { authority, server } = await eventually(request, 'the ConfigMap kube-public/cluster-info', async () =>
     readClusterInfo((await readInfo()) ?? {}),
   );
-  const servers = await eventually(request, 'an endpoint of the Service default/kubernetes', () => apiServers(api));
+  const up = await eventually(request, 'an endpoint of the Service default/kubernetes', () => apiServers(api));
+  const readSettings = async () => (await unlessNotFound(api.resource(configMaps).get(flotillaConfig)))?.data ?? {};
+  const { virtualAddress } = await eventually(request, "the cluster's settings", readSettings);
+  const servers = new URL(server).hostname === virtualAddress ? [new URL(server).host, ...up] : up;
   const [id, secret] = [randomText(6), randomText(role === 'worker' ? 16 : 32)];
   const endMs = Date.now() + ttlMs;
   await api

@@ -107,6 +107,7 @@ t.test('the objects for joining', async (t) => {
       'kube-system/flotilla:snapshots | system:nodes | get configmaps flotilla-snapshots',
       'kube-system/flotilla:addons | system:nodes | get,list,watch configmaps flotilla-addons',
       'kube-system/flotilla:external-ips | system:nodes | get,list,watch configmaps flotilla-external-ips',
+      'kube-system/flotilla:addresses | system:nodes | get,list,watch configmaps flotilla-addresses',
       'kube-system/flotilla:shared-images | system:nodes | get configmaps flotilla-images',
       '*/flotilla:read-elections | system:nodes | get /flotilla/elections',
       '*/flotilla:read-findings | system:nodes | get /flotilla/status',
@@ -123,7 +124,12 @@ t.test('the objects for joining', async (t) => {
   });
 
   await t.test("tell Flotilla's machines and kubeadm the settings", async (t) => {
-    t.strictSame(await read('flotilla-config'), { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' });
+    t.strictSame(await read('flotilla-config'), {
+      podCidr: '10.244.0.0/16',
+      serviceCidr: '10.96.0.0/12',
+      virtualAddress: '',
+    });
+    t.strictSame(await read('flotilla-addresses'), { loadBalancers: 'cluster', nodePorts: 'cluster' });
     t.match(
       (await read('kubeadm-config'))['ClusterConfiguration'],
       'podSubnet: "10.244.0.0/16"\n  serviceSubnet: "10.96.0.0/12"',

@@ -1,7 +1,7 @@
 /** Snapshots, `recover`, and a backup file with its restore, on a real server. Each test begins where the one before has ended. */
 import { onOwnSystem } from '../support/own-system.ts';
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { configMaps, nodes } from '@flotilla/api';
+import { addressSettings, configMaps, nodes } from '@flotilla/api';
 import { rememberApiServers } from '@flotilla/cluster';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
@@ -16,7 +16,7 @@ import {
   takeSnapshot,
 } from '../../dist/maintenance/index.js';
 import { ownGeneration } from '../../dist/trust/generation.js';
-import { create } from '../support/bench.ts';
+import { create, merge } from '../support/bench.ts';
 import { createMachine, founder } from '../support/machine.ts';
 import { installRestic } from '../support/restic.ts';
 
@@ -76,6 +76,9 @@ await t.test('a server that is backed up to files', { ...onOwnSystem, timeout: 6
   );
 
   await t.test('a backup is shown in the status, and leaves no plain copy behind', async (t) => {
+    await founder()
+      .api.resource(configMaps)
+      .patch(addressSettings, merge({ data: { loadBalancers: 'cluster' } }));
     await takeBackup(file, passphrase, one);
     t.match(one.said().join('\n'), /^took a snapshot of revision \d+; encrypting it with the cluster's keys$/);
     t.strictSame(
@@ -120,6 +123,11 @@ await t.test('a server that is backed up to files', { ...onOwnSystem, timeout: 6
       ]);
       t.strictSame(await notes(), ['first', 'second']);
       t.not(await nodeUid(), firstUid);
+      t.equal(
+        (await founder().api.resource(configMaps).get(addressSettings)).data?.['loadBalancers'],
+        'cluster',
+        'a restore publishes nothing',
+      );
       t.hasStrict((await readRecords(founder().etcd, restored)).settings, { interval: '1h', keep: 2, isPaused: true });
       t.notOk(existsSync('/var/lib/restored.restoring'));
     },

@@ -236,6 +236,23 @@ t.test("the record decides the runtime, the certificate's names and how the memb
   t.strictSame(spec.apiServer.certSans, ['192.0.2.1', 'one', '127.0.0.1', '10.96.0.1', 'host', 'k8s.example']);
 });
 
+t.test('a virtual address is for users, and the components of a server do not depend on it', async (t) => {
+  const [virtualAddress, externalAddresses] = ['192.0.2.100', ['203.0.113.7']];
+  const settings = { ...serverRecord.settings, virtualAddress };
+  const { find, spec } = planMachine({ ...serverRecord, settings, externalAddresses });
+  t.strictSame(spec.apiServer.certSans.slice(-2), ['203.0.113.7', virtualAddress]);
+  const { kubeconfigs } = find('kubeconfigs')?.options as { kubeconfigs: { file: string; server: string }[] };
+  t.strictSame(
+    kubeconfigs.filter(({ server }) => server.includes(virtualAddress)).map(({ file }) => file),
+    ['/s/kubeconfig'],
+  );
+  for (const kind of ['admin', 'virtual-address'])
+    t.hasStrict(find(kind)?.options, { server: 'https://192.0.2.1:6443' });
+  t.hasStrict(find('proxy')?.options, { 'virtual-address': virtualAddress, 'external-addresses': externalAddresses });
+  t.hasStrict(find('controllers')?.options, { 'virtual-address': virtualAddress });
+  t.notOk(server.find('virtual-address') ?? planMachine({ ...workerRecord, settings }).find('virtual-address'));
+});
+
 t.test('a server on an existing etcd has no member to look after', async (t) => {
   const { find } = planMachine(serverRecord, {
     datastore: { type: 'external', endpoints: ['http://etcd:2379'], tls: undefined },

@@ -337,6 +337,13 @@ t.test('a repeated command may change the address and the names, and nothing els
     t.strictSame(await resumedRecord(second, { type: 'init', address }), second);
   const moved = { ...serverRecord, initialCluster: 'one=https://192.0.2.1:2380' };
   t.strictSame(await resumedRecord(second, { type: 'init', address: '192.0.2.1' }), moved);
+  const behindNat = await resumedRecord(second, { type: 'init', externalAddresses: ['203.0.113.7'] });
+  t.strictSame(await resumedRecord(behindNat, { type: 'init' }), { ...second, externalAddresses: ['203.0.113.7'] });
+  t.strictSame(await resumedRecord(behindNat, { type: 'init', externalAddresses: [] }), second);
+  t.match(
+    await describeFailure(resumedRecord(second, { type: 'init', virtualIp: '192.0.2.100' })),
+    /with --virtual-ip none, not 192/,
+  );
   t.strictSame(await resumedRecord({ ...second, interface: 'wlan0' }, { type: 'init', address: 'eth0' }), moved);
 });
 

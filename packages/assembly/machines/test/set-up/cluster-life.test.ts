@@ -1,7 +1,7 @@
 /** The life of a cluster of machines, from `init` to the last `leave`. Each test begins where the one before has ended. */
 import { onOwnSystem } from '../support/own-system.ts';
 import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
-import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
+import { addressSettings, configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, createManualClock, systemClock } from '@flotilla/base';
 import {
@@ -85,6 +85,10 @@ await t.test('a cluster of machines', { ...onOwnSystem, timeout: 600_000 }, asyn
     t.equal(statSync(one.state.root).mode & 0o777, 0o700);
     t.equal((await labelsOn('one'))['node-role.kubernetes.io/control-plane'], '');
     t.equal(asWorker.join.role, 'worker');
+    t.strictSame((await founder().api.resource(configMaps).get(addressSettings)).data, {
+      loadBalancers: 'all',
+      nodePorts: 'cluster',
+    });
   });
 
   await t.test('a repeated init restarts the machine only if its record changes', async (t) => {

@@ -272,8 +272,20 @@ t.test(
     t.strictSame(await hear(2), ['the agent is back', 'the agent was killed (SIGKILL); restarting it']);
     t.hasStrict(processNamed('agent'), { state: 'ready', restarts: 1, lastExit: 'was killed (SIGKILL)' });
 
-    sh('ip address flush dev eth0; ip address add 192.0.2.5/24 dev eth0');
-    t.strictSame(await hear(4), [...ready, "this machine's address has changed from 192.0.2.1 to 192.0.2.5"]);
+    sh('ip address add 192.0.2.100/32 dev eth0');
+    await until(() => readFileSync(state.addresses, 'utf8').includes('192.0.2.100'));
+    sh('ip address flush dev eth0 to 192.0.2.0/28');
+    const floating = /^waiting for an address on eth0, which had 192.0.2.1. .* may be a floating address: .* --address/;
+    t.match((await hear(1))[0], floating);
+    sh('ip address add 192.0.2.5/24 dev eth0');
+    await until(() => heard.push(...context.said()) > 0 && ready.every((text) => heard.includes(text)));
+    t.strictSame(
+      heard
+        .splice(0)
+        .filter((text) => !floating.test(text))
+        .sort(),
+      [...ready, "this machine's address has changed from 192.0.2.1 to 192.0.2.5"],
+    );
     t.strictSame(readMachineRecord(state), {
       ...serverRecord,
       address: '192.0.2.5',

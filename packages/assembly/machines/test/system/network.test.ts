@@ -7,15 +7,12 @@ import { systemClock } from '@flotilla/base';
 import { createFiles, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import t from 'tap';
-import { chooseAddress, overlappingRanges, presentAddress } from '../../dist/system/addresses.js';
+import { chooseAddress, overlappingRanges, successorInterface } from '../../dist/system/addresses.js';
 import { checkPodNetwork } from '../../dist/system/pod-network.js';
 import { type NodeFacts, nodeWith, signal } from '../support/bench.ts';
 
 const choose = (given?: string, peer?: string) => chooseAddress({ given, peer });
-const [wired, wireless] = [
-  { address: '192.0.2.1', interface: 'eth0' },
-  { address: '198.51.100.1', interface: 'peer0' },
-];
+const wired = { address: '192.0.2.1', interface: 'eth0' };
 
 t.test('the address is the given one, the one that leads to the cluster, or the only one', onOwnSystem, async (t) => {
   sh('ip address flush dev eth0');
@@ -42,11 +39,8 @@ t.test('the address is the given one, the one that leads to the cluster, or the 
   });
 });
 
-t.test('a machine follows its address, and leaves its interface only when that is gone', onOwnSystem, async (t) => {
-  t.strictSame(await presentAddress({ ...wireless, interface: 'eth0' }), wireless);
-  t.strictSame(await presentAddress({ address: '10.0.0.1', interface: 'peer0' }), wireless);
-  t.equal(await presentAddress({ address: '10.0.0.1', interface: 'lo' }), undefined);
-  t.strictSame(await presentAddress({ address: '10.0.0.1', interface: 'gone0' }), wired);
+t.test('a machine leaves its interface only when that is gone', onOwnSystem, async (t) => {
+  t.strictSame(await Promise.all(['peer0', 'lo', 'gone0'].map(successorInterface)), ['peer0', 'lo', 'eth0']);
 });
 
 t.test(

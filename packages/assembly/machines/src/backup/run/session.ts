@@ -1,7 +1,8 @@
 /** The clients with which a server takes and restores backups, and the report that it publishes about them. */
 import { type ApiClient, type ApiClientOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
-import type { StateDirectory } from '@flotilla/cluster';
+import { type StateDirectory, readMachineRecord } from '@flotilla/cluster';
+import { machinePorts } from '../../spec.ts';
 import { publish } from '../../trust/objects.ts';
 import type { ServerStore } from '../cluster-snapshot.ts';
 import type { ResticContext } from '../repository/restic.ts';
@@ -26,7 +27,11 @@ export async function withApiClient<T>(
   context: Omit<BackupSession, 'api' | 'apiAccess'>,
   use: (session: BackupSession) => Promise<T>,
 ): Promise<T> {
-  const apiAccess = await loadKubeconfig(context.state.kubeconfig);
+  const loaded = await loadKubeconfig(context.state.kubeconfig);
+  const record = readMachineRecord(context.state);
+  // A backup must not be cut off when the virtual address, which the kubeconfig names, moves to another server.
+  const hasVirtual = record?.settings.virtualAddress !== undefined;
+  const apiAccess = hasVirtual ? { ...loaded, server: `https://${record.address}:${machinePorts.api}` } : loaded;
   const api = createApiClient({ ...apiAccess, transport: 'rest' });
   return await use({ ...context, api, apiAccess }).finally(() => api.close());
 }

@@ -1,0 +1,83 @@
+/** Campaigns for the Lease of the virtual address. Each read and renewal passes through this server's own API server, and so proves that it works. */
+import { leases } from '@flotilla/api';
+import { type ApiClient, isAlreadyExists, isConflict, unlessNotFound } from '@flotilla/api-client';
+import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import type { LeaseView } from './holder.ts';
+import { leaseDurationMs, mayWriteLease, renewEveryMs, renewedLease, virtualAddressLease } from './lease.ts';
+
+export interface ElectionOptions {
+  readonly api: ApiClient;
+  readonly nodeName: string;
+  readonly isHealthy: () => boolean;
+  /** Returns the hardware address of a machine that keeps answering for the virtual address, if there is one. */
+  readonly rival: () => string | undefined;
+  /** Called when this server has won or lost the Lease. */
+  readonly onChange: () => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface Election {
+  view(): LeaseView;
+  /** Campaigns until the signal is aborted. Never rejects. */
+  run(signal: AbortSignal): Promise<void>;
+}
+
+/** A request may hang while the store elects a leader, so the limit is short. It grows on a machine where requests are slow. */
+const [roundLimitMinMs, roundLimitMaxMs] = [2_000, 30_000];
+
+export function createElection(options: ElectionOptions): Election {
+  const { nodeName, onChange, clock, logger } = options;
+  const resource = options.api.resource(leases);
+  let seen: { readonly version: string | undefined; readonly sinceMs: number } | undefined;
+  let failedMs = -Infinity;
+  let ownUntilMs = -Infinity;
+  let isForeign = false;
+
+  const view = (): LeaseView => {
+    if (isForeign) return 'foreign';
+    return clock.monotonicMs() < ownUntilMs ? 'own' : 'unknown';
+  };
+  const round = async (signal: AbortSignal): Promise<void> => {
+    const lease = await unlessNotFound(resource.get(virtualAddressLease, { signal }));
+    const [nowMs, version, isHealthy] = [clock.monotonicMs(), lease?.metadata.resourceVersion, options.isHealthy()];
+    if (!seen || seen.version !== version) seen = { version, sinceMs: nowMs };
+    if (lease?.spec?.holderIdentity !== nodeName) ownUntilMs = -Infinity;
+    isForeign = ![nodeName, ''].includes(lease?.spec?.holderIdentity ?? '');
+    const ages = { unchangedForMs: nowMs - seen.sinceMs, readableForMs: nowMs - failedMs };
+    if (!mayWriteLease(lease, { nodeName, isHealthy, ...ages })) return;
+    const next = renewedLease(lease, { nodeName, isHealthy, rival: options.rival(), wallMs: clock.wallMs() });
+    try {
+      await (lease ? resource.update(next, { signal }) : resource.create(next, { signal }));
+    } catch (error) {
+      if (isConflict(error) || isAlreadyExists(error)) return;
+      throw error;
+    }
+    // The others count from a later moment: when they first see this write.
+    [ownUntilMs, isForeign] = [nowMs + leaseDurationMs, false];
+  };
+
+  return {
+    view,
+    async run(signal) {
+      let [limitMs, isFailing] = [roundLimitMinMs, false];
+      while (!signal.aborted) {
+        const [startedMs, before, over] = [clock.monotonicMs(), view(), new AbortController()];
+        const abort = (): void => over.abort();
+        const timer = clock.after(limitMs, abort);
+        signal.addEventListener('abort', abort);
+        const reason = await round(over.signal).then(() => undefined, errorMessageOf);
+        signal.removeEventListener('abort', abort);
+        timer.cancel();
+        if (reason !== undefined && !isFailing && !signal.aborted)
+          logger.warn('failed to read or renew the Lease of the virtual address', { reason });
+        isFailing = reason !== undefined;
+        if (isFailing) failedMs = clock.monotonicMs();
+        if (view() !== before) onChange();
+        const tookMs = clock.monotonicMs() - startedMs;
+        limitMs = Math.min(Math.max(roundLimitMinMs, 3 * tookMs), roundLimitMaxMs);
+        await sleep(clock, Math.max(0, renewEveryMs - tookMs), signal);
+      }
+    },
+  };
+}

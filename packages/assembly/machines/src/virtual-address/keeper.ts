@@ -1,0 +1,90 @@
+/** Connects the election, the link and the decisions of `holder.ts`, for as long as this server has a link in the virtual address's subnet. */
+import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { type ElectionOptions, createElection } from './election.ts';
+import { type HolderState, stepHolder } from './holder.ts';
+import { releaseLease } from './lease.ts';
+import { type Heard, findLink, openLink } from './link.ts';
+
+export interface KeeperOptions extends Pick<ElectionOptions, 'api' | 'nodeName' | 'isHealthy' | 'clock' | 'logger'> {
+  readonly address: string;
+  /** The interface to use if several are in the address's subnet. */
+  readonly preferredLink: string;
+}
+
+const retryMs = 1_000;
+const releaseTimeoutMs = 1_000;
+/** A former holder answers for a moment too. A machine counts as a rival once it has answered for this long, with shorter gaps. */
+const rivalAfterMs = 5_000;
+
+/** Runs until the signal is aborted. It then removes the address, and releases the Lease. */
+export async function keepVirtualAddress(options: KeeperOptions, signal: AbortSignal): Promise<void> {
+  const { address, preferredLink, clock, logger } = options;
+  let told: string | undefined;
+  for (; !signal.aborted; await sleep(clock, retryMs, signal)) {
+    const reason = await campaign(options, signal).then(() => undefined, errorMessageOf);
+    if (reason !== undefined && reason !== told)
+      logger.warn("this server can't hold the virtual address", { address, preferredLink, reason });
+    told = reason;
+  }
+}
+
+/** Resolves when the signal is aborted or the link is gone. Rejects if there is no link, or if it fails. */
+async function campaign(options: KeeperOptions, signal: AbortSignal): Promise<void> {
+  const { api, nodeName, address, preferredLink, clock, logger } = options;
+  const name = findLink(address, preferredLink);
+  if (name === undefined) throw new Error('no Ethernet link that is up has an address in its subnet');
+  let woken = new AbortController();
+  const wake = (): void => woken.abort();
+  const heard = new Set<Heard['type']>();
+  let rival: { readonly mac: string; readonly firstMs: number; readonly lastMs: number } | undefined;
+  const recentRival = () => (rival && clock.monotonicMs() - rival.lastMs < rivalAfterMs ? rival : undefined);
+  const election = createElection({
+    ...options,
+    rival() {
+      const recent = recentRival();
+      return recent && recent.lastMs - recent.firstMs >= rivalAfterMs ? recent.mac : undefined;
+    },
+    onChange: wake,
+  });
+  const onHeard = ({ type, mac }: Heard): void => {
+    const [view, nowMs] = [election.view(), clock.monotonicMs()];
+    // The holder's announcements are no news to the other servers.
+    if (view === 'foreign') return;
+    heard.add(type);
+    if (type === 'answer' && view === 'own') rival = { mac, firstMs: recentRival()?.firstMs ?? nowMs, lastMs: nowMs };
+    wake();
+  };
+  const link = await openLink({ name, address, onHeard, clock });
+  const group = createTaskGroup();
+  signal.addEventListener('abort', wake);
+  let state: HolderState = { type: 'idle' };
+  try {
+    // A helper process that was killed has left the address behind.
+    await link.perform(['drop']);
+    group.run('election', (running) => election.run(running));
+    while (!signal.aborted && findLink(address, name) === name) {
+      woken = new AbortController();
+      const [lease, heardAnswer, heardClaim] = [election.view(), heard.delete('answer'), heard.delete('claim')];
+      const step = stepHolder(state, { nowMs: clock.monotonicMs(), lease, heardAnswer, heardClaim });
+      await link.perform(step.actions);
+      if (step.state.type !== state.type) logger.info(stateMessages[step.state.type], { address, link: name, lease });
+      state = step.state;
+      await sleep(clock, step.waitMs, woken.signal);
+    }
+  } finally {
+    signal.removeEventListener('abort', wake);
+    await Promise.all([link.close(), group.close()]);
+    if (state.type !== 'idle') logger.info(stateMessages.idle, { address, link: name });
+    if (election.view() === 'own') {
+      await releaseLease(api, nodeName, timeoutSignal(releaseTimeoutMs)).catch((error: unknown) =>
+        logger.warn('failed to release the Lease of the virtual address', { reason: errorMessageOf(error) }),
+      );
+    }
+  }
+}
+
+const stateMessages: Readonly<Record<HolderState['type'], string>> = {
+  idle: 'gave up the virtual address',
+  claiming: 'claiming the virtual address',
+  holding: 'holding the virtual address',
+};

@@ -1,0 +1,117 @@
+# Adds and removes one IPv4 address on one Ethernet link, and speaks ARP about it. Node has neither netlink nor packet sockets.
+# Arguments: the link's name, and the address.
+#
+# It prints "ready". Then it reads a command from each line, and prints "done" after each:
+#   hold UNTIL   adds the address, or renews it, with a lifetime that ends when /proc/uptime shows UNTIL
+#   drop         removes the address
+#   probe        asks who has the address (RFC 5227)
+#   claim        sends a probe with a mark that other servers recognize
+#   announce     tells the neighbors that this link has the address
+# It prints "answer MAC" for each packet whose sender has the address, and "claim MAC" for each claim.
+# When stdin is closed, it removes an address that it has added, and ends. So the address does not outlive a parent that is killed.
+$| = 1;
+# A terminal or a service manager signals all processes at once. The parent decides when this one ends.
+$SIG{$_} = 'IGNORE' for qw(HUP INT TERM PIPE);
+my ($link, $address) = ($ARGV[0], pack 'C4', split /\./, $ARGV[1]);
+my ($AF_INET, $AF_NETLINK, $AF_PACKET, $SOCK_DGRAM, $SOCK_RAW, $ETH_P_ARP) = (2, 16, 17, 2, 3, 0x806);
+my ($SIOCGIFHWADDR, $SIOCGIFINDEX, $MSG_DONTWAIT, $EADDRNOTAVAIL, $ENOBUFS, $EAGAIN) = (0x8927, 0x8933, 64, 99, 105, 11);
+my ($RTM_NEWADDR, $RTM_DELADDR, $IFA_ADDRESS, $IFA_LOCAL, $IFA_CACHEINFO) = (20, 21, 1, 2, 6);
+my ($NLM_F_REQUEST, $NLM_F_ACK, $NLM_F_REPLACE, $NLM_F_CREATE) = (1, 4, 0x100, 0x400);
+my ($no_address, $no_mac, $broadcast) = ("\0" x 4, "\0" x 6, "\xff" x 6);
+# Receivers ignore the target hardware address of a request, so a claim carries its mark there.
+my $claim_mark = "\x02flota";
+
+socket my $netlink, $AF_NETLINK, $SOCK_RAW, 0 or die "netlink socket: $!\n";
+socket my $arp, $AF_PACKET, $SOCK_DGRAM, 0 or die "packet socket: $!\n";
+
+sub read_link {
+  my ($request, $format) = @_;
+  my $data = pack 'Z16 x24', $link;
+  ioctl $arp, $request, $data or die "$link: $!\n";
+  return unpack "x16 $format", $data;
+}
+my ($index, $mac) = (read_link($SIOCGIFINDEX, 'i'), read_link($SIOCGIFHWADDR, 'x2 a6'));
+my $everybody = pack 'S n i S C C a8', $AF_PACKET, $ETH_P_ARP, $index, 0, 0, 6, $broadcast;
+bind $arp, $everybody or die "bind to $link: $!\n";
+
+sub mac_text { join ':', unpack '(H2)6', $_[0] }
+
+# Returns the kernel's error number, or 0. With a prefix of 32 bits the address never becomes the source of the machine's own connections.
+sub change_address {
+  my ($type, $flags, $attributes) = @_;
+  my $body = pack('C4 L', $AF_INET, 32, 0, 0, $index) . pack('(S S a4)2', 8, $IFA_LOCAL, $address, 8, $IFA_ADDRESS, $address);
+  $body .= $attributes;
+  my $header = pack 'L S S L L', 16 + length $body, $type, $NLM_F_REQUEST | $NLM_F_ACK | $flags, 0, 0;
+  send $netlink, $header . $body, 0 or die "netlink: $!\n";
+  defined recv $netlink, my $reply, 4096, 0 or die "netlink: $!\n";
+  return 0 - unpack 'x16 i', $reply;
+}
+
+my $has_added;
+
+# The lifetime ends at a fixed moment, so a command that has waited in the pipe through a pause adds nothing.
+sub hold {
+  my ($until) = @_;
+  open my $uptime, '<', '/proc/uptime' or die "/proc/uptime: $!\n";
+  my $seconds = int($until - (split ' ', <$uptime>)[0] + 0.5);
+  return if $seconds < 1;
+  $has_added = 1;
+  $! = change_address($RTM_NEWADDR, $NLM_F_CREATE | $NLM_F_REPLACE, pack 'S S L4', 20, $IFA_CACHEINFO, $seconds, $seconds, 0, 0);
+  die "adding the address to $link: $!\n" if $! != 0;
+}
+
+sub drop {
+  $has_added = 0;
+  $! = change_address($RTM_DELADDR, 0, '');
+  die "removing the address from $link: $!\n" if $! != 0 and $! != $EADDRNOTAVAIL;
+}
+
+END { drop() if $has_added }
+
+# A packet that finds the link's queue full is lost like any other.
+sub request {
+  my ($sender, $target_mac) = @_;
+  my $packet = pack 'n n C C n a6 a4 a6 a4', 1, 0x800, 6, 4, 1, $mac, $sender, $target_mac, $address;
+  send $arp, $packet, $MSG_DONTWAIT, $everybody or $! == $ENOBUFS or $! == $EAGAIN or die "sending on $link: $!\n";
+}
+
+my %commands = (
+  hold => \&hold,
+  drop => \&drop,
+  probe => sub { request $no_address, $no_mac },
+  claim => sub { request $no_address, $claim_mark },
+  announce => sub { request $address, $no_mac },
+);
+
+# A flood of packets must not keep the commands waiting, so each call reads a limited number and reports each sender once.
+sub read_packets {
+  my %reported;
+  for (1 .. 1000) {
+    my $packet;
+    unless (defined recv $arp, $packet, 64, $MSG_DONTWAIT) {
+      return if $! == $EAGAIN;
+      die "receiving on $link: $!\n";
+    }
+    next if length $packet < 28;
+    my ($sender_mac, $sender, $target_mac, $target) = unpack 'x8 a6 a4 a6 a4', $packet;
+    my $is_claim = $sender eq $no_address && $target eq $address && $target_mac eq $claim_mark;
+    next if $sender_mac eq $mac or not $is_claim || $sender eq $address;
+    my $line = ($is_claim ? 'claim ' : 'answer ') . mac_text($sender_mac);
+    print "$line\n" unless $reported{$line}++;
+  }
+}
+
+print "ready\n";
+my ($inputs, $pending) = ('', '');
+vec($inputs, $_, 1) = 1 for 0, fileno $arp;
+for (;;) {
+  select(my $readable = $inputs, undef, undef, undef) > 0 or next;
+  read_packets if vec $readable, fileno $arp, 1;
+  next unless vec $readable, 0, 1;
+  sysread STDIN, $pending, 4096, length $pending or exit;
+  while ($pending =~ s/^(\w+) ?(.*)\n//) {
+    my ($command, $argument) = ($1, $2);
+    $commands{$command}->($argument);
+    print "done\n";
+  }
+}

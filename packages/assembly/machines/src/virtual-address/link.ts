@@ -1,0 +1,110 @@
+/** The link on which a machine can have the virtual address. A Perl process changes the address there, and sends and hears ARP. */
+import { once } from 'node:events';
+import { networkInterfaces, uptime } from 'node:os';
+import { createInterface } from 'node:readline';
+import { type Clock, OperatingError, isInRanges, readTail } from '@flotilla/base';
+import { readScript, spawn } from '@flotilla/base/child-process';
+import { toolEnvironment } from '@flotilla/linux';
+import { type HolderAction, holderTimings } from './holder.ts';
+
+const noMac = '00:00:00:00:00:00';
+
+/**
+ * Returns the name of an Ethernet link that is up, and has another address in the subnet of `address`.
+ * @param preferred the link to choose if there are several
+ */
+export function findLink(address: string, preferred: string): string | undefined {
+  const names = Object.entries(networkInterfaces())
+    .filter(([, infos = []]) =>
+      infos.some((one) => one.mac !== noMac && one.address !== address && isInRanges(address, [one.cidr ?? ''])),
+    )
+    // An address with a label, such as `eth0:1`, is listed under that label.
+    .map(([label]) => label.replace(/:.*/, ''));
+  return names.includes(preferred) ? preferred : names[0];
+}
+
+/** A packet of another machine: it has the address, or claims it. */
+export interface Heard {
+  readonly type: 'answer' | 'claim';
+  /** The sender's hardware address. */
+  readonly mac: string;
+}
+
+export interface Link {
+  /**
+   * Resolves when the actions have been carried out. Calls must not overlap.
+   * @throws OperatingError `VIRTUAL_ADDRESS_FAILED`, after which only `close` may be called
+   */
+  perform(actions: readonly HolderAction[]): Promise<void>;
+  /** Removes the address if `hold` has added it, and ends the process. */
+  close(): Promise<void>;
+}
+
+interface LinkOptions {
+  readonly name: string;
+  readonly address: string;
+  readonly onHeard: (heard: Heard) => void;
+  readonly clock: Clock;
+}
+
+/** @throws OperatingError `VIRTUAL_ADDRESS_FAILED` */
+export async function openLink({ name, address, onHeard, clock }: LinkOptions): Promise<Link> {
+  const program = readScript(new URL('./link.pl', import.meta.url));
+  const child = spawn('perl', ['-e', program, name, address], {
+    env: toolEnvironment(),
+    stdio: ['pipe', 'pipe', 'pipe'],
+  });
+  // `failed` reports that the process has ended.
+  child.stdin.on('error', () => child.stdin.destroy());
+  const ended = Promise.all([readTail(child.stderr), once(child, 'close')]);
+  const waiting: { resolve(): void; reject(error: Error): void }[] = [];
+  let failure: Error | undefined;
+  const fail = (reason: string): void => {
+    failure = new OperatingError(
+      'VIRTUAL_ADDRESS_FAILED',
+      reason.trim() || `the helper process for ${name} was killed`,
+    );
+    for (const one of waiting.splice(0)) one.reject(failure);
+  };
+  const failed = ended.then(
+    ([complaint]) => fail(complaint),
+    (error: unknown) => fail(String(error)),
+  );
+
+  const nextReply = (): Promise<void> =>
+    new Promise((resolve, reject) => (failure ? reject(failure) : waiting.push({ resolve, reject })));
+  createInterface({ input: child.stdout }).on('line', (line) => {
+    const [type, mac = ''] = line.split(' ');
+    if (type !== 'answer' && type !== 'claim') waiting.shift()?.resolve();
+    else if (!isOwnMac(mac)) onHeard({ type, mac });
+  });
+  /** A process that is stopped would keep this server from holding the address, while it goes on renewing the Lease. */
+  const killUnless = async (done: Promise<unknown>): Promise<void> => {
+    let isDone = false;
+    // `setImmediate` lets a reply through that arrived while this process was stalled.
+    const timer = clock.after(holderTimings.lifetimeMs, () => setImmediate(() => isDone || child.kill('SIGKILL')));
+    await done.finally(() => {
+      isDone = true;
+      timer.cancel();
+    });
+  };
+
+  await nextReply();
+  return {
+    async perform(actions) {
+      const until = (uptime() + holderTimings.lifetimeMs / 1000).toFixed(2);
+      const replies = actions.map(nextReply);
+      for (const action of actions) child.stdin.write(action === 'hold' ? `hold ${until}\n` : `${action}\n`);
+      await killUnless(Promise.all(replies));
+    },
+    async close() {
+      child.stdin.end();
+      await killUnless(failed);
+    },
+  };
+}
+
+/** Linux answers for an address on each of its links, so a machine with two links in one network hears itself. */
+function isOwnMac(mac: string): boolean {
+  return Object.values(networkInterfaces()).some((infos = []) => infos.some((one) => one.mac === mac));
+}

@@ -1,0 +1,231 @@
+/** The decisions about the virtual address: tables of cases, and a seeded simulation of three servers under faults. */
+import type { Lease } from '@flotilla/api';
+import { seededRandomness } from '@flotilla/base';
+import { seed, sized } from '@flotilla/base/test/support/test-run';
+import t from 'tap';
+import { virtualAddressFindings } from '../../dist/status/virtual-address.js';
+import { placementProblems } from '../../dist/virtual-address/checks.js';
+import {
+  type HolderAction,
+  type HolderInput,
+  type HolderState,
+  holderTimings,
+  stepHolder,
+} from '../../dist/virtual-address/holder.js';
+import { leaseDurationMs, mayWriteLease, renewEveryMs, renewedLease } from '../../dist/virtual-address/lease.js';
+
+t.test('a server takes the address after three unanswered claims, and keeps it until another wants it', async (t) => {
+  const idle = { type: 'idle' } as const;
+  const claiming = (silentClaims: number) => ({ type: 'claiming', silentClaims, claimedMs: 0 }) as const;
+  const holding = { type: 'holding', refreshedMs: 0, announcedMs: 0, announcements: 3 } as const;
+  const cases: readonly (readonly [string, HolderState, Partial<HolderInput>, string])[] = [
+    ['without the Lease it does nothing', idle, { lease: 'unknown' }, 'idle'],
+    ['with the Lease it claims first', idle, {}, 'claiming claim'],
+    ['it waits for an answer to each claim', claiming(3), { nowMs: 100 }, 'claiming'],
+    ['two silent claims are too few', claiming(2), {}, 'claiming claim'],
+    ['three are enough', claiming(3), {}, 'holding hold announce'],
+    ['an answer begins the count again', claiming(3), { heardAnswer: true }, 'claiming claim'],
+    ['so does a pause', claiming(3), { nowMs: 5_000 }, 'claiming claim'],
+    ['a claimant that loses the Lease stops', claiming(3), { lease: 'unknown' }, 'idle'],
+    ['a holder renews the lifetime each second', holding, {}, 'holding hold'],
+    ['it announces every two seconds', holding, { nowMs: 2_000 }, 'holding hold claim announce'],
+    ['with the Lease it does not give way', holding, { heardAnswer: true, heardClaim: true }, 'holding hold'],
+    ['it gives way to the next holder of the Lease', holding, { lease: 'foreign' }, 'idle drop'],
+    [
+      'without a quorum it stays, and announces nothing',
+      holding,
+      { lease: 'unknown', nowMs: 2_000 },
+      'holding hold probe',
+    ],
+    ['without a quorum it gives way to an answer', holding, { lease: 'unknown', heardAnswer: true }, 'idle drop'],
+    ['without a quorum it gives way to a claim', holding, { lease: 'unknown', heardClaim: true }, 'idle drop'],
+    ['an address that has lapsed is not simply renewed', holding, { nowMs: 4_000 }, 'idle drop'],
+  ];
+  for (const [title, before, input, expected] of cases) {
+    const quiet = { nowMs: 1_000, lease: 'own', heardAnswer: false, heardClaim: false } as const;
+    const { state, actions } = stepHolder(before, { ...quiet, ...input });
+    t.equal([state.type, ...actions].join(' '), expected, title);
+  }
+  t.ok(holderTimings.lifetimeMs + 1_250 + renewEveryMs < leaseDurationMs, 'the address ends before the Lease');
+});
+
+t.test(
+  'the Lease goes to a healthy server first, and stays with its holder after an outage of the store',
+  async (t) => {
+    const heldBy = (nodeName: string, isHealthy = true) =>
+      renewedLease(undefined, { nodeName, isHealthy, rival: undefined, wallMs: 0 });
+    const cases = [
+      ['a missing Lease is taken', undefined, {}, true],
+      ['a released one is taken', heldBy(''), {}, true],
+      ['a degraded server lets the others go first', heldBy(''), { isHealthy: false, unchangedForMs: 2_000 }, false],
+      ['it takes a Lease that nobody wants', heldBy(''), { isHealthy: false, unchangedForMs: 3_000 }, true],
+      ['a degraded holder renews', heldBy('a'), { isHealthy: false }, true],
+      ["another's Lease is respected", heldBy('b'), { unchangedForMs: 6_900 }, false],
+      ['it is taken when it has run out', heldBy('b'), { unchangedForMs: 7_000 }, true],
+      ['its holder goes first after an outage', heldBy('b'), { unchangedForMs: 60_000, readableForMs: 1_000 }, false],
+      ["a degraded holder's Lease is taken at once", heldBy('b', false), {}, true],
+      ['a degraded server does not take it', heldBy('b', false), { isHealthy: false, unchangedForMs: 8_000 }, false],
+    ] as const;
+    for (const [title, lease, candidacy, expected] of cases) {
+      const usual = { nodeName: 'a', isHealthy: true, unchangedForMs: 0, readableForMs: Infinity };
+      t.equal(mayWriteLease(lease, { ...usual, ...candidacy }), expected, title);
+    }
+  },
+);
+
+t.test('an address that the servers could not hold is refused', async (t) => {
+  const settings = { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' };
+  const assigned = [
+    { address: '192.0.2.11', interface: 'eth0', prefixLength: 24, isDynamic: false, hasArp: true },
+    { address: '10.9.0.1', interface: 'wg0', prefixLength: 24, isDynamic: false, hasArp: false },
+  ];
+  t.strictSame(placementProblems('192.0.2.100', settings, assigned), []);
+  const cases = [
+    [['k8s.example', '192.0.2.100/24', '2001:db8::1', '127.0.0.2', '224.0.0.18', ''], /is not an IPv4 address/],
+    [['192.0.2.11'], /is this machine's own address on eth0/],
+    [['10.96.0.7', '10.244.3.1'], /is in the cluster's range/],
+    [['198.51.100.7', '10.9.0.100'], /outside this machine's subnets \(it has 192.0.2.11\/24 on eth0\).*In a cloud/],
+    [['192.0.2.0', '192.0.2.255'], /is the network or broadcast address/],
+  ] as const;
+  for (const [addresses, problem] of cases)
+    for (const address of addresses) t.match(placementProblems(address, settings, assigned).join(), problem, address);
+});
+
+t.test('status reports an address that nobody holds, or that another machine answers for', async (t) => {
+  const heldBy = (nodeName: string, rival?: string) =>
+    renewedLease(undefined, { nodeName, isHealthy: true, rival, wallMs: 0 });
+  const cases = [
+    [heldBy('a'), {}, /^$/],
+    [undefined, {}, /^no server holds the virtual address 192.0.2.100$/],
+    [heldBy(''), {}, /^no server holds/],
+    [heldBy('a'), { nowMs: 60_000 }, /^no server holds/],
+    [heldBy('a'), { unreachable: 'EHOSTUNREACH' }, /^the API does not answer .* which a held last \(EHOSTUNREACH\)$/],
+    [heldBy('a', '02:00:00:00:00:01'), {}, /^the machine with the hardware address 02:00:00:00:00:01 answers/],
+  ] as const;
+  for (const [lease, observed, cause] of cases) {
+    const findings = virtualAddressFindings('192.0.2.100', {
+      lease,
+      unreachable: undefined,
+      nowMs: 1_000,
+      ...observed,
+    });
+    t.match(findings.map((one) => one.cause).join(), cause);
+  }
+});
+
+/** `isolated` reaches nobody. `storeless` is cut off from the store, but ARP passes. `no quorum` hits all servers. */
+const faults = ['none', 'killed', 'paused', 'isolated', 'storeless', 'degraded', 'no quorum'] as const;
+const tickMs = 50;
+
+function createServer(nodeName: string) {
+  return {
+    nodeName,
+    fault: 'none' as (typeof faults)[number],
+    state: { type: 'idle' } as HolderState,
+    /** The kernel has the address until then. */
+    addressUntilMs: 0,
+    heard: new Set<'answer' | 'claim'>(),
+    nextStepMs: 0,
+    nextRoundMs: 0,
+    seen: { lease: undefined as Lease | undefined, sinceMs: 0 },
+    failedMs: -Infinity,
+    ownUntilMs: 0,
+    isForeign: false,
+  };
+}
+
+type Server = ReturnType<typeof createServer>;
+
+/** Three servers with a model of the store, of ARP and of the kernel's lifetimes. */
+function createSimulation(random: () => number) {
+  const servers = ['a', 'b', 'c'].map(createServer);
+  let [nowMs, lease] = [0, undefined as Lease | undefined];
+  const hasAddress = (server: Server): boolean => server.addressUntilMs > nowMs;
+  const neighborsOf = (server: Server) =>
+    servers.filter((other) => other !== server && other.fault !== 'isolated' && server.fault !== 'isolated');
+
+  const campaign = (server: Server): void => {
+    const { nodeName, fault } = server;
+    server.nextRoundMs = nowMs + renewEveryMs;
+    if (['isolated', 'storeless'].includes(fault) || servers.some((one) => one.fault === 'no quorum'))
+      return void (server.failedMs = nowMs);
+    if (server.seen.lease !== lease) server.seen = { lease, sinceMs: nowMs };
+    const ages = { unchangedForMs: nowMs - server.seen.sinceMs, readableForMs: nowMs - server.failedMs };
+    const isHealthy = fault !== 'degraded';
+    server.isForeign = !mayWriteLease(lease, { nodeName, isHealthy, ...ages });
+    if (server.isForeign) return;
+    lease = renewedLease(lease, { nodeName, isHealthy, rival: undefined, wallMs: nowMs });
+    server.ownUntilMs = nowMs + leaseDurationMs;
+  };
+  const perform = (server: Server, action: HolderAction): void => {
+    if (action === 'hold') return void (server.addressUntilMs = nowMs + holderTimings.lifetimeMs + random() * 1_250);
+    if (action === 'drop') return void (server.addressUntilMs = 0);
+    for (const other of neighborsOf(server)) {
+      if (action !== 'probe') other.heard.add(action === 'claim' ? 'claim' : 'answer');
+      if (action !== 'announce' && hasAddress(other)) server.heard.add('answer');
+    }
+  };
+  const run = (server: Server): void => {
+    if (nowMs >= server.nextRoundMs) campaign(server);
+    if (nowMs < server.nextStepMs && server.heard.size === 0) return;
+    const [heardAnswer, heardClaim] = [server.heard.delete('answer'), server.heard.delete('claim')];
+    const view = nowMs < server.ownUntilMs ? 'own' : 'unknown';
+    const step = stepHolder(server.state, {
+      nowMs,
+      lease: server.isForeign ? 'foreign' : view,
+      heardAnswer,
+      heardClaim,
+    });
+    [server.state, server.nextStepMs] = [step.state, nowMs + step.waitMs];
+    for (const action of step.actions) perform(server, action);
+  };
+  return {
+    servers,
+    holders: () => servers.filter(hasAddress),
+    tick(): void {
+      nowMs += tickMs;
+      for (const server of servers.toSorted(() => random() - 0.5)) {
+        if (server.fault === 'killed') {
+          const { fault, addressUntilMs } = server;
+          Object.assign(server, createServer(server.nodeName), { fault, addressUntilMs });
+        } else if (server.fault !== 'paused') run(server);
+      }
+    },
+  };
+}
+
+/** Returns the first promise that a run of 40 faults breaks. */
+function simulate(runSeed: number): string | undefined {
+  const { next: random } = seededRandomness(runSeed);
+  const { servers, holders, tick } = createSimulation(random);
+  const pick = <T>(all: readonly T[]): T => all[Math.floor(random() * all.length)] as T;
+  let sharedUntilMs = 0;
+  for (let round = 0, nowMs = 0; round < 40; round++) {
+    const before = holders();
+    const wasSettled = before.length === 1 && servers.every(({ fault }) => fault === 'none');
+    const isHealing = servers.some(({ fault }) => fault === 'isolated');
+    for (const server of servers) server.fault = 'none';
+    const victim = pick([...before, ...before, pick(servers)]);
+    const fault = (victim.fault = pick(['none', 'none', ...faults]));
+    // Two holders find each other with the next probe. One that is not running keeps the address for the rest of its lifetime.
+    const noticeMs = ['killed', 'paused'].includes(fault) ? 5_250 : holderTimings.probeEveryMs + 2 * tickMs;
+    if (isHealing || nowMs < sharedUntilMs) sharedUntilMs = nowMs + noticeMs;
+    const where = `seed ${runSeed}, round ${round}, ${victim.nodeName} ${fault}`;
+    const lastsMs = pick([500, 3_000, 6_000, 8_000, 20_000]);
+    for (let sinceMs = 0; sinceMs < lastsMs; sinceMs += tickMs, nowMs += tickMs) {
+      tick();
+      const reachable = holders().filter((server) => server.fault !== 'isolated');
+      if (reachable.length > 1 && nowMs > sharedUntilMs) return `${where}: two neighbors have the address`;
+      const isKept = fault !== 'no quorum' || !wasSettled || before[0]?.ownUntilMs === 0 || reachable.length === 1;
+      if (!isKept) return `${where}: the address was lost with the quorum`;
+      const isHeld = fault === 'no quorum' || reachable.some((server) => server.fault === 'none');
+      if (sinceMs >= 12_000 && !isHeld) return `${where}: no healthy server has the address after 12 s`;
+    }
+  }
+  return undefined;
+}
+
+t.test('under random faults, neighbors do not share the address, and a healthy server gets it', async (t) => {
+  const seeds = Array.from({ length: sized({ small: 30, full: 1_000 }) }, (_, i) => seed + i);
+  t.strictSame(seeds.flatMap((one) => simulate(one) ?? []).slice(0, 3), []);
+});
