@@ -52,6 +52,16 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'pods/pods.long.test.ts': ['pods of the containerd runtime'],
       'csi/csi.long.test.ts': ['the real kubelet makes the same calls'],
       'differential/histories/histories.long.test.ts': ['after random histories'],
+      'e2e/machines/addresses.long.test.ts': [
+        'it moves when they are killed',
+        'it moves when only the control-plane is stopped',
+        'it moves when only the agent is stopped',
+        'a clean stop releases it',
+        'a partition',
+        'a store without a quorum',
+        'a holder that leaves or loses power',
+        'each move takes less than 15 s',
+      ],
       'e2e/cell/cell.long.test.ts': [
         'any two members may die',
         'a restart keeps an edited quota, and creates a deleted class again',
