@@ -241,7 +241,7 @@ t.test('a virtual address is for users, and the components of a server do not de
   const settings = { ...serverRecord.settings, virtualAddress };
   const { find, spec } = planMachine({ ...serverRecord, settings, externalAddresses });
   t.strictSame(spec.apiServer.certSans.slice(-2), ['203.0.113.7', virtualAddress]);
-  const { kubeconfigs } = find('kubeconfigs')?.options as { kubeconfigs: { file: string; server: string }[] };
+  const { kubeconfigs } = (find('kubeconfigs')?.options ?? {}) as { kubeconfigs: { file: string; server: string }[] };
   t.strictSame(
     kubeconfigs.filter(({ server }) => server.includes(virtualAddress)).map(({ file }) => file),
     ['/s/kubeconfig'],
