@@ -396,7 +396,8 @@ void t.test('the commands that up suggests work as printed, with --detach and --
   t.match(type(/\S+flotilla\.js get.*/), /node-1/);
   t.equal(type(/\S+flotilla\.js example.*/), 'deployment.apps/web created\nservice/web created\n');
   const second = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
-  t.match(type(/[^`]+flotilla\.js status[^`]*/, '', second.stderr), /^cluster test .* is up/);
+  // It exits with 1 while the pods of the example are starting.
+  t.match(type(/[^`]+flotilla\.js status[^`]*/, ' || test $? = 1', second.stderr), /^cluster test .* is up/);
   t.equal(type(/\S+flotilla\.js down.*/), 'cluster test is down\n');
 });
 

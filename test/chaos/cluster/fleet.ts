@@ -125,8 +125,10 @@ export interface Fleet {
   serverBesides(machine: ChaosMachine): ChaosMachine;
 }
 
-export function tokenFor({ role }: ChaosMachine, server: ChaosMachine): Promise<string> {
-  return server.run(['token', 'create', `--role=${role}`]);
+export async function tokenFor({ role }: ChaosMachine, server: ChaosMachine): Promise<string> {
+  const output = await server.run(['token', 'create', `--role=${role}`]);
+  // On a slow cluster the command also says what it is waiting for.
+  return output.replace(/^still waiting .*$/gm, '').trim();
 }
 
 export async function joinAll(machines: readonly ChaosMachine[], server: ChaosMachine): Promise<void> {

@@ -1,6 +1,7 @@
 /** The cluster that `init` and `join` create. */
 import { nodes } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { machineTimings } from '@flotilla/machines';
 import type { Test } from 'tap';
 import { flotillaCommand } from '../support/cluster.ts';
 import {
@@ -41,9 +42,10 @@ export async function testAssembly(t: Test, { hosts, servers, worker, api }: Mac
       store() { etcdctl --endpoints "https://$FLOTILLA_STORE_ENDPOINT" --cacert "$FLOTILLA_STORE_CACERT" \\
         --cert "$FLOTILLA_STORE_CERT" --key "$FLOTILLA_STORE_KEY" "$@"; }
       for key in $(store get --prefix --keys-only /flotilla/elections/kube-); do store lease timetolive "$(basename "$key")"; done`;
-    await eventually('all six candidates have leases of 4 s', async () => {
+    const { electionTtlSeconds } = machineTimings;
+    await eventually(`all six candidates have leases of ${electionTtlSeconds} s`, async () => {
       const granted = (await a.host.sh(script)).match(/granted with TTL\(\d+s\)/g) ?? [];
-      return granted.length === 6 && granted.every((one) => one.endsWith('(4s)'));
+      return granted.length === 6 && granted.every((one) => one.endsWith(`(${electionTtlSeconds}s)`));
     });
     t.match(await a.host.sh(`cat ${stateDirectory}/logs/*.log`), 'a second replica needs a short lease');
   });

@@ -224,12 +224,12 @@ async function testBackups(t: Test): Promise<void> {
       /claim default\/hooked is on w: if that machine is off, run `flotilla node remove w --yes`/,
     );
     t.match((await n.flotilla('backup', 'now')).stderr, /backups are paused since the restore/);
-    t.match(await n.flotilla('volume', 'restore', 'hooked'), { code: 1, stderr: /node remove/ });
     const onN = { host: n, api: await adminClient(hosts, undeclared) };
     await eventually(
       'the old nodes are not Ready',
       async () => (await onN.api.resource(nodes).list()).items.filter(isReady).length === 1,
     );
+    t.match(await n.flotilla('volume', 'restore', 'hooked'), { code: 1, stderr: /node remove/ });
     await undeclared.daemon.stop();
 
     const { env, marker } = stallingRestic(hosts, 'claim_default_hooked');

@@ -86,7 +86,9 @@ void t.test('a database survives the loss of its machine, and then of all machin
   await database.untilAnswering();
   await database.insertRows(1001, 1100);
   await destroy({ host: c });
-  await eventually('status reports the node', async () => !(await a.flotilla('status')).stdout.includes('All is well'));
+  // `status` names a dead machine before its Lease has expired, but the advice below is only given for a node that is not Ready.
+  const isReported = /^! node c [^]*^c +\S+ +server +NotReady /m;
+  await eventually('status reports the node', async () => isReported.test((await a.flotilla('status')).stdout));
 
   const early = await a.flotilla('volume', 'restore', 'data-db-0');
   t.not(early.code, 0, 'the volume is not restored elsewhere before a person has declared its machine off');
