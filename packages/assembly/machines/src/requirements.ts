@@ -52,3 +52,6 @@ export const policiesLoadedFile = '/run/flotilla/policies-loaded';
 
 /** The path that the manifests of CSI drivers name. It must be the same on every node, which the state directory is not. */
 export const csiDirectory = '/var/lib/kubelet';
+
+/** Log collectors read the containers' logs in `pods` and `containers` below this directory. */
+export const nodeLogDirectory = '/var/log';

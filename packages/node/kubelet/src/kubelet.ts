@@ -44,6 +44,7 @@ import type { PodStopper } from './shutdown/stop-pods.ts';
 import { createPodManager, type PodManager } from './pod-manager.ts';
 import { podEventRecorder } from './pod/pod-events.ts';
 import { podIdentityOf } from './pod/pod-identity.ts';
+import { openPodLogs, type PodLogs } from './pod/pod-logs.ts';
 import { createAccess, type AuthorizationMode } from './server/access.ts';
 import { kubeletMetrics, type KubeletMetrics, volumeMetrics } from './stats/own-metrics.ts';
 import { withOperationMetrics } from './stats/runtime-metrics.ts';
@@ -52,12 +53,15 @@ import { createUsage, type Usage } from './stats/usage.ts';
 import type { NodeCsi } from './volume/csi-volumes.ts';
 import type { LocalMounts } from './volume/local-mounts.ts';
 import { type LocalVolumes, createLocalVolumes } from './volume/local-volumes.ts';
+import { type NodeDirectories, usualDirectories } from './volume/node-directories.ts';
 
 export interface KubeletOptions {
   readonly nodeName: string;
   readonly clusterId: string;
-  /** Holds volumes and logs. */
+  /** Holds the pods' volumes and the kubelet's other state. */
   readonly dataDirectory: string;
+  /** The node's /var/log, with the containers' logs in `pods` and `containers`. Default: `var-log` in `dataDirectory`. */
+  readonly logDirectory?: string | undefined;
   /** Runs the containers. The caller closes it, after the kubelet. */
   readonly runtime: NodeRuntime;
   /** How to get a better runtime on this node; shown after `containerRuntimeVersion`. Default: none. */
@@ -176,6 +180,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
   const pods: PodManager = managePods(options, {
     node,
     csi,
+    logs: await openLogs(options),
     localMounts: localVolumes.mounts,
     events,
     currentNode,
@@ -243,16 +248,28 @@ function withMetrics(options: KubeletOptions): MeteredOptions {
   return { ...options, metrics, ownMetrics, runtime: withOperationMetrics(runtime, metrics, clock) };
 }
 
-function directoriesIn(dataDirectory: string): Record<'podsDirectory' | 'logsDirectory' | 'layersDirectory', string> {
+function directoriesOf({ dataDirectory, logDirectory }: KubeletOptions) {
+  const nodeDirectories: NodeDirectories = { log: resolve(logDirectory ?? join(dataDirectory, 'var-log')) };
   return {
+    nodeDirectories,
     podsDirectory: join(dataDirectory, 'pods'),
-    logsDirectory: join(dataDirectory, 'logs'),
+    logsDirectory: join(nodeDirectories.log, 'pods'),
     layersDirectory: join(dataDirectory, 'kept-layers'),
   };
 }
 
+async function openLogs(options: KubeletOptions): Promise<PodLogs> {
+  const { dataDirectory, runtime, logger } = options;
+  const { log: directory } = directoriesOf(options).nodeDirectories;
+  const pathInPods = runtime.plainProcesses ? directory : usualDirectories.log;
+  const logs = openPodLogs({ directory, pathInPods, formerDirectory: join(dataDirectory, 'logs'), logger });
+  await logs.linkAll(runtime.containers);
+  return logs;
+}
+
 interface PodDependencies extends Omit<Parameters<typeof createPodAdmission>[0], 'client' | 'pods'> {
   readonly csi: NodeCsi;
+  readonly logs: PodLogs;
   readonly localMounts: LocalMounts;
   readonly events: EventRecorder;
   readonly clock: Clock;
@@ -261,11 +278,12 @@ interface PodDependencies extends Omit<Parameters<typeof createPodAdmission>[0],
 /** The pod manager, behind its admission. */
 function managePods(
   options: MeteredOptions,
-  { csi, localMounts, events, clock, ...admitting }: PodDependencies,
+  { csi, logs, localMounts, events, clock, ...admitting }: PodDependencies,
 ): PodManager {
   const { runtime: nodeRuntime, client, dns, staticPodPath, imageFallback = false, logger } = options;
   const pods: PodManager = createPodManager({
-    ...directoriesIn(options.dataDirectory),
+    ...directoriesOf(options),
+    logs,
     nodeRuntime,
     client,
     node: admitting.node,
@@ -315,7 +333,7 @@ function manageResources(options: MeteredOptions, { pods, csi, events, changed, 
   const evictions = createEvictions({
     settings: options.eviction,
     usage,
-    disk: { stats, ...directoriesIn(dataDirectory) },
+    disk: { stats, ...directoriesOf(options) },
     pods: pods.list,
     evict: pods.kill,
     onPressureEviction: (signal) => options.ownMetrics.evictions.with(signal).add(),

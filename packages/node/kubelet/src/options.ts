@@ -60,7 +60,12 @@ export const kubeletOptions = {
   'root-dir': {
     kind: 'string',
     default: '/var/lib/flotilla/kubelet',
-    help: "Directory of the kubelet's state: volumes, logs and runtime files",
+    help: "Directory of the kubelet's state: volumes and runtime files",
+  },
+  'node-log-dir': {
+    kind: 'string',
+    placeholder: 'DIRECTORY',
+    help: "The node's /var/log, which has the containers' logs in pods and containers, and which a hostPath volume of /var/log shows. Default: var-log in --root-dir; with --config, /var/log",
   },
   address: { kind: 'string', default: '127.0.0.1', help: 'Address the HTTPS server listens on' },
   port: { kind: 'integer', default: 10250, min: 0, max: 65_535, help: 'Port of the HTTPS server; 0 picks a free port' },

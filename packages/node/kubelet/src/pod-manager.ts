@@ -23,6 +23,7 @@ import type { SharedImages } from './container/shared-images.ts';
 import type { NodeDescription } from './node/node-description.ts';
 import { stopAllPods } from './shutdown/stop-pods.ts';
 import type { RecordPodEvent } from './pod/pod-events.ts';
+import type { PodLogs } from './pod/pod-logs.ts';
 import { readEnforcedLevel } from './pod/pod-security.ts';
 import { hookRunner } from './probe/check.ts';
 import { imageAnnotations } from './pod/docker-annotations.ts';
@@ -35,6 +36,7 @@ import { createStatusManager } from './status/status-manager.ts';
 import { createConfigWatches } from './volume/config-watches.ts';
 import type { NodeCsi } from './volume/csi-volumes.ts';
 import type { LocalMounts } from './volume/local-mounts.ts';
+import type { NodeDirectories } from './volume/node-directories.ts';
 import { openPodDirectories } from './volume/pod-directories.ts';
 import { createPodVolumes } from './volume/pod-volumes.ts';
 import { createPodTokens } from './volume/service-account-tokens.ts';
@@ -54,6 +56,8 @@ export interface PodManagerOptions {
   readonly podCidrs: readonly string[];
   readonly podsDirectory: string;
   readonly logsDirectory: string;
+  readonly logs: PodLogs;
+  readonly nodeDirectories: NodeDirectories;
   readonly localMounts: LocalMounts;
   readonly layersDirectory: string;
   readonly staticPodPath: string | undefined;
@@ -84,7 +88,7 @@ export interface PodManager {
 }
 
 export function createPodManager(options: PodManagerOptions): PodManager {
-  const { nodeRuntime, client, node, podsDirectory, logsDirectory, admission, recordEvent, clock, logger } = options;
+  const { nodeRuntime, client, node, podsDirectory, logs, admission, recordEvent, clock, logger } = options;
   const { containers: runtime, dial, images, fileOwners, plainProcesses } = nodeRuntime;
   const { nodeName } = node;
   const { csi } = options;
@@ -102,7 +106,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     isTenantPod: async (pod, signal) => (await readEnforcedLevel(client, pod, signal)) !== undefined,
     recordEvent,
   });
-  const cleanup = createPodCleanup({ runtime, directories, csi, keptLayers, logsDirectory });
+  const cleanup = createPodCleanup({ runtime, directories, csi, keptLayers, logs });
   const targets = createTargetChecks({ ...options, services, pods: (): readonly Pod[] => dispatcher.list() });
   const runHook = hookRunner({ runtime, dial, targets, clock });
   const createStops = (signal: AbortSignal): ContainerStops =>
@@ -224,6 +228,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
         metrics: options.metrics.volumes,
         tokens,
         directories,
+        nodeDirectories: options.nodeDirectories,
         localMounts: options.localMounts,
         fileOwners,
         mountsImages,
@@ -246,6 +251,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       configs,
       puller: withHostPrograms(puller, hostPrograms),
       volumePuller: puller,
+      logs: options.logs,
       stops,
       runHook,
       recordEvent,

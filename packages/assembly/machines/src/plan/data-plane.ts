@@ -27,6 +27,7 @@ import {
   dataPlanePorts,
   ingressService,
   ingressUser,
+  nodeLogDirectory,
   nodePorts,
   policiesLoadedFile,
 } from '../requirements.ts';
@@ -109,6 +110,7 @@ export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptio
     'policies-loaded-file': policiesLoadedFile,
     'volume-directory': state.volumes,
     'csi-dir': csiDirectory,
+    'node-log-dir': nodeLogDirectory,
     'image-servers': state.apiServers,
     ...configuredKubeletOptions(input.spec.config.kubelet),
   };

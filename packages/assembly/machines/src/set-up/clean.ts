@@ -4,12 +4,12 @@ import { dirname, join } from 'node:path';
 import { errorCodeOf, sleep } from '@flotilla/base';
 import { type MachineRecord, type StateDirectory, machineRunDirectory } from '@flotilla/cluster';
 import { endPods } from '@flotilla/cluster/kubelet';
-import { csiRecordsIn } from '@flotilla/kubelet';
+import { csiRecordsIn, removePodLogs } from '@flotilla/kubelet';
 import { hasSystemd, removeTree, unmountBelow } from '@flotilla/linux';
 import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
 import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
 import type { MachineContext } from '../context.ts';
-import { csiDirectory } from '../requirements.ts';
+import { csiDirectory, nodeLogDirectory } from '../requirements.ts';
 import { hasNodeRun } from '../supervisor/read-spec.ts';
 import { restoreForwarding } from '../system/forwarding.ts';
 import { cleanNodeNetwork } from '../system/pod-network.ts';
@@ -44,6 +44,8 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
     // A volume may be a bind mount of the user's files, which must not be deleted through it.
     for (const directory of [node, ...csi]) await unmountBelow(directory);
     await cleanNodeNetwork();
+    removePodLogs(nodeLogDirectory, () => true);
+    for (const name of ['pods', 'containers']) removeIfEmpty(join(nodeLogDirectory, name));
   }
   const forwarding = restoreForwarding();
   if (forwarding !== undefined) report(forwarding);

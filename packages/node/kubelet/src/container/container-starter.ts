@@ -5,6 +5,8 @@ import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import { unmountedImageVolumes } from '../pod/docker-annotations.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
+import type { PodLogs } from '../pod/pod-logs.ts';
 import { graceSecondsOf } from '../pod/pod-spec.ts';
 import { sandboxView, type SandboxView } from '../pod/pod-view.ts';
 import type { RunHook } from '../probe/check.ts';
@@ -64,6 +66,7 @@ export interface ContainerStarterOptions {
   /** For containers, which may also run host programs. */
   readonly puller: ImagePuller;
   readonly volumePuller: ImagePuller;
+  readonly logs: Pick<PodLogs, 'link'>;
   readonly stops: ContainerStops;
   readonly runHook: RunHook;
   readonly recordEvent: RecordPodEvent;
@@ -142,6 +145,7 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
       recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${errorMessageOf(error)}` });
       return 'started';
     }
+    options.logs.link(podIdentityOf(pod), { id: created, name: container.name, attempt: request.attempt });
     recordEvent(pod, { type: 'Normal', reason: 'Started', message: `Started container ${container.name}` });
     await runPostStart(request, created);
     return 'started';

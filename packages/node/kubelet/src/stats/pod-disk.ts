@@ -42,7 +42,9 @@ export async function measurePodDisk(
   running: readonly ContainerUsage[],
 ): Promise<PodDisk> {
   const { uid } = podIdentityOf(pod);
-  const logs = podLogDirectory(logsDirectory, pod);
+  const logsPath = podLogDirectory(logsDirectory, pod);
+  // The path is a link if the pod's logs have stayed where an earlier release kept them.
+  const logs = existsSync(logsPath) ? realpathSync(logsPath) : logsPath;
   const containers = new Map<string, DirectoryUsage>();
   const unlinked = new Map<string, UnlinkedFile>();
   // The pod's directory has only links to the volumes in memory.

@@ -16,6 +16,7 @@ import type { NodeCsi } from './csi-volumes.ts';
 import { prepareEmptyDir } from './empty-dir.ts';
 import { prepareHostPath } from './host-path.ts';
 import type { LocalMounts } from './local-mounts.ts';
+import { type NodeDirectories, locateHostPath } from './node-directories.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
 import type { PodDirectories } from './pod-directories.ts';
 import { projectedFiles, projectionBudget, toProjectedSource } from './projection.ts';
@@ -45,6 +46,7 @@ export interface PodVolumesOptions {
   readonly metrics: Pick<VolumeMetrics, 'mount'>;
   readonly tokens: PodTokens;
   readonly directories: PodDirectories;
+  readonly nodeDirectories: NodeDirectories;
   readonly localMounts: LocalMounts;
   /** Undefined if all containers run as one user. */
   readonly fileOwners: FileOwners | undefined;
@@ -110,7 +112,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     const { uid } = podIdentityOf(pod);
     const projection = toProjectedSource(volume);
     if (projection) return writeFiles(pod, { name, projection }, signal);
-    if (hostPath) return prepareHostPath(hostPath);
+    if (hostPath) return prepareHostPath({ ...hostPath, path: locateHostPath(hostPath.path, options.nodeDirectories) });
     if (volume.csi ?? bound?.persistentVolume.spec.csi) return csi.setUp(pod, { volume, bound }, signal);
     const { fsGroup: group, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
     /** Once only: a container that starts later finds the modes that the others have set. */

@@ -1,10 +1,9 @@
 /** Removes what a pod no longer needs on the node: dead containers while it runs, and everything once it is gone. */
-import { existsSync, readdirSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
-import { removeLog, type RuntimeService } from '@flotilla/cri';
+import type { RuntimeService } from '@flotilla/cri';
 import type { KeptLayers } from '../volume/kept-layers.ts';
-import { podIdentityOf, podLogDirectory } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../pod/pod-identity.ts';
+import type { PodLogs } from '../pod/pod-logs.ts';
 import { containerAttempts, readPodView } from '../pod/pod-view.ts';
 import type { CsiVolumes } from '../volume/csi-volumes.ts';
 import type { PodDirectories } from '../volume/pod-directories.ts';
@@ -23,19 +22,13 @@ export interface PodCleanupOptions {
   readonly directories: PodDirectories;
   readonly csi: Pick<CsiVolumes, 'tearDownOrphans'>;
   readonly keptLayers: KeptLayers;
-  readonly logsDirectory: string;
+  readonly logs: PodLogs;
 }
 
 /** The newest attempt of a container, and the one before it for `logs --previous`. */
 const keptAttempts = 2;
 
-export function createPodCleanup({
-  runtime,
-  directories,
-  csi,
-  keptLayers,
-  logsDirectory,
-}: PodCleanupOptions): PodCleanup {
+export function createPodCleanup({ runtime, directories, csi, keptLayers, logs }: PodCleanupOptions): PodCleanup {
   return {
     async removeDeadContainers(pod) {
       const view = await readPodView(runtime, podIdentityOf(pod).uid);
@@ -43,7 +36,7 @@ export function createPodCleanup({
         for (const { id, attempt, state } of containerAttempts(view, name).slice(keptAttempts)) {
           if (state === 'CONTAINER_RUNNING') continue;
           await runtime.removeContainer({ container_id: id });
-          removeLog(join(podLogDirectory(logsDirectory, pod), name, `${attempt}.log`));
+          logs.removeContainer(podIdentityOf(pod), { id, name, attempt });
         }
       }
       const used = new Set(view.containers.map(({ sandboxId }) => sandboxId));
@@ -56,16 +49,12 @@ export function createPodCleanup({
       const { sandboxes } = await readPodView(runtime, uid);
       for (const { id } of sandboxes) await runtime.removePodSandbox({ pod_sandbox_id: id });
       await directories.remove(uid);
-      rmSync(podLogDirectory(logsDirectory, pod), { recursive: true, force: true });
+      logs.removePod(podIdentityOf(pod));
     },
     async removeOrphanedFiles(isOrphan) {
       const mounted = await csi.tearDownOrphans(isOrphan);
       for (const uid of directories.uids()) if (isOrphan(uid) && !mounted.has(uid)) await directories.remove(uid);
-      for (const name of existsSync(logsDirectory) ? readdirSync(logsDirectory) : []) {
-        // The name is `<namespace>_<pod>_<uid>`.
-        const [, , uid] = name.split('_');
-        if (uid !== undefined && isOrphan(uid)) rmSync(join(logsDirectory, name), { recursive: true, force: true });
-      }
+      logs.removeOrphans(isOrphan);
       await keptLayers.removeUnwanted();
     },
   };

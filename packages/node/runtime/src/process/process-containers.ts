@@ -197,7 +197,8 @@ export class ProcessContainers implements RuntimeService {
   async createContainer(request: { readonly pod_sandbox_id: string; readonly config: ContainerConfig }) {
     const { pod_sandbox_id: sandboxId } = request;
     const sandbox = this.#readySandbox(sandboxId);
-    const id = drawId();
+    // Log collectors recognize a container's ID by its 64 digits.
+    const id = drawId(32);
     const directory = this.#containerStore.directoryOf(id);
     mkdirSync(directory);
     try {
@@ -484,6 +485,6 @@ function readOrDrawId(path: string): string {
   return id;
 }
 
-function drawId(): string {
-  return randomBytes(16).toString('hex');
+function drawId(bytes = 16): string {
+  return randomBytes(bytes).toString('hex');
 }

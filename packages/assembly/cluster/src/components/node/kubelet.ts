@@ -163,6 +163,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     nodeName,
     clusterId,
     dataDirectory: flags['root-dir'],
+    logDirectory: flags['node-log-dir'],
     runtime,
     runtimeAdvice: flags['runtime-advice'],
     client,
