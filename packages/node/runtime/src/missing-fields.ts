@@ -39,7 +39,6 @@ const ignoredWithoutContainerd: readonly string[] = [
   ...ignoredEverywhere,
   'PodSecurityContext.appArmorProfile',
   'SecurityContext.appArmorProfile',
-  'SecurityContext.privileged',
 ];
 
 /** Fields that the sandbox also rejects on a kernel without seccomp. */
@@ -64,6 +63,7 @@ export const findIgnoredFields = {
     'PodSpec.hostAliases',
     'SecurityContext.allowPrivilegeEscalation',
     'SecurityContext.capabilities',
+    'SecurityContext.privileged',
     'SecurityContext.procMount',
     'SecurityContext.readOnlyRootFilesystem',
     'PersistentVolumeClaimVolumeSource.readOnly',

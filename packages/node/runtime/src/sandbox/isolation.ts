@@ -1,21 +1,19 @@
 /**
  * Namespace isolation: each pod gets a network namespace and an IP, each container its own mounts, pids and hostname.
  */
-import { existsSync, realpathSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
-import type { Mount, PodSandboxConfig, PodSandboxMetadata, RuntimeNotice } from '@flotilla/cri';
+import type { PodSandboxConfig, RuntimeNotice } from '@flotilla/cri';
 import {
   type UserNamespace,
   childCgroup,
   listChildProcesses,
   createParentCgroup,
   initOfNamespace,
-  findContainingMount,
   type ProcessIdentity,
   removeCgroup,
   sendSignal,
   signalGroup,
-  subordinateIdsRemedy,
 } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
@@ -25,11 +23,11 @@ import type { SandboxRecord } from '../process/container-record.ts';
 import type { ContainerContext, Isolation } from '../process/isolation.ts';
 import { writeCgroupFiles } from './container/cgroup-files.ts';
 import { firstProgram, programForExec } from './container/container-program.ts';
-import { followsMachine } from './container/container-root.ts';
 import { keepImage } from './container/image-root.ts';
 import { prepareImageVolumes } from './container/image-volumes.ts';
 import { pathsToCover } from './container/machine-files.ts';
 import { containerUserOf } from './init/process-steps.ts';
+import { containerNotices, oneUserNotice } from './notices.ts';
 import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
 import type { PodLinks } from './pod/pod-links.ts';
 import {
@@ -75,7 +73,8 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
     },
     async prepare({ config: asked, directory, pod }) {
       const config = await prepareImageVolumes(asked, directory, images);
-      for (const mount of config.mounts.filter(cannotFollow)) tell(notSharedNotice(pod.config.metadata, mount));
+      const isMachine = options.namespaces.hasMachineNetwork;
+      for (const notice of containerNotices(pod.config.metadata, config, { isMachine })) tell(notice);
       const image = await images.prepare(config, directory);
       if (image && !hasOtherUsers && containerUserOf(image.config).uid === 0 && !warned.has(pod.id)) {
         warned.add(pod.id);
@@ -159,7 +158,7 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
       const entry = { enter: [...enter, ...hostPid], hasOtherUsers, sharedPids: sharedPidsOf(context) };
       const covered = pathsToCover(options.privatePaths);
       return firstProgram(
-        { ...context, covered, statePaths: options.statePaths },
+        { ...context, covered, statePaths: options.statePaths, isMachine: namespaces.hasMachineNetwork },
         { ...entry, controllers: cgroup?.controllers ?? [] },
       );
     },
@@ -198,23 +197,4 @@ function sharedBy(config: PodSandboxConfig) {
     ...(sharesProcesses(config) ? [{ open: openPodProcesses, close: closePodProcesses }] : []),
     ...(sharesIpc(config) ? [{ open: openPodIpc, close: closePodIpc }] : []),
   ];
-}
-
-function cannotFollow(mount: Mount): boolean {
-  const { host_path: path, is_sub_path: isSubPath = false } = mount;
-  if (!followsMachine(mount)) return false;
-  // A symlink in a subPath is a container's. Following it would tell the pod what exists on the machine.
-  if (isSubPath) return findContainingMount(path)?.isShared !== true;
-  return existsSync(path) && findContainingMount(realpathSync(path))?.isShared !== true;
-}
-
-function notSharedNotice(pod: PodSandboxMetadata, { host_path: path }: Mount): RuntimeNotice {
-  const message = `mounts below ${path} do not propagate: run "mount --make-rshared /" on the machine before Flotilla starts`;
-  return { pod, type: 'Warning', reason: 'MountNotShared', message };
-}
-
-/** Many images, such as nginx and databases, start as root and switch user. Their config does not reveal that. */
-function oneUserNotice(pod: PodSandboxMetadata, container: string): RuntimeNotice {
-  const message = `container ${container} cannot switch user, and will fail if its image tries to: ${subordinateIdsRemedy()}`;
-  return { pod, type: 'Warning', reason: 'OnlyOneUser', message };
 }

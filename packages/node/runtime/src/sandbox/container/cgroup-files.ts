@@ -7,9 +7,10 @@
  */
 import { chmodSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { LinuxContainerResources } from '@flotilla/cri';
+import type { ContainerConfig, LinuxContainerResources } from '@flotilla/cri';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
+import { controlsMachine } from './devices.ts';
 import { kernelOptions } from './kernel-mounts.ts';
 
 const top = '/sys/fs/cgroup';
@@ -18,9 +19,17 @@ const shownControllers = ['cpu', 'cpuacct', 'cpuset', 'memory', 'pids'];
 /** cgroup v1 reports no limit as the largest multiple of the page size. */
 const unlimitedBytes = '9223372036854771712';
 
+/** As under containerd, a privileged container on cgroup v2 has no cgroup namespace, and sees the machine's whole hierarchy. */
+export function sharesCgroups(config: ContainerConfig, hierarchies = v1Hierarchies()): boolean {
+  return hierarchies.length === 0 && controlsMachine(config);
+}
+
 /** @param own the controllers for which the container has a cgroup of its own */
 export function mountCgroups(context: ContainerContext, own: readonly string[], hierarchies = v1Hierarchies()): Step[] {
-  const options = `ro,${kernelOptions}`;
+  // A new mount would reset the options of the machine's hierarchy.
+  if (sharesCgroups(context.config, hierarchies)) return [['mount_bind', top, top, kernelOptions]];
+  const isWritable = controlsMachine(context.config);
+  const options = isWritable ? kernelOptions : `ro,${kernelOptions}`;
   writeCgroupFiles(context, hierarchies);
   const cover = (name: string): Step => [
     'mount_bind',
@@ -43,7 +52,7 @@ export function mountCgroups(context: ContainerContext, own: readonly string[], 
   return [
     ['mount_new', 'tmpfs', top, 'tmpfs', `${kernelOptions},mode=755`],
     ...hierarchies.flatMap(mountHierarchy),
-    ['restrict', `root${top}`, 'ro'],
+    ...(isWritable ? [] : [['restrict', `root${top}`, 'ro'] as const]),
   ];
 }
 

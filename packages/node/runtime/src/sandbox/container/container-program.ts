@@ -10,10 +10,12 @@ import { type Step, initArguments } from '../init/init.ts';
 import { type Users, dropPrivileges, firstSteps, pretendOtherUsers, containerUserOf } from '../init/process-steps.ts';
 import { hasHostIpc, sharesIpc } from '../pod/pod-ipc.ts';
 import { hasHostPid } from '../pod/pod-processes.ts';
-import { type RootOptions, followsMachine, prepareRoot, sharesWithMachine } from './container-root.ts';
+import { sharesCgroups } from './cgroup-files.ts';
+import { type RootOptions, prepareRoot } from './container-root.ts';
 import { readKeptImage } from './image-root.ts';
 import { openTerminal } from './kernel-mounts.ts';
 import { type RootContext, defaultPath, standardPath } from './machine-root.ts';
+import { comesFromMachine, followsMachine } from './volume-mounts.ts';
 
 /**
  * The first child is init of the new PID namespace. `unshare --fork` would wait for it too, but loses the exit code of
@@ -45,7 +47,7 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
   const joinsPids = sharedPids !== undefined;
   const sharesProcesses = joinsPids || hasHostPid(pod.config);
   const root = prepareRoot(context, { ...options, joinsPids });
-  const sharesMounts = config.mounts.some(sharesWithMachine);
+  const sharesMounts = config.mounts.some((mount) => comesFromMachine(mount, context));
   const steps: Step[] = [
     ['report_to', 3],
     ...(sharesMounts ? [['hold_machine_mounts', 4] as const] : []),
@@ -85,7 +87,7 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
       ...(sharesIpc(pod.config) || hasHostIpc(pod.config) ? [] : ['--ipc']),
       // The steps need /proc/self, which the cluster's /proc lacks for a process of the machine.
       ...(hasHostPid(pod.config) ? ['--mount-proc'] : []),
-      '--cgroup',
+      ...(sharesCgroups(config) ? [] : ['--cgroup']),
       ...(sharesProcesses ? [] : parent),
       readOnlyPerl,
       ...initArguments(steps),

@@ -1,9 +1,7 @@
 /** The steps that build a container's file system, in the order of runc: root, kernel file systems, volumes, pivot_root. */
-import { chmodSync, existsSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, formatResolverFile } from '@flotilla/base';
-import type { Mount } from '@flotilla/cri';
-import { findContainingMount } from '@flotilla/linux';
+import { formatResolverFile } from '@flotilla/base';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
 import type { Users } from '../init/process-steps.ts';
@@ -11,8 +9,8 @@ import { mountCgroups } from './cgroup-files.ts';
 import { readKeptImage, mountImage } from './image-root.ts';
 import { mountImageVolume } from './image-volumes.ts';
 import { mountConsole, mountDev, mountProcAndSys } from './kernel-mounts.ts';
-import { pathsWithin } from './machine-files.ts';
 import { type RootContext, mountMachineRoot } from './machine-root.ts';
+import { fillVolume, mountVolume } from './volume-mounts.ts';
 
 export interface RootOptions extends Users {
   /** The controllers for which the container has a cgroup of its own. */
@@ -45,7 +43,7 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
   for (const name of ['root', 'stage']) mkdirSync(join(directory, name));
   writeFileSync(join(directory, 'stage-file'), '');
   const image = readKeptImage(context);
-  const volumes = config.mounts.flatMap((mount) => [mountVolume(mount), ...maskState(mount, context)]);
+  const volumes = config.mounts.flatMap((mount) => mountVolume(mount, context));
   return {
     begin: [
       ...config.mounts.flatMap(mountImageVolume),
@@ -85,56 +83,4 @@ function mountSettings(directory: string, context: ContainerContext): Step[] {
     chmodSync(source, 0o644);
     return ['mount_bind', source, `/etc/${name}`, isReadOnly(context) ? 'ro,nodev' : 'nodev'];
   });
-}
-
-/** True if the container's mounts in the volume propagate to the host, as those of a CSI driver must. */
-export function sharesWithMachine({ propagation }: Mount): boolean {
-  return propagation === 'PROPAGATION_BIDIRECTIONAL';
-}
-
-/** True if host mounts propagate into the volume. */
-export function followsMachine({ propagation = 'PROPAGATION_PRIVATE' }: Mount): boolean {
-  return propagation !== 'PROPAGATION_PRIVATE';
-}
-
-function fillVolume(mount: Mount): Step[] {
-  return mount.fills_from_image === true ? [['fill_volume', sourceOf(mount), join('/', mount.container_path)]] : [];
-}
-
-function sourceOf({ host_path: hostPath, is_sub_path: isSubPath = false }: Mount): string {
-  // The kubelet has resolved a subPath. If it has a symlink now, a container put it there, and the step fails.
-  if (!isSubPath && !existsSync(hostPath)) {
-    throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} does not exist`);
-  }
-  return isSubPath ? hostPath : realpathSync(hostPath);
-}
-
-function mountVolume(mount: Mount): Step {
-  const { host_path: hostPath, container_path: containerPath } = mount;
-  const source = sourceOf(mount);
-  if (sharesWithMachine(mount)) {
-    if (findContainingMount(source)?.isShared === true)
-      return ['mount_shared', source, containerPath, volumeOptions(source, mount)];
-    const message = `${hostPath} is not on a shared mount: run "mount --make-rshared /" on the machine before Flotilla starts`;
-    throw new OperatingError('INVALID_CONTAINER', message);
-  }
-  return ['mount_bind', source, containerPath, volumeOptions(source, mount), followsMachine(mount) ? 1 : 0];
-}
-
-/** A mask in a bidirectional volume would propagate to the machine. Only a privileged container can have such a volume. */
-function maskState(mount: Mount, { statePaths = [] }: RootContext): Step[] {
-  if (sharesWithMachine(mount)) return [];
-  return pathsWithin(sourceOf(mount), statePaths).map((path) => [
-    'mount_new',
-    'tmpfs',
-    join('/', mount.container_path, path),
-    'tmpfs',
-    'ro',
-  ]);
-}
-
-/** A container's root may create device nodes but must not open them: nothing else protects the host's disks. */
-function volumeOptions(source: string, { readonly }: Mount): string {
-  if (readonly) return 'ro,nodev';
-  return source.startsWith('/dev/') && !source.startsWith('/dev/shm/') ? '' : 'nodev';
 }

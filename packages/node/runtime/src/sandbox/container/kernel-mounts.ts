@@ -6,8 +6,8 @@ import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
 import { type Users, containerUserOf } from '../init/process-steps.ts';
 import { hasHostIpc, sharedMemoryPath, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
+import { controlsMachine, listDevices, standardDevices } from './devices.ts';
 
-const devices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'].map((name) => `/dev/${name}`);
 const links = {
   ...(existsSync('/proc/kcore') && { core: '/proc/kcore' }),
   fd: '/proc/self/fd',
@@ -22,13 +22,22 @@ export const kernelOptions = 'nosuid,nodev,noexec';
 
 /**
  * No device cgroup protects the host's disks, so nodes that a container creates must not work. The usual devices are the
- * host's own nodes, mounted read-only so that their owner and mode can't be changed.
+ * host's own nodes, mounted read-only so that their owner and mode can't be changed. As under containerd, a privileged container
+ * has copies of all the machine's nodes, and those that it creates work.
  */
-export function mountDev({ pod }: ContainerContext, { hasOtherUsers }: Users): Step[] {
+export function mountDev({ config, pod }: ContainerContext, { hasOtherUsers }: Users): Step[] {
   const terminals = `nosuid,noexec,newinstance,ptmxmode=0666,mode=0620${hasOtherUsers ? `,gid=${ttyGroup}` : ''}`;
+  const hasAllDevices = controlsMachine(config);
+  const devices: Step[] = hasAllDevices
+    ? [
+        ['allow_devices', 'root'],
+        ['allow_devices', 'root/dev'],
+        ['copy_devices', ...listDevices('/dev')],
+      ]
+    : standardDevices.map((name) => ['mount_bind', `/dev/${name}`, `/dev/${name}`, 'ro']);
   return [
     ['mount_new', 'tmpfs', '/dev', 'tmpfs', 'nosuid,nodev,strictatime,mode=755,size=64m'],
-    ...devices.map((path): Step => ['mount_bind', path, path, 'ro']),
+    ...devices,
     ...Object.entries(links).map(([name, target]): Step => ['make_link', `/dev/${name}`, target]),
     ['mount_new', 'devpts', '/dev/pts', 'devpts', terminals],
     ...mountIpc(pod),
@@ -66,7 +75,7 @@ export function mountProcAndSys({ config }: ContainerContext, { joinsPids }: { r
   ];
   return [
     joinsPids ? ['mount_joined_proc', kernelOptions] : ['mount_new', 'proc', '/proc', 'proc', kernelOptions],
-    ['mount_sysfs', `ro,${kernelOptions}`],
+    ['mount_sysfs', controlsMachine(config) ? kernelOptions : `ro,${kernelOptions}`],
     ...(config.linux?.security_context?.unmasked_proc === true ? [] : masks),
   ];
 }

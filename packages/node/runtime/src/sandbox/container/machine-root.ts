@@ -56,6 +56,8 @@ export interface RootContext extends ContainerContext {
   readonly covered: readonly string[];
   /** Host directories that are masked in the volumes that contain them. Default: none. */
   readonly statePaths?: readonly string[];
+  /** True if the node is the machine, whose /run and /proc its volumes then show. Default: false. */
+  readonly isMachine?: boolean;
 }
 
 /** Fills the empty `root` of a directory, and returns the steps that mount it. */

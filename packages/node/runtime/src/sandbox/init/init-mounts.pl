@@ -7,7 +7,7 @@
 sub try_mount {
   my ($source, $target, $type, $options) = @_;
   my %flag = (ro => 1, nosuid => 2, nodev => 4, noexec => 8, remount => 32, bind => 0x1000, move => 0x2000,
-    rbind => 0x5000, rprivate => 0x44000, strictatime => 0x1000000);
+    rbind => 0x5000, rprivate => 0x44000, rslave => 0x84000, strictatime => 0x1000000);
   my ($flags, @data) = 0;
   $flag{$_} ? ($flags |= $flag{$_}) : push @data, $_ for split /,/, $options;
   try_call('mount', "$source", "$target", "$type", $flags, join ',', @data);
@@ -15,13 +15,19 @@ sub try_mount {
 
 sub must_mount { &try_mount or die 'failed to mount ' . (readlink $_[0] // $_[0]) . " ($_[3]): $!\n" }
 
+sub flags_of {
+  my $flags = unpack 'x80 Q', statfs_of($_[0]);
+  map { $flags >> $_ & 1 ? qw(ro nosuid nodev noexec)[$_] : () } 0 .. 3;
+}
+
 # Adds flags to a mount. It keeps those that it has, which a user namespace could not clear anyway.
 sub restrict {
   my ($target, $options) = @_;
-  my $flags = unpack 'x80 Q', statfs_of($target);
-  my @kept = map { $flags >> $_ & 1 ? qw(ro nosuid nodev noexec)[$_] : () } 0 .. 3;
-  must_mount('', $target, '', join ',', 'remount', 'bind', @kept, $options || ());
+  must_mount('', $target, '', join ',', 'remount', 'bind', flags_of($target), $options || ());
 }
+
+# Only the machine's root can clear a flag.
+sub allow_devices { must_mount('', $_[0], '', join ',', 'remount', 'bind', grep { $_ ne 'nodev' } flags_of($_[0])) }
 
 sub path_of { '/proc/self/fd/' . fileno $_[0] }
 
@@ -159,16 +165,34 @@ sub mount_bind {
   leave_stage($stage, $source, $path, $options);
 }
 
+# Copies a device node of the machine into the container's own /dev, which has no symlinks on this path. A machine that is itself a
+# container may refuse that with EPERM (1), and the node is mounted instead. A device that was unplugged meanwhile is left out.
+sub copy_device {
+  my ($path) = @_;
+  my ($mode, $uid, $gid, $number) = (stat $path)[2, 4, 5, 6];
+  defined $mode or return;
+  make_directory($path =~ s{/[^/]*\z}{}r);
+  # AT_FDCWD
+  try_call('mknodat', -100, "root$path", $mode, $number + 0)
+    or return $! == 1 ? mount_bind($path, $path, '') : die "failed to create $path: $!\n";
+  chown $uid, $gid, "root$path" and chmod $mode & 07777, "root$path" or die "failed to set the owner of $path: $!\n";
+}
+
+sub copy_devices { copy_device($_) for @_ }
+
 # Perl marks the descriptor close-on-exec.
 my $machine;
 sub hold_machine_mounts { open $machine, '<&=', $_[0] or die "descriptor $_[0]: $!\n" }
 
-# Mounts propagate back only between peers, and this namespace has none of the machine's. So the volume is cloned in that one.
-sub mount_shared {
-  my ($source, $path, $options) = @_;
+# Clones a volume from the machine's mounts. This namespace has its own /run and /proc, and no peer of the machine's mounts, to which
+# mounts could propagate back. The last argument is the propagation; without it the volume stays a peer.
+sub mount_from_machine {
+  my ($source, $path, $options, $propagation) = @_;
   my ($here, $empty) = (open_path('.', 0), '');
   open(my $own, '<', '/proc/self/ns/mnt') or die "/proc/self/ns/mnt: $!\n";
   call('setns', fileno $machine, 0);
+  # CLONE_NEWNS. The copy lacks the mounted files of mount namespaces, which snapd keeps in /run, and which could not be attached here.
+  call('unshare', 0x20000);
   my ($opened, $stage) = open_source($source);
   # OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | AT_RECURSIVE
   my $tree = syscall(constant('open_tree'), fileno $opened, $empty, 0x89001);
@@ -177,6 +201,7 @@ sub mount_shared {
   chdir path_of($here) or die "chdir: $!\n";
   # MOVE_MOUNT_F_EMPTY_PATH
   call('move_mount', $tree, '', fileno $here, $stage, 4);
+  must_mount('', $stage, '', $propagation) if $propagation;
   leave_stage($stage, $source, $path, $options);
 }
 

@@ -24,6 +24,7 @@ const syscalls: readonly Syscall[] = [
   'dup3',
   'execve',
   'keyctl',
+  'mknodat',
   'mount',
   'move_mount',
   'open_tree',

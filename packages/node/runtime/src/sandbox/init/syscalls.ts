@@ -79,6 +79,7 @@ const numbers = {
   lookup_dcookie: [212, 253, 18, 249],
   mbind: [237, 274, 235, 319],
   migrate_pages: [256, 294, 238, 400],
+  mknodat: [259, 297, 33, 324],
   mount: [165, 21, 40, 21],
   mount_setattr: [442, 442, 442, 442],
   move_mount: [429, 429, 429, 429],
