@@ -49,3 +49,4 @@ export {
 export type { FileOwners, NodeRuntime, RuntimeNotice } from './node-runtime.ts';
 export { type SpdySession, errorStreamMaxBytes, spdySession, SpdyStream } from './spdy/session.ts';
 export type { ConnectedProgram, StreamingService, TerminalSize } from './streaming.ts';
+export { sysctlNamespaceOf } from './sysctls.ts';

@@ -33,6 +33,7 @@ export function toKubeletConfiguration(options: KubeletOptions): object {
     nodeLeaseDurationSeconds: options.nodeLeaseDurationSeconds ?? kubeletDefaults.nodeLeaseDurationSeconds,
     cgroupsPerQOS: false,
     seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,
+    allowedUnsafeSysctls: options.allowedUnsafeSysctls,
     imageGCHighThresholdPercent: imageGc.imageGCHighThresholdPercent,
     imageGCLowThresholdPercent: imageGc.imageGCLowThresholdPercent,
     imageMinimumGCAge: durationText(imageGc.imageMinimumGCAgeMs),

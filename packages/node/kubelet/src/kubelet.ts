@@ -111,6 +111,8 @@ export interface KubeletOptions {
   readonly imageFallback?: boolean;
   /** Containers that name no seccomp profile get `RuntimeDefault`, otherwise `Unconfined`. Default: true. */
   readonly seccompDefault?: boolean;
+  /** Names of sysctls, or prefixes that end in `*`, which pods may set besides the safe ones. Default: none. */
+  readonly allowedUnsafeSysctls?: readonly string[];
   /** Pods with a network of their own start only once this file exists. Default: they do not wait. */
   readonly policiesLoadedFile?: string | undefined;
   /** Returns the servers of the cluster's shared images, with the current credential. Default: no image is shared. */
@@ -267,7 +269,10 @@ async function openLogs(options: KubeletOptions): Promise<PodLogs> {
   return logs;
 }
 
-interface PodDependencies extends Omit<Parameters<typeof createPodAdmission>[0], 'client' | 'pods'> {
+interface PodDependencies extends Omit<
+  Parameters<typeof createPodAdmission>[0],
+  'client' | 'pods' | 'allowedUnsafeSysctls'
+> {
   readonly csi: NodeCsi;
   readonly logs: PodLogs;
   readonly localMounts: LocalMounts;
@@ -281,6 +286,7 @@ function managePods(
   { csi, logs, localMounts, events, clock, ...admitting }: PodDependencies,
 ): PodManager {
   const { runtime: nodeRuntime, client, dns, staticPodPath, imageFallback = false, logger } = options;
+  const { allowedUnsafeSysctls = [] } = options;
   const pods: PodManager = createPodManager({
     ...directoriesOf(options),
     logs,
@@ -294,9 +300,10 @@ function managePods(
     staticPodPath,
     imageFallback,
     seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,
+    allowedUnsafeSysctls,
     policiesLoadedFile: options.policiesLoadedFile,
     sharedImages: options.imageServers && createSharedImages(client, options.imageServers),
-    admission: createPodAdmission({ ...admitting, client, pods: () => pods.list() }),
+    admission: createPodAdmission({ ...admitting, client, allowedUnsafeSysctls, pods: () => pods.list() }),
     csi,
     recordEvent: podEventRecorder(events),
     currentNode: admitting.currentNode,

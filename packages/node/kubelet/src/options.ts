@@ -205,6 +205,12 @@ export const kubeletOptions = {
     default: true,
     help: 'Use the seccomp profile RuntimeDefault for containers that name none',
   },
+  'allowed-unsafe-sysctls': {
+    kind: 'list',
+    default: [],
+    placeholder: 'NAME,…',
+    help: 'Sysctls that pods may set besides the safe ones, such as net.core.somaxconn or kernel.msg*',
+  },
   'image-fallback': {
     kind: 'boolean',
     default: false,

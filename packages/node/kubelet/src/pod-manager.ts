@@ -63,6 +63,7 @@ export interface PodManagerOptions {
   readonly staticPodPath: string | undefined;
   readonly imageFallback: boolean;
   readonly seccompDefault: boolean;
+  readonly allowedUnsafeSysctls: readonly string[];
   readonly policiesLoadedFile: string | undefined;
   readonly sharedImages: SharedImages | undefined;
   readonly admission: PodAdmission;
@@ -209,7 +210,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
     keptLayers: nodeRuntime.keepsLayers === true ? keptLayers : undefined,
   });
   const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
-  const startSandbox = sandboxStarter({ runtime, client, configs, recordEvent, awaitPolicies });
+  const startSandbox = sandboxStarter({ ...options, runtime, configs, awaitPolicies });
   const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
   // The Services are synced by now: the container's environment has waited for them.
   const clashesOf = (pod: Pod, container: Container): readonly string[] =>

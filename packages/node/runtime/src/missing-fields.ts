@@ -13,7 +13,6 @@ const rejectedEverywhere: readonly string[] = [
 
 const rejectedWithoutContainerd: readonly string[] = [
   ...rejectedEverywhere,
-  'PodSecurityContext.sysctls',
   'AppArmorProfile.localhostProfile',
   'SeccompProfile.localhostProfile',
 ];
@@ -22,8 +21,8 @@ const rejectedWithoutContainerd: readonly string[] = [
 export const findRejectedFields = {
   containerd: rejectedEverywhere,
   sandbox: rejectedWithoutContainerd,
-  // Containers are host processes, so they share the host's mount namespace anyway.
-  process: rejectedWithoutContainerd,
+  // Containers are host processes, so their sysctls would be the machine's.
+  process: [...rejectedWithoutContainerd, 'PodSecurityContext.sysctls'],
 } as const;
 
 /** Kubernetes ignores these too, on Linux without SELinux. */

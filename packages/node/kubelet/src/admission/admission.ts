@@ -22,6 +22,7 @@ import type { NodeDescription } from '../node/node-description.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { isStatic } from '../pod/pod-source.ts';
 import { sharedLimits } from '../pod/pod-limits.ts';
+import { findForbiddenSysctl } from '../pod/sysctls.ts';
 import type { PodFailure } from '../pod/pod-events.ts';
 
 export interface PodAdmission {
@@ -34,6 +35,7 @@ export interface PodAdmission {
 export interface PodAdmissionOptions {
   readonly client: ApiClient;
   readonly node: NodeDescription;
+  readonly allowedUnsafeSysctls: readonly string[];
   currentNode(): Node | undefined;
   /** All pods that are bound to the node. */
   pods(): readonly Pod[];
@@ -62,7 +64,10 @@ export function createPodAdmission(options: PodAdmissionOptions): PodAdmission {
       }
       const others = othersOf(pod);
       const rejection =
-        options.pressureRejectionOf(pod) ?? mismatch ?? fitRejectionOf({ pod, others, allocatable: available });
+        options.pressureRejectionOf(pod) ??
+        sysctlRejectionOf(pod, options) ??
+        mismatch ??
+        fitRejectionOf({ pod, others, allocatable: available });
       const holders = rejection || isStatic(pod) ? others : [...others, pod];
       admitted = new Set(holders.map((one) => podIdentityOf(one).uid));
       return rejection;
@@ -138,6 +143,11 @@ function mismatchOf(pod: Pod, node: Node): PodFailure | undefined {
     reason: 'TaintToleration',
     message: "Predicate TaintToleration failed: node(s) had taints that the pod didn't tolerate",
   };
+}
+
+function sysctlRejectionOf(pod: Pod, { allowedUnsafeSysctls }: PodAdmissionOptions): PodFailure | undefined {
+  const message = wasAdmitted(pod) ? undefined : findForbiddenSysctl(pod, allowedUnsafeSysctls);
+  return message === undefined ? undefined : { reason: 'SysctlForbidden', message };
 }
 
 function fitRejectionOf(question: FitCheck): PodFailure | undefined {

@@ -1,7 +1,7 @@
 /** Starts the sandbox and the containers of a pod: image pull, CRI calls, postStart hook, and an event for each step. */
 import { missingImageVolumes, runtimeClasses, type Container, type Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import { unmountedImageVolumes } from '../pod/docker-annotations.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
@@ -9,6 +9,7 @@ import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { PodLogs } from '../pod/pod-logs.ts';
 import { graceSecondsOf } from '../pod/pod-spec.ts';
 import { sandboxView, type SandboxView } from '../pod/pod-view.ts';
+import { findForbiddenSysctl } from '../pod/sysctls.ts';
 import type { RunHook } from '../probe/check.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 import type { VolumePaths } from '../volume/pod-volumes.ts';
@@ -25,6 +26,7 @@ export interface SandboxStarterOptions {
   readonly client: ApiClient;
   readonly configs: RuntimeConfigs;
   readonly recordEvent: RecordPodEvent;
+  readonly allowedUnsafeSysctls: readonly string[];
   /** Resolves once the NetworkPolicies that may apply to the pod are in force. */
   readonly awaitPolicies: (pod: Pod, signal: AbortSignal) => Promise<void>;
 }
@@ -36,6 +38,9 @@ export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
 
   return async (pod, attempt, signal) => {
     try {
+      // The pod may have been admitted under another allow list.
+      const forbidden = findForbiddenSysctl(pod, options.allowedUnsafeSysctls);
+      if (forbidden !== undefined) throw new OperatingError('SANDBOX_CONFIG', forbidden);
       await awaitPolicies(pod, signal);
       const config = configs.forSandbox(pod, attempt);
       const handler = await handlerOf(pod, signal);

@@ -39,6 +39,7 @@ import {
   podProcesses,
   sharesProcesses,
 } from './pod/pod-processes.ts';
+import { setPodSysctls } from './pod/pod-sysctls.ts';
 
 export interface IsolationOptions {
   readonly namespaces: ClusterNamespaces;
@@ -115,6 +116,8 @@ function isolatePods({ namespaces, links, nodeAddresses, podMaxPids, timeCgroup 
           endings.unshift(() => close(namespaces, id));
         }
         const [address, ...furtherAddresses] = ownAddress ? await links.add(id, config.metadata) : nodeAddresses;
+        if (ownAddress) endings.unshift(() => links.remove({ id, address, hasNamespace: true }));
+        await setPodSysctls(namespaces, id, config);
         return { address, furtherAddresses, ownAddress };
       } catch (error) {
         return await endAfter(error, endings);

@@ -8,6 +8,7 @@ import { parse } from 'yaml';
 
 const flagsOfFields: ReadonlyMap<string, keyof typeof kubeletOptions> = new Map([
   ['address', 'address'],
+  ['allowedUnsafeSysctls', 'allowed-unsafe-sysctls'],
   ['authentication.anonymous.enabled', 'anonymous-auth'],
   ['authentication.x509.clientCAFile', 'client-ca-file'],
   ['authorization.mode', 'authorization-mode'],

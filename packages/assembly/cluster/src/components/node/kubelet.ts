@@ -22,6 +22,7 @@ import { Metrics } from '@flotilla/base/metrics';
 import {
   type KubeletOptions,
   type KubeletTls,
+  allowedSysctlsProblem,
   awaitPodCidr,
   evictionSettings,
   imageGcLimits,
@@ -87,7 +88,10 @@ function adjustOwnOomScore({ config, 'oom-score-adj': given }: KubeletFlags, log
 
 /** Parses the flags that can be wrong, before anything is started. @throws OperatingError `INVALID_OPTIONS` */
 function parseSettings(flags: KubeletFlags) {
+  const problem = allowedSysctlsProblem(flags['allowed-unsafe-sysctls']);
+  if (problem !== undefined) throw new OperatingError('INVALID_OPTIONS', `--allowed-unsafe-sysctls: ${problem}`);
   return {
+    allowedUnsafeSysctls: flags['allowed-unsafe-sysctls'],
     labels: parseLabels(flags['node-labels']),
     imageGc: imageGcLimits(flags),
     eviction: evictionSettings(flags),

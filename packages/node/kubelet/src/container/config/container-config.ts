@@ -5,6 +5,7 @@ import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '@flotilla/cri';
 import { allContainers, expand } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
+import { normalizeSysctl } from '../../pod/sysctls.ts';
 import { type NodeDns, buildDnsConfig } from './dns-config.ts';
 import { linuxResources, computeOomScoreAdjustment, podLinuxResources } from './linux-resources.ts';
 import { createdFromAnnotation } from '../../pod/pod-view.ts';
@@ -23,7 +24,7 @@ export interface SandboxInput {
 export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns }: SandboxInput): PodSandboxConfig {
   const identity = podIdentityOf(pod);
   const { hostNetwork, hostPID, hostIPC, shareProcessNamespace, securityContext } = pod.spec;
-  const sysctls = (securityContext?.sysctls ?? []).map(({ name, value }) => [name, value] as const);
+  const sysctls = (securityContext?.sysctls ?? []).map(({ name, value }) => [normalizeSysctl(name), value] as const);
   return {
     metadata: { ...identity, attempt },
     hostname,

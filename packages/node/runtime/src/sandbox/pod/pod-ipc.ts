@@ -1,9 +1,9 @@
 /**
- * The IPC namespace and the `/dev/shm` that the containers of a pod share. A pod with one container needs neither: its container has its own, and
- * the pod starts sooner.
+ * The IPC namespace and the `/dev/shm` that the containers of a pod share. A pod with one container needs neither, unless it sets
+ * their sysctls: its container has its own, and the pod starts sooner.
  */
 import { existsSync } from 'node:fs';
-import type { PodSandboxConfig } from '@flotilla/cri';
+import { type PodSandboxConfig, sysctlNamespaceOf } from '@flotilla/cri';
 import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
 
 /** Mount options of `/dev/shm`, as in containerd. */
@@ -19,7 +19,8 @@ exec unshare --ipc="$2" mount -t tmpfs -o ${sharedMemoryOptions} shm "$1"`;
 const closeScript = 'umount -q "$1" "$2"; rm -df "$1" "$2"';
 
 export function sharesIpc(config: PodSandboxConfig): boolean {
-  return config.has_several_containers === true && !hasHostIpc(config);
+  const hasSysctls = Object.keys(config.linux?.sysctls ?? {}).some((name) => sysctlNamespaceOf(name) === 'ipc');
+  return (config.has_several_containers === true || hasSysctls) && !hasHostIpc(config);
 }
 
 /** The cluster namespaces have the machine's IPC namespace. */
@@ -28,11 +29,11 @@ export function hasHostIpc({ linux }: PodSandboxConfig): boolean {
 }
 
 export function openPodIpc(namespaces: ClusterNamespaces, id: string): Promise<void> {
-  return namespaces.run(openScript, [sharedMemoryPath(id), namespaceOf(id)]);
+  return namespaces.run(openScript, [sharedMemoryPath(id), podIpcPath(id)]);
 }
 
 export function closePodIpc(namespaces: ClusterNamespaces, id: string): Promise<void> {
-  return namespaces.run(closeScript, [sharedMemoryPath(id), namespaceOf(id)]);
+  return namespaces.run(closeScript, [sharedMemoryPath(id), podIpcPath(id)]);
 }
 
 /** The `nsenter` argument that enters the namespace. */
@@ -49,10 +50,11 @@ export function sharedMemoryPath(id: string): string {
   return `/run/ipc/${id}.shm`;
 }
 
-function namespaceOf(id: string): string {
+/** The path of the pod's IPC namespace inside the cluster namespaces. */
+export function podIpcPath(id: string): string {
   return `/run/ipc/${id}`;
 }
 
 function fromOutside({ identity }: ClusterNamespaces, id: string): string {
-  return `/proc/${identity.pid}/root${namespaceOf(id)}`;
+  return `/proc/${identity.pid}/root${podIpcPath(id)}`;
 }

@@ -1,0 +1,54 @@
+/** Sets a pod's sysctls in its network and IPC namespaces, before any of its containers starts. */
+import { readFileSync } from 'node:fs';
+import { OperatingError } from '@flotilla/base';
+import { type PodSandboxConfig, sysctlNamespaceOf } from '@flotilla/cri';
+import { type ClusterNamespaces, readOnlyPerl } from '../../namespaces/cluster-namespaces.ts';
+import { hasHostIpc, podIpcPath, sharesIpc } from './pod-ipc.ts';
+
+/** Arguments: names and values in turn. In a name, a dot separates directories and a slash stands for a dot. */
+const writeSysctls = `while (my ($name, $value) = splice @ARGV, 0, 2) {
+  my $file;
+  open($file, "+<", "/proc/sys/" . $name =~ tr{./}{/.}r) && defined syswrite $file, $value
+    or die "failed to set the sysctl $name: $!\\n";
+}`;
+
+/** @throws OperatingError `SANDBOX_FAILED`, `NAMESPACE_COMMAND_FAILED` */
+export async function setPodSysctls(
+  namespaces: ClusterNamespaces,
+  id: string,
+  config: PodSandboxConfig,
+): Promise<void> {
+  const sysctls = Object.entries(config.linux?.sysctls ?? {});
+  if (sysctls.length === 0) return;
+  const isOwn = {
+    net: config.linux?.security_context?.namespace_options?.network !== 'NODE',
+    ipc: !hasHostIpc(config),
+  };
+  for (const [name] of sysctls) {
+    const kind = sysctlNamespaceOf(name);
+    if (kind === undefined || !isOwn[kind])
+      throw new OperatingError('SANDBOX_FAILED', `the sysctl ${name} is not in a namespace of the pod`);
+  }
+  const enter = [
+    ...(isOwn.net ? [`--net=/run/netns/${id}`] : []),
+    ...(sharesIpc(config) ? [`--ipc=${podIpcPath(id)}`] : []),
+  ];
+  const gidMap = readFileSync(`/proc/${namespaces.identity.pid}/gid_map`, 'utf8');
+  const assignments = sysctls.flatMap(([name, value]) => {
+    const fitted = name === 'net.ipv4.ping_group_range' ? fitGroupRange(value, gidMap) : value;
+    return fitted === undefined ? [] : [name, fitted];
+  });
+  await namespaces.run('exec nsenter "$@"', [...enter, readOnlyPerl, '-e', writeSysctls, '--', ...assignments]);
+}
+
+/**
+ * The kernel refuses a range of groups whose ends the user namespace does not map, such as the usual `0 2147483647` without root. No
+ * process has such a group, so the range ends at the last mapped one. Undefined for an empty range, which a new namespace has anyway.
+ */
+export function fitGroupRange(value: string, gidMap: string): string | undefined {
+  const [, first, last] = /^\s*(\d+)\s+(\d+)\s*$/.exec(value) ?? [];
+  if (first === undefined || last === undefined) return value;
+  if (Number(first) > Number(last)) return undefined;
+  const count = [...gidMap.matchAll(/(\d+)$/gm)].reduce((sum, [, size]) => sum + Number(size), 0);
+  return [first, last].map((gid) => Math.min(Number(gid), count - 1)).join(' ');
+}
