@@ -1,5 +1,10 @@
 /** Container runtimes: sandbox, process and containerd. */
-export { checkContainerd, endContainerdPods, openContainerdRuntime } from './containerd/open-containerd.ts';
+export {
+  checkContainerd,
+  endContainerdPods,
+  listContainerdPods,
+  openContainerdRuntime,
+} from './containerd/open-containerd.ts';
 export { checkRunc } from './containerd/runc-version.ts';
 export { findIgnoredFields, findRejectedFields } from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';

@@ -7,8 +7,7 @@ import { join } from 'node:path';
 import { OperatingError, errorCodeOf, errorMessageOf, parseIpv4Range, timeoutSignal } from '@flotilla/base';
 import { type ClusterSettings, type MachineRecord, type StateDirectory, cidrsOverlap } from '@flotilla/cluster';
 import { missingPackages } from '@flotilla/linux';
-import { checkContainerd } from '@flotilla/runtime';
-import { type NodePort, cniPluginsProblem, nodePorts, nodeTools } from '../requirements.ts';
+import { type NodePort, nodePorts, nodeTools } from '../requirements.ts';
 import { machinePorts } from '../spec.ts';
 import { ownDirectories } from './clean.ts';
 
@@ -70,12 +69,6 @@ export function settingsProblems({ podCidr, serviceCidr }: ClusterSettings): rea
     ...problem('--service-cidr', serviceCidr, 27),
     ...(cidrsOverlap(podCidr, serviceCidr) ? [`--pod-cidr ${podCidr} overlaps --service-cidr ${serviceCidr}`] : []),
   ];
-}
-
-export async function runtimeProblems(runtime: MachineRecord['runtime']): Promise<readonly string[]> {
-  if (runtime.type !== 'containerd') return [];
-  const problem = (await checkContainerd(runtime.endpoint)) ?? cniPluginsProblem();
-  return problem === undefined ? [] : [`--runtime containerd: ${problem}`];
 }
 
 const tcp = (port: number, purpose: string): NodePort => ({ protocol: 'tcp', port, purpose });

@@ -55,6 +55,7 @@ import {
   requestedRole,
 } from './request.ts';
 import { resumeMachine } from './resume.ts';
+import { runtimeProblems, suggestContainerd } from './runtime-choice.ts';
 
 export interface SetUpOptions extends MachineContext {
   readonly service: MachineService;
@@ -164,10 +165,12 @@ async function checkMachine(
     ...preflight.clockProblems(clock.wallMs()),
     // The VXLAN device of an earlier attempt may still have its port.
     ...(await preflight.portProblems(ports.filter(({ protocol }) => !earlier || protocol === 'tcp'))),
-    ...(await preflight.runtimeProblems(runtime)),
+    ...(await runtimeProblems(runtime, { isResumed: earlier !== undefined })),
   ]);
   const warning = runtime.type === 'containerd' ? await checkRunc() : undefined;
   if (warning !== undefined) report(`warning: ${warning}`);
+  const advice = (request.runtime ?? earlier) ? undefined : await suggestContainerd();
+  if (advice !== undefined) report(advice);
 }
 
 /** A command that has passed its checks. */

@@ -30,6 +30,21 @@ export async function checkContainerd(endpoint: string): Promise<string | undefi
 }
 
 /**
+ * The pods that containerd holds for any kubelet, running or not, as `NAMESPACE/NAME`.
+ * @throws OperatingError `RUNTIME_UNAVAILABLE`, `RUNTIME_FAILED`
+ */
+export async function listContainerdPods(endpoint: string): Promise<readonly string[]> {
+  const { failed, openCriClient } = await import('./cri-client.ts');
+  const client = openCriClient(endpoint);
+  try {
+    const { items } = await failed(client.runtime.ListPodSandbox({}, { timeoutMs: 60_000 }), 'RUNTIME_FAILED');
+    return [...new Set(items.map(({ metadata }) => `${metadata?.namespace}/${metadata?.name}`))].sort();
+  } finally {
+    client.close();
+  }
+}
+
+/**
  * Stops and removes all pods that containerd runs for a kubelet. As with `kubeadm reset`, one that fails does not spare the others.
  * @returns the error of each pod that is left
  */
