@@ -30,9 +30,9 @@ node_modules/.installed-for-up: $(MANIFESTS)
 WIRE := packages/foundation/wire
 API := packages/control-plane/api
 
-proto: $(WIRE)/gen/wire.js $(WIRE)/gen/openapi.js $(WIRE)/gen/cri.js $(WIRE)/gen/csi.js $(WIRE)/gen/descriptor.js
+proto: $(WIRE)/gen/wire.js $(WIRE)/gen/openapi.js $(WIRE)/gen/cri.js $(WIRE)/gen/csi.js $(WIRE)/gen/device-plugin.js $(WIRE)/gen/descriptor.js
 
-$(WIRE)/gen/wire.js $(WIRE)/gen/openapi.js $(WIRE)/gen/cri.js $(WIRE)/gen/csi.js $(WIRE)/gen/descriptor.js $(WIRE)/gen/reflection.js $(WIRE)/gen/file-descriptors.js &: $(INSTALLED) $(wildcard $(WIRE)/scripts/*) $(shell find proto -name '*.proto')
+$(WIRE)/gen/wire.js $(WIRE)/gen/openapi.js $(WIRE)/gen/cri.js $(WIRE)/gen/csi.js $(WIRE)/gen/device-plugin.js $(WIRE)/gen/descriptor.js $(WIRE)/gen/reflection.js $(WIRE)/gen/file-descriptors.js &: $(INSTALLED) $(wildcard $(WIRE)/scripts/*) $(shell find proto -name '*.proto')
 	$(WIRE)/scripts/generate.sh
 
 # The facts about Kubernetes' objects, as the code loads them, and their types.

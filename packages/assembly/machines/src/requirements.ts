@@ -55,3 +55,6 @@ export const csiDirectory = '/var/lib/kubelet';
 
 /** Log collectors read the containers' logs in `pods` and `containers` below this directory. */
 export const nodeLogDirectory = '/var/log';
+
+/** Device plugins look for the kubelet's socket here. */
+export const devicePluginDirectory = '/var/lib/kubelet/device-plugins';

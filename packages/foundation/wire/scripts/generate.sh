@@ -1,6 +1,6 @@
 #!/bin/sh
 # Generates packages/foundation/wire/gen from proto/: static code without reflection or conversions, minified. Every process
-# loads wire.js, and nobody reads it; openapi.js, cri.js and csi.js are loaded only by those who write those formats.
+# loads wire.js, and nobody reads it; the other files are loaded only by those who write those formats.
 set -eu
 cd "$(dirname "$0")/../../../.."
 mkdir -p packages/foundation/wire/gen
@@ -34,3 +34,4 @@ generate reflection proto/grpc/reflection.proto
 generate openapi proto/openapi/*.proto
 generate cri proto/cri/*.proto proto/containerd/*.proto
 generate csi proto/csi/*.proto
+generate device-plugin proto/deviceplugin/*.proto

@@ -3,6 +3,7 @@ import t from 'tap';
 import * as wire from '@flotilla/wire';
 import * as cri from '@flotilla/wire/cri';
 import * as csi from '@flotilla/wire/csi';
+import * as devices from '@flotilla/wire/device-plugin';
 
 const protoRoot = new URL('../../../../proto/', import.meta.url);
 
@@ -37,6 +38,8 @@ t.test('the service tables hold exactly the methods of the .proto files', (t) =>
     wire.clusterService,
     cri.containerdEventsService,
     csi.csiNodeService,
+    devices.devicePluginService,
+    devices.deviceRegistrationService,
     wire.electionService,
     wire.flotillaElectionService,
     wire.flotillaLeaseService,

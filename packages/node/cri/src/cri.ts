@@ -120,10 +120,21 @@ export interface Mount {
   readonly is_sub_path?: boolean;
   /** Not in CRI: if the volume is empty, it first gets what the container's image has at `container_path`. */
   readonly fills_from_image?: boolean;
+  /** Not in CRI: `host_path` is a device node that the container may open. The sandbox turns `devices` into such mounts. */
+  readonly is_device?: boolean;
   /** Instead of `host_path`: an image that is present on the node, mounted read-only. */
   readonly image?: { readonly image: string };
   /** A directory of that image. Default: the whole image. */
   readonly image_sub_path?: string;
+}
+
+/** A device node of the machine that a container may open. */
+export interface Device {
+  readonly container_path: string;
+  /** A directory stands for all device nodes below it. */
+  readonly host_path: string;
+  /** Some of the letters `r` (read), `w` (write) and `m` (create the node). */
+  readonly permissions: string;
 }
 
 export type MountPropagation = 'PROPAGATION_PRIVATE' | 'PROPAGATION_HOST_TO_CONTAINER' | 'PROPAGATION_BIDIRECTIONAL';
@@ -149,6 +160,9 @@ export interface ContainerConfig {
   readonly working_dir: string;
   readonly envs: readonly KeyValue[];
   readonly mounts: readonly Mount[];
+  readonly devices?: readonly Device[];
+  /** Names such as `vendor.com/gpu=0`. Only for a runtime with `injectsCdiDevices`. */
+  readonly CDI_devices?: readonly { readonly name: string }[];
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations: Readonly<Record<string, string>>;
   /**

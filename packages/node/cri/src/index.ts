@@ -19,6 +19,7 @@ export type {
   ContainerFilter,
   ContainerState,
   ContainerStatus,
+  Device,
   DNSConfig,
   ExecSyncResponse,
   KeyValue,

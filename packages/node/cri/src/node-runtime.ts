@@ -25,6 +25,8 @@ export interface NodeRuntime {
   readonly mountsImages?: boolean;
   /** True if it honors `ContainerConfig.kept_layer`. */
   readonly keepsLayers?: boolean;
+  /** True if it reads the machine's CDI specs itself. Default: the kubelet turns CDI devices into devices, mounts and variables. */
+  readonly injectsCdiDevices?: boolean;
   /** True if the machine's mount at this path has not propagated to the runtime. Default: it shares the machine's mounts. */
   missesMount?(path: string): boolean;
   /**

@@ -32,6 +32,7 @@ import type { NodeDns } from './container/config/dns-config.ts';
 import { createSharedImages, readSharedImages } from './container/shared-images.ts';
 import { csiRecordsIn } from './csi/layout.ts';
 import { createNodeCsi } from './csi/node-csi.ts';
+import { createDeviceManager, type DeviceManager, type DeviceManagerOptions } from './devices/device-manager.ts';
 import { createEvictions } from './eviction/evictions.ts';
 import type { EvictionSettings } from './eviction/thresholds.ts';
 import type { Reserved } from './node/allocatable.ts';
@@ -82,6 +83,8 @@ export interface KubeletOptions {
   readonly sharedVolumeDirectory?: string | undefined;
   /** Holds the sockets and mounts of CSI drivers. Default: `dataDirectory`. */
   readonly csiDirectory?: string | undefined;
+  /** Holds the sockets of the kubelet and of its device plugins. Default: `device-plugins` in `dataDirectory`. */
+  readonly devicePluginDirectory?: string | undefined;
   /** DNS settings for the pods' /etc/resolv.conf. Default: the runtime's. */
   readonly dns?: NodeDns;
   readonly server: {
@@ -178,10 +181,12 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     clock,
     logger,
   });
+  const devices = manageDevices(options, { group, changed, clock });
   const localVolumes = createLocalVolumes({ ...options, runtime, pods: () => pods.list(), group, clock });
   const pods: PodManager = managePods(options, {
     node,
     csi,
+    devices,
     logs: await openLogs(options),
     localMounts: localVolumes.mounts,
     events,
@@ -208,6 +213,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     runtime,
     images: nodeRuntime.images,
     node,
+    devices,
     podCidrs: [options.podCidr, options.ipv6?.podCidr].filter((cidr) => cidr !== undefined),
     kubeletPort: server.port,
     unready: () => (shutdown.isInProgress() ? 'node is shutting down' : routes?.problem()),
@@ -220,12 +226,14 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
   // If the kubelet closes early, a caller that does not await the registration must not get an unhandled rejection.
   markHandled(registered);
   await routes?.start(group);
+  await devices.listen();
   for (const part of [nodeStatus, pods, evictions, imageGc]) part?.start(group);
   startRenewals(options, { group, registered, currentNode, server, clock });
   localVolumes.start(registered);
 
   let closing: Promise<void> | undefined;
   const close = async (): Promise<void> => {
+    await devices.close();
     if (options.stopPodsOnClose) await endAll([shutdown.closeAndStopPods, () => group.close(), csi.unmountAll]);
     else await endAll([shutdown.closeAndKeepPods, () => group.close()]);
     await routes?.close();
@@ -250,8 +258,11 @@ function withMetrics(options: KubeletOptions): MeteredOptions {
   return { ...options, metrics, ownMetrics, runtime: withOperationMetrics(runtime, metrics, clock) };
 }
 
-function directoriesOf({ dataDirectory, logDirectory }: KubeletOptions) {
-  const nodeDirectories: NodeDirectories = { log: resolve(logDirectory ?? join(dataDirectory, 'var-log')) };
+function directoriesOf({ dataDirectory, logDirectory, devicePluginDirectory }: KubeletOptions) {
+  const nodeDirectories: NodeDirectories = {
+    log: resolve(logDirectory ?? join(dataDirectory, 'var-log')),
+    devicePlugins: resolve(devicePluginDirectory ?? join(dataDirectory, 'device-plugins')),
+  };
   return {
     nodeDirectories,
     podsDirectory: join(dataDirectory, 'pods'),
@@ -269,11 +280,25 @@ async function openLogs(options: KubeletOptions): Promise<PodLogs> {
   return logs;
 }
 
+function manageDevices(
+  options: KubeletOptions,
+  context: Pick<DeviceManagerOptions, 'group' | 'changed' | 'clock'>,
+): DeviceManager {
+  return createDeviceManager({
+    ...context,
+    directory: directoriesOf(options).nodeDirectories.devicePlugins,
+    checkpointFile: join(options.dataDirectory, 'devices.json'),
+    injectsCdiDevices: options.runtime.injectsCdiDevices === true,
+    logger: options.logger,
+  });
+}
+
 interface PodDependencies extends Omit<
   Parameters<typeof createPodAdmission>[0],
   'client' | 'pods' | 'allowedUnsafeSysctls'
 > {
   readonly csi: NodeCsi;
+  readonly devices: DeviceManager;
   readonly logs: PodLogs;
   readonly localMounts: LocalMounts;
   readonly events: EventRecorder;
@@ -283,13 +308,14 @@ interface PodDependencies extends Omit<
 /** The pod manager, behind its admission. */
 function managePods(
   options: MeteredOptions,
-  { csi, logs, localMounts, events, clock, ...admitting }: PodDependencies,
+  { csi, devices, logs, localMounts, events, clock, ...admitting }: PodDependencies,
 ): PodManager {
   const { runtime: nodeRuntime, client, dns, staticPodPath, imageFallback = false, logger } = options;
   const { allowedUnsafeSysctls = [] } = options;
   const pods: PodManager = createPodManager({
     ...directoriesOf(options),
     logs,
+    devices,
     nodeRuntime,
     client,
     node: admitting.node,

@@ -122,6 +122,11 @@ export const kubeletOptions = {
     placeholder: 'DIRECTORY',
     help: "Directory of the CSI drivers' sockets and mounts, which their manifests call the kubelet directory. Default: --root-dir",
   },
+  'device-plugin-dir': {
+    kind: 'string',
+    placeholder: 'DIRECTORY',
+    help: "Directory of kubelet.sock and the device plugins' sockets, which a hostPath volume of /var/lib/kubelet/device-plugins shows. Default: device-plugins in --root-dir; with --config, that usual path",
+  },
   'cni-conf-dir': {
     kind: 'string',
     default: '/etc/cni/net.d',

@@ -20,6 +20,7 @@ import { createImagePuller } from './container/image-pull.ts';
 import { createKeptLayers } from './volume/kept-layers.ts';
 import { createResizer } from './container/resizer.ts';
 import type { SharedImages } from './container/shared-images.ts';
+import type { DeviceManager } from './devices/device-manager.ts';
 import type { NodeDescription } from './node/node-description.ts';
 import { stopAllPods } from './shutdown/stop-pods.ts';
 import type { RecordPodEvent } from './pod/pod-events.ts';
@@ -68,6 +69,7 @@ export interface PodManagerOptions {
   readonly sharedImages: SharedImages | undefined;
   readonly admission: PodAdmission;
   readonly csi: NodeCsi;
+  readonly devices: DeviceManager;
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -92,7 +94,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const { nodeRuntime, client, node, podsDirectory, logs, admission, recordEvent, clock, logger } = options;
   const { containers: runtime, dial, images, fileOwners, plainProcesses } = nodeRuntime;
   const { nodeName } = node;
-  const { csi } = options;
+  const { csi, devices } = options;
 
   const isPassable = plainProcesses !== undefined && fileOwners !== undefined;
   const directories = openPodDirectories({ onDisk: podsDirectory, isPassable });
@@ -107,7 +109,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     isTenantPod: async (pod, signal) => (await readEnforcedLevel(client, pod, signal)) !== undefined,
     recordEvent,
   });
-  const cleanup = createPodCleanup({ runtime, directories, csi, keptLayers, logs });
+  const cleanup = createPodCleanup({ runtime, directories, csi, devices, keptLayers, logs });
   const targets = createTargetChecks({ ...options, services, pods: (): readonly Pod[] => dispatcher.list() });
   const runHook = hookRunner({ runtime, dial, targets, clock });
   const createStops = (signal: AbortSignal): ContainerStops =>

@@ -55,7 +55,7 @@ export { hasSystemd, systemctl, unitArgument, unitString } from './systemd.ts';
 export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
 export { peerUid } from './tcp-sockets.ts';
 export { isInstalled, missingPackages, toolEnvironment } from './tools.ts';
-export { connectIfListening, listenPrivately } from './unix-socket.ts';
+export { connectIfListening, listenPrivately, shortenSocketPath } from './unix-socket.ts';
 export {
   type Unpacking,
   checksumTree,

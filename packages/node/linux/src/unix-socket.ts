@@ -8,7 +8,7 @@ import { errorCodeOf } from '@flotilla/base';
 const socketPathMaxBytes = 103;
 
 /** Returns another path of the same file that fits into a socket address, until it is released. */
-function shorten(path: string): { readonly path: string; release(): void } {
+export function shortenSocketPath(path: string): { readonly path: string; release(): void } {
   if (Buffer.byteLength(path) <= socketPathMaxBytes) return { path, release: () => undefined };
   if (existsSync('/proc/self/fd')) {
     const fd = openSync(dirname(path), 'r');
@@ -23,7 +23,7 @@ function shorten(path: string): { readonly path: string; release(): void } {
 /** Connects to a socket. Resolves with undefined if there is none, or if the process that listened on it is gone. */
 export async function connectIfListening(path: string): Promise<Socket | undefined> {
   if (!existsSync(path)) return undefined;
-  const short = shorten(path);
+  const short = shortenSocketPath(path);
   try {
     const socket = connect(short.path);
     await once(socket, 'connect');
@@ -42,7 +42,7 @@ export async function connectIfListening(path: string): Promise<Socket | undefin
  */
 export async function listenPrivately(path: string, onConnection: (socket: Socket) => void): Promise<() => void> {
   rmSync(path, { force: true });
-  const short = shorten(path);
+  const short = shortenSocketPath(path);
   const server = createServer(onConnection);
   const close = (): void => {
     // Node removes the socket through the path that it was given, so that path must still be valid.

@@ -25,6 +25,7 @@ import { configuredKubeletOptions } from '../config/kubelet-config.ts';
 import {
   csiDirectory,
   dataPlanePorts,
+  devicePluginDirectory,
   ingressService,
   ingressUser,
   nodeLogDirectory,
@@ -110,6 +111,7 @@ export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptio
     'policies-loaded-file': policiesLoadedFile,
     'volume-directory': state.volumes,
     'csi-dir': csiDirectory,
+    'device-plugin-dir': devicePluginDirectory,
     'node-log-dir': nodeLogDirectory,
     'image-servers': state.apiServers,
     ...configuredKubeletOptions(input.spec.config.kubelet),

@@ -9,7 +9,7 @@ import { hasSystemd, removeTree, unmountBelow } from '@flotilla/linux';
 import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
 import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
 import type { MachineContext } from '../context.ts';
-import { csiDirectory, nodeLogDirectory } from '../requirements.ts';
+import { csiDirectory, devicePluginDirectory, nodeLogDirectory } from '../requirements.ts';
 import { hasNodeRun } from '../supervisor/read-spec.ts';
 import { restoreForwarding } from '../system/forwarding.ts';
 import { cleanNodeNetwork } from '../system/pod-network.ts';
@@ -46,6 +46,8 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
     await cleanNodeNetwork();
     removePodLogs(nodeLogDirectory, () => true);
     for (const name of ['pods', 'containers']) removeIfEmpty(join(nodeLogDirectory, name));
+    await removeTree(devicePluginDirectory);
+    removeIfEmpty(dirname(devicePluginDirectory));
   }
   const forwarding = restoreForwarding();
   if (forwarding !== undefined) report(forwarding);

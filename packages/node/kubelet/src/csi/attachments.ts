@@ -5,7 +5,7 @@
 import { type Node, deepEqual, nodes, volumeAttachments } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type Logger, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
-import { createKeyedLock } from './keyed-lock.ts';
+import { createKeyedLock } from '../pod/keyed-lock.ts';
 import { type VolumeId, sha256, uniqueVolumeName } from './layout.ts';
 import type { VolumeRecords } from './volume-records.ts';
 

@@ -24,7 +24,7 @@ import { type PodTokens, createPodTokens } from '../volume/service-account-token
 import { createAttachments } from './attachments.ts';
 import { type VolumeCall, measure, publish } from './driver-calls.ts';
 import { claimCapacityOf, expandIfPending } from './expansion.ts';
-import { createKeyedLock } from './keyed-lock.ts';
+import { createKeyedLock } from '../pod/keyed-lock.ts';
 import { registryName, stagingPathOf, targetPathOf, uniqueVolumeName } from './layout.ts';
 import { type Mounter, type MounterOptions, createMounter } from './mounter.ts';
 import { type PluginRegistry, createPluginRegistry } from './plugin-registry.ts';

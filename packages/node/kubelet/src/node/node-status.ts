@@ -15,6 +15,7 @@ import {
   systemRandomness,
 } from '@flotilla/base';
 import type { ImageService, RuntimeService } from '@flotilla/cri';
+import type { DeviceManager } from '../devices/device-manager.ts';
 import type { PressureCondition } from '../eviction/signals.ts';
 import type { NodeDescription } from './node-description.ts';
 
@@ -23,6 +24,7 @@ export interface NodeStatusOptions {
   readonly runtime: RuntimeService;
   readonly images: ImageService | undefined;
   readonly node: NodeDescription;
+  readonly devices: Pick<DeviceManager, 'counts'>;
   /** One per IP family. */
   readonly podCidrs: readonly string[];
   readonly kubeletPort: number;
@@ -194,8 +196,11 @@ async function create(options: NodeStatusOptions, signal: AbortSignal): Promise<
   }
 }
 
-function fixedStatusOf({ node, kubeletPort }: NodeStatusOptions): NodeStatus {
-  const { nodeName, hostAddresses, capacity, allocatable, nodeInfo } = node;
+function fixedStatusOf({ node, devices, kubeletPort }: NodeStatusOptions): NodeStatus {
+  const { nodeName, hostAddresses, nodeInfo } = node;
+  const counts = devices.counts();
+  const capacity = { ...counts.capacity, ...node.capacity };
+  const allocatable = { ...counts.allocatable, ...node.allocatable };
   const addresses = [
     ...hostAddresses.map((address) => ({ type: 'InternalIP', address })),
     { type: 'Hostname', address: nodeName },

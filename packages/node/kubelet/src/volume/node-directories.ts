@@ -9,18 +9,21 @@ import { isBelow } from '@flotilla/linux';
 export interface NodeDirectories {
   /** The node's /var/log. */
   readonly log: string;
+  /** The sockets of the kubelet and of its device plugins. */
+  readonly devicePlugins: string;
 }
 
-export const usualDirectories: NodeDirectories = { log: '/var/log' };
+export const usualDirectories: NodeDirectories = { log: '/var/log', devicePlugins: '/var/lib/kubelet/device-plugins' };
 
 /** Returns the path on the machine that a hostPath volume means on this node. */
-export function locateHostPath(path: string, { log }: NodeDirectories): string {
+export function locateHostPath(path: string, { log, devicePlugins }: NodeDirectories): string {
   const plain = resolve(path);
   // The other entries of /var/log, such as the journal, are those of the machine's programs.
   if (plain === usualDirectories.log) return log;
   const ownPaths = Object.entries({
     '/var/log/pods': join(log, 'pods'),
     '/var/log/containers': join(log, 'containers'),
+    [usualDirectories.devicePlugins]: devicePlugins,
     // Collectors mount this too, in case the links lead there. An ordinary user could not create it on the machine.
     ...(log !== usualDirectories.log && { '/var/lib/docker/containers': join(log, 'docker') }),
   });

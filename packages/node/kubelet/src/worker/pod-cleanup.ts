@@ -1,6 +1,7 @@
 /** Removes what a pod no longer needs on the node: dead containers while it runs, and everything once it is gone. */
 import type { Pod } from '@flotilla/api';
 import type { RuntimeService } from '@flotilla/cri';
+import type { DeviceManager } from '../devices/device-manager.ts';
 import type { KeptLayers } from '../volume/kept-layers.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { PodLogs } from '../pod/pod-logs.ts';
@@ -11,9 +12,11 @@ import type { PodDirectories } from '../volume/pod-directories.ts';
 export interface PodCleanup {
   /** Keeps the newest containers with their logs, and the newest sandbox. */
   removeDeadContainers(pod: Pod): Promise<void>;
+  /** Lets other pods have the devices of a pod whose containers no longer run. */
+  releaseDevices(pod: Pod): void;
   /** Removes the pod's sandboxes, containers, volumes and logs. Its CSI volumes must be unmounted. */
   removePod(pod: Pod): Promise<void>;
-  /** Removes the volumes and logs of pods that were deleted while no kubelet ran, and the kept layers that are no longer wanted. */
+  /** Removes the volumes, logs and devices of pods that were deleted while no kubelet ran, and the kept layers that are no longer wanted. */
   removeOrphanedFiles(isOrphan: (uid: string) => boolean): Promise<void>;
 }
 
@@ -21,6 +24,7 @@ export interface PodCleanupOptions {
   readonly runtime: RuntimeService;
   readonly directories: PodDirectories;
   readonly csi: Pick<CsiVolumes, 'tearDownOrphans'>;
+  readonly devices: Pick<DeviceManager, 'release'>;
   readonly keptLayers: KeptLayers;
   readonly logs: PodLogs;
 }
@@ -28,7 +32,14 @@ export interface PodCleanupOptions {
 /** The newest attempt of a container, and the one before it for `logs --previous`. */
 const keptAttempts = 2;
 
-export function createPodCleanup({ runtime, directories, csi, keptLayers, logs }: PodCleanupOptions): PodCleanup {
+export function createPodCleanup({
+  runtime,
+  directories,
+  csi,
+  devices,
+  keptLayers,
+  logs,
+}: PodCleanupOptions): PodCleanup {
   return {
     async removeDeadContainers(pod) {
       const view = await readPodView(runtime, podIdentityOf(pod).uid);
@@ -44,6 +55,7 @@ export function createPodCleanup({ runtime, directories, csi, keptLayers, logs }
         if (ready || !used.has(id)) await runtime.removePodSandbox({ pod_sandbox_id: id });
       }
     },
+    releaseDevices: (pod) => devices.release((uid) => uid === podIdentityOf(pod).uid),
     async removePod(pod) {
       const { uid } = podIdentityOf(pod);
       const { sandboxes } = await readPodView(runtime, uid);
@@ -52,6 +64,7 @@ export function createPodCleanup({ runtime, directories, csi, keptLayers, logs }
       logs.removePod(podIdentityOf(pod));
     },
     async removeOrphanedFiles(isOrphan) {
+      devices.release(isOrphan);
       const mounted = await csi.tearDownOrphans(isOrphan);
       for (const uid of directories.uids()) if (isOrphan(uid) && !mounted.has(uid)) await directories.remove(uid);
       logs.removeOrphans(isOrphan);

@@ -304,6 +304,8 @@ export class PodWorker {
     if (this.#stopped.signal.aborted) return;
     const { sandboxes } = await readPodView(runtime, this.identity.uid);
     for (const { id } of sandboxes) await runtime.stopPodSandbox({ pod_sandbox_id: id });
+    // The scheduler gives the devices to another pod as soon as it sees the final status.
+    cleanup.releaseDevices(this.#pod);
     this.#report(await this.#view());
     // The files that caused the disk pressure must not stay on the node.
     if (failure?.reason === 'Evicted' && (await this.#unmountVolumes())) await cleanup.removePod(this.#pod);

@@ -13,6 +13,7 @@ import { createNoticeQueue } from '../notice-queue.ts';
 import { cgroupTimer, defaultPodMaxPids } from '../pod-cgroup.ts';
 import { toSafeInteger } from '@flotilla/wire';
 import { withCheckedPulls } from './checked-pull.ts';
+import { readSettings } from './containerd-settings.ts';
 import { createCriContainers } from './cri-containers.ts';
 import { failed, openCriClient } from './cri-client.ts';
 import { createImageService } from './cri-images.ts';
@@ -20,7 +21,7 @@ import { criStreaming } from './cri-streaming.ts';
 import { statsFromWire } from './from-wire.ts';
 import { withImageImport } from './image-import.ts';
 import { rotateLogs } from './log-rotation.ts';
-import { cgroupfsDriver, locatePodCgroup, systemdDriver, timedDriver, usesSystemdDriver } from './pod-cgroups.ts';
+import { cgroupfsDriver, locatePodCgroup, systemdDriver, timedDriver } from './pod-cgroups.ts';
 import { openSubPathPins } from './sub-path-pins.ts';
 import { containerFilterToWire } from './to-wire.ts';
 
@@ -67,7 +68,8 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     const network_config = { pod_cidr: podCidr };
     await client.runtime.UpdateRuntimeConfig({ runtime_config: { network_config } }).catch(unavailable);
   }
-  const driver = (await usesSystemdDriver(client).catch(unavailable)) ? systemdDriver : cgroupfsDriver;
+  const { usesSystemdDriver, injectsCdiDevices } = await readSettings(client).catch(unavailable);
+  const driver = usesSystemdDriver ? systemdDriver : cgroupfsDriver;
   if (driver === systemdDriver && !hasSystemd()) {
     client.close();
     throw new OperatingError(
@@ -110,6 +112,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     streaming: criStreaming(client, service),
     // Only root can connect to containerd, so this process needs no other program to act as root.
     fileOwners: fileOwners(),
+    injectsCdiDevices,
     podsHaveOwnPorts: true,
     ignores: findIgnoredFields.containerd,
     rejects: findRejectedFields.containerd,

@@ -6,7 +6,6 @@ import { rmSync } from 'node:fs';
 import type { PodSandboxMetadata } from '@flotilla/cri';
 import { type Cgroup, readProcessCgroup, childCgroup, mayManageCgroup, removeCgroup, systemctl } from '@flotilla/linux';
 import { type CgroupTimer, type Limits, writeLimits } from '../pod-cgroup.ts';
-import type { CriClient } from './cri-client.ts';
 
 export interface CgroupDriver {
   /** The path of a pod's cgroup, which is its sandbox's `cgroup_parent`. */
@@ -69,19 +68,4 @@ export function timedDriver(driver: CgroupDriver, time: CgroupTimer): CgroupDriv
     limit: (pod, limits) => time('update', () => driver.limit(pod, limits)),
     remove: (pod) => time('destroy', () => driver.remove(pod)),
   };
-}
-
-interface ContainerdConfig {
-  readonly containerd?: {
-    readonly defaultRuntimeName?: string;
-    readonly runtimes?: Readonly<Record<string, { readonly options?: { readonly SystemdCgroup?: boolean } | null }>>;
-  };
-}
-
-/** As in Kubernetes 1.34, the runtime's configuration chooses the driver. */
-export async function usesSystemdDriver({ runtime }: CriClient): Promise<boolean> {
-  const { info } = await runtime.Status({ verbose: true });
-  const { containerd } = JSON.parse(info['config'] ?? '{}') as ContainerdConfig;
-  const { defaultRuntimeName = '', runtimes = {} } = containerd ?? {};
-  return runtimes[defaultRuntimeName]?.options?.SystemdCgroup === true;
 }

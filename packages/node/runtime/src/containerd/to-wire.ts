@@ -103,6 +103,8 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
       ...mount,
       propagation: cri.MountPropagation[propagation],
     })),
+    devices: [...(config.devices ?? [])],
+    CDI_devices: [...(config.CDI_devices ?? [])],
     linux: {
       security_context: {
         namespace_options: namespaceOptions(options),

@@ -23,6 +23,7 @@ import type { SandboxRecord } from '../process/container-record.ts';
 import type { ContainerContext, Isolation } from '../process/isolation.ts';
 import { writeCgroupFiles } from './container/cgroup-files.ts';
 import { firstProgram, programForExec } from './container/container-program.ts';
+import { withDeviceMounts } from './container/devices.ts';
 import { keepImage } from './container/image-root.ts';
 import { prepareImageVolumes } from './container/image-volumes.ts';
 import { pathsToCover } from './container/machine-files.ts';
@@ -73,7 +74,7 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       return pods.closePod(pod);
     },
     async prepare({ config: asked, directory, pod }) {
-      const config = await prepareImageVolumes(asked, directory, images);
+      const config = await prepareImageVolumes(withDeviceMounts(asked), directory, images);
       const isMachine = options.namespaces.hasMachineNetwork;
       for (const notice of containerNotices(pod.config.metadata, config, { isMachine })) tell(notice);
       const image = await images.prepare(config, directory);

@@ -50,7 +50,13 @@ const flagsOfFields: ReadonlyMap<string, keyof typeof kubeletOptions> = new Map(
 const pathFields = /(File|Path|resolvConf)$/u;
 
 /** A KubeletConfiguration's defaults, where ours differ. */
-const defaultFlags = ['--address=0.0.0.0', '--healthz-port=10248', '--runtime=containerd', '--node-log-dir=/var/log'];
+const defaultFlags = [
+  '--address=0.0.0.0',
+  '--healthz-port=10248',
+  '--runtime=containerd',
+  '--node-log-dir=/var/log',
+  '--device-plugin-dir=/var/lib/kubelet/device-plugins',
+];
 
 /** Reserved for documentation (RFC 5737), so only the default route leads there. */
 const unassignedAddress = '203.0.113.254';

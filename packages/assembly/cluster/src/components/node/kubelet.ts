@@ -178,6 +178,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     sharedVolumeDirectory: flags['local-volume-directory'] && resolve(flags['local-volume-directory']),
     volumeDirectory: flags['volume-directory'] && resolve(flags['volume-directory']),
     csiDirectory: flags['csi-dir'],
+    devicePluginDirectory: flags['device-plugin-dir'],
     dns: {
       clusterDns: flags['cluster-dns'],
       clusterDomain: flags['cluster-domain'],

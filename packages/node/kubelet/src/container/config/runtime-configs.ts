@@ -5,6 +5,8 @@
 import type { Container, Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import type { ContainerConfig, Image, NodeRuntime, PodSandboxConfig } from '@flotilla/cri';
+import { applyEdits } from '../../devices/container-edits.ts';
+import type { DeviceManager } from '../../devices/device-manager.ts';
 import type { NodeDescription } from '../../node/node-description.ts';
 import { readConfigObject } from '../../pod/config-objects.ts';
 import { probesFromImageHealthcheck, isFirst, withoutStaleImageVolumes } from '../../pod/docker-annotations.ts';
@@ -34,6 +36,7 @@ export interface RuntimeConfigsOptions {
   readonly services: ServiceCache;
   readonly node: NodeDescription;
   readonly dns: NodeDns | undefined;
+  readonly devices: Pick<DeviceManager, 'prepare'>;
   readonly podsDirectory: string;
   readonly logsDirectory: string;
   readonly seccompDefault: boolean;
@@ -86,13 +89,15 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
     async forContainer(request, signal) {
       const { pod, container, attempt, targetId, sandbox, volumes, volumeImages, imageRef, image } = request;
       checkNonRoot(pod, container, { image, defaultUser: plainProcesses?.user ?? 0 });
-      const variables = await containerEnvironment(container, {
+      const ownVariables = await containerEnvironment(container, {
         pod,
         placement: { ...node, podAddresses: sandbox.addresses },
         volumes,
         services: await services.listSynced(),
         read: (name) => readConfigObject(client, name, signal),
       });
+      const edits = await options.devices.prepare(pod, container, signal);
+      const variables = new Map([...Object.entries(edits.variables), ...ownVariables]);
       const hosts = { podsDirectory, pod, addresses: sandbox.addresses, aliases: namesOf(pod).aliases };
       const ownMounts = [terminationMount(podsDirectory, container, { pod, attempt }), ...hostsMount(container, hosts)];
       const ofPod = request.sandboxConfig.linux?.security_context?.namespace_options;
@@ -102,7 +107,7 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       const config = prepare({ ...input, imageProbes, machineMemoryBytes: node.memoryBytes, seccompDefault }, image);
       const keptLayer =
         image && isFirst(pod, container) ? await options.keptLayers?.acquire(pod, image.id, signal) : undefined;
-      return { ...config, ...(keptLayer !== undefined && { kept_layer: keptLayer }) };
+      return { ...applyEdits(config, edits), ...(keptLayer !== undefined && { kept_layer: keptLayer }) };
     },
   };
 }

@@ -67,8 +67,12 @@ function sourceOf({ host_path: hostPath, is_sub_path: isSubPath = false }: Mount
 }
 
 /** A container's root may create device nodes but must not open them unless it is privileged: nothing else protects the host's disks. */
-function volumeOptions(source: string, { readonly }: Mount, { config }: RootContext): string {
-  if (isPrivileged(config)) return readonly ? 'ro' : '';
+function volumeOptions(
+  source: string,
+  { readonly, is_device: isDevice = false }: Mount,
+  { config }: RootContext,
+): string {
+  if (isDevice || isPrivileged(config)) return readonly ? 'ro' : '';
   if (readonly) return 'ro,nodev';
   return source.startsWith('/dev/') && !source.startsWith('/dev/shm/') ? '' : 'nodev';
 }
