@@ -21,6 +21,8 @@ export interface NodeRuntime {
   readonly images: ImageService | undefined;
   /** True if a container with `hostImage` can run this program. A runtime without `hostImage` omits this method. */
   hasProgram?(program: string): boolean;
+  /** True if the node has its machine to itself: it runs as root, in the machine's network. Default: false. */
+  readonly isMachine?: boolean;
   /** True if it mounts image volumes. Default: a pod with an image volume is rejected. */
   readonly mountsImages?: boolean;
   /** True if it honors `ContainerConfig.kept_layer`. */

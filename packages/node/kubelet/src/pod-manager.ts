@@ -226,6 +226,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
     const volumes = createPodVolumes(
       {
         client,
+        runtime: nodeRuntime,
         configWatches,
         csi,
         metrics: options.metrics.volumes,

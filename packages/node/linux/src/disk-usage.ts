@@ -18,16 +18,20 @@ export function addUsage(a: DirectoryUsage, b: DirectoryUsage): DirectoryUsage {
 const blockBytes = 512;
 const slash = Buffer.from('/');
 
-/** @param except a directory below `path` that is not entered */
-export async function measureDirectoryUsage(path: string, except = ''): Promise<DirectoryUsage> {
+/** @param except directories below `path` that are not entered */
+export async function measureDirectoryUsage(path: string, ...except: readonly string[]): Promise<DirectoryUsage> {
   try {
-    return await walked(path, Buffer.from(except));
+    return await walked(
+      path,
+      except.map((one) => Buffer.from(one)),
+    );
   } catch (error) {
     // Directories can be nested deeper than PATH_MAX allows. `du` can handle that.
     if (errorCodeOf(error) !== 'ENAMETOOLONG') throw error;
+    const excluded = except.map((one) => `--exclude=${one}`);
     return {
-      bytes: await du(path, ['--block-size=1', `--exclude=${except}`]),
-      inodes: await du(path, ['--inodes', `--exclude=${except}`]),
+      bytes: await du(path, ['--block-size=1', ...excluded]),
+      inodes: await du(path, ['--inodes', ...excluded]),
     };
   }
 }
@@ -37,12 +41,13 @@ async function du(path: string, flags: readonly string[]): Promise<number> {
   return Number.parseInt(stdout, 10) || 0;
 }
 
-async function walked(path: string, except: Buffer): Promise<DirectoryUsage> {
+async function walked(path: string, except: readonly Buffer[]): Promise<DirectoryUsage> {
   let total = noUsage;
   // Names need not be UTF-8.
   const waiting = [Buffer.from(path)];
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-    const stats = next.equals(except) ? undefined : await ifReadable(lstat(next));
+    const entry = next;
+    const stats = except.some((one) => one.equals(entry)) ? undefined : await ifReadable(lstat(next));
     if (!stats) continue;
     total = addUsage(total, { bytes: stats.blocks * blockBytes, inodes: 1 });
     if (!stats.isDirectory()) continue;

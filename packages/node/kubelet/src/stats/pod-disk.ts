@@ -18,6 +18,7 @@ import {
 import { podIdentityOf, podLogDirectory } from '../pod/pod-identity.ts';
 import { terminationLogDirectory } from '../pod/termination-message.ts';
 import { csiMountsName } from '../volume/csi-volumes.ts';
+import { nfsMountsName } from '../volume/nfs.ts';
 import type { ContainerUsage } from './usage.ts';
 
 export interface PodDisk {
@@ -48,7 +49,8 @@ export async function measurePodDisk(
   const containers = new Map<string, DirectoryUsage>();
   const unlinked = new Map<string, UnlinkedFile>();
   // The pod's directory has only links to the volumes in memory.
-  const own = await measureDirectoryUsage(join(podsDirectory, uid), join(podsDirectory, uid, 'volumes', csiMountsName));
+  const mounts = [csiMountsName, nfsMountsName].map((name) => join(podsDirectory, uid, 'volumes', name));
+  const own = await measureDirectoryUsage(join(podsDirectory, uid), ...mounts);
   let total = addUsage(own, await measureDirectoryUsage(logs));
   for (const { id, name } of running) {
     const held = await findUnlinkedFiles(stats.processesOf({ container_id: id }));

@@ -58,5 +58,8 @@ export interface ClaimedPath {
 export function prepareClaimedPath({ metadata, spec: { hostPath, local } }: PersistentVolume): ClaimedPath {
   if (hostPath) return { path: prepareHostPath(hostPath), takesGroup: false };
   if (local) return { path: realpathSync(prepareHostPath({ path: local.path, type: 'Directory' })), takesGroup: true };
-  throw new OperatingError('VOLUME_UNSUPPORTED', `the volume ${metadata.name} is not a csi, hostPath or local volume`);
+  throw new OperatingError(
+    'VOLUME_UNSUPPORTED',
+    `the volume ${metadata.name} is not a csi, nfs, hostPath or local volume`,
+  );
 }

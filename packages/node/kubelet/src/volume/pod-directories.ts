@@ -5,6 +5,7 @@
 import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isRootOfMachine, openMemoryDirectory, removeTree, unmountBelow } from '@flotilla/linux';
+import { nfsMountsName, unmountNfs } from './nfs.ts';
 
 export interface PodDirectories {
   /** The path of a volume on disk. */
@@ -58,6 +59,7 @@ export function openPodDirectories({ onDisk, isPassable }: PodDirectoriesOptions
     async remove(uid) {
       const inMemory = memory?.entries().get(uid);
       if (inMemory !== undefined) await removePodFiles(inMemory);
+      await unmountNfs(volumeOnDisk(uid, nfsMountsName));
       await removePodFiles(join(onDisk, uid));
     },
     async freeMemory() {

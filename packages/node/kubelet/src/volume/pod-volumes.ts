@@ -3,7 +3,7 @@
  * projected files follow their ConfigMaps and Secrets, and tokens are renewed before they expire.
  */
 import { type Pod, type ProjectedVolumeSource, type Volume, volumeDirectoryName } from '@flotilla/api';
-import { parseResourceVersion, type ApiClient } from '@flotilla/api-client';
+import { parseResourceVersion } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, type Clock } from '@flotilla/base';
 import type { FileOwners } from '@flotilla/cri';
 import { readConfigObject, type ConfigObject, type ConfigObjectName } from '../pod/config-objects.ts';
@@ -16,6 +16,7 @@ import type { NodeCsi } from './csi-volumes.ts';
 import { prepareEmptyDir } from './empty-dir.ts';
 import { prepareHostPath } from './host-path.ts';
 import type { LocalMounts } from './local-mounts.ts';
+import { type NfsOptions, mountNfs, nfsMountsName, unmountNfs } from './nfs.ts';
 import { type NodeDirectories, locateHostPath } from './node-directories.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
 import type { PodDirectories } from './pod-directories.ts';
@@ -34,13 +35,12 @@ export interface PodVolumes {
    * @throws OperatingError `MOUNT_FAILED`; the files then stay as they are
    */
   refresh(pod: Pod, signal: AbortSignal): Promise<number>;
-  /** Unmounts the CSI volumes, and releases the local ones. Idempotent. @throws OperatingError `UNMOUNT_FAILED` */
+  /** Unmounts the CSI and NFS volumes, and releases the local ones. Idempotent. @throws OperatingError `UNMOUNT_FAILED` */
   tearDown(pod: Pod): Promise<void>;
   close(): void;
 }
 
-export interface PodVolumesOptions {
-  readonly client: ApiClient;
+export interface PodVolumesOptions extends NfsOptions {
   readonly configWatches: ConfigWatches;
   readonly csi: NodeCsi;
   readonly metrics: Pick<VolumeMetrics, 'mount'>;
@@ -88,6 +88,8 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
   /** Renewed for each pass over the volumes. */
   let spend = projectionBudget();
 
+  const nfsMountsOf = (pod: Pod): string => directories.volumeOnDisk(podIdentityOf(pod).uid, nfsMountsName);
+
   const writeFiles = async (
     pod: Pod,
     { name, projection }: { readonly name: string; readonly projection: ProjectedVolumeSource },
@@ -114,6 +116,8 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     if (projection) return writeFiles(pod, { name, projection }, signal);
     if (hostPath) return prepareHostPath({ ...hostPath, path: locateHostPath(hostPath.path, options.nodeDirectories) });
     if (volume.csi ?? bound?.persistentVolume.spec.csi) return csi.setUp(pod, { volume, bound }, signal);
+    const source = volume.nfs ?? bound?.persistentVolume.spec.nfs;
+    if (source) return mountNfs(options, { pod, volume, bound, source, directory: nfsMountsOf(pod), signal });
     const { fsGroup: group, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
     /** Once only: a container that starts later finds the modes that the others have set. */
     const shared = async (path: string, { unlessGiven }: { readonly unlessGiven: boolean }): Promise<string> => {
@@ -167,9 +171,10 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       written = pod;
       return untilRenewalMs();
     },
-    tearDown(pod) {
+    async tearDown(pod) {
       options.localMounts.release(pod);
-      return csi.tearDown(podIdentityOf(pod).uid);
+      await unmountNfs(nfsMountsOf(pod));
+      await csi.tearDown(podIdentityOf(pod).uid);
     },
     close: objects.close,
   };

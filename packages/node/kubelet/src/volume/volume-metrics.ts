@@ -34,6 +34,7 @@ const plugins: Readonly<Record<string, string>> = {
   emptyDir: 'kubernetes.io/empty-dir',
   hostPath: 'kubernetes.io/host-path',
   local: localPlugin,
+  nfs: 'kubernetes.io/nfs',
   projected: 'kubernetes.io/projected',
   secret: 'kubernetes.io/secret',
 };

@@ -112,6 +112,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     streaming: criStreaming(client, service),
     // Only root can connect to containerd, so this process needs no other program to act as root.
     fileOwners: fileOwners(),
+    isMachine: true,
     injectsCdiDevices,
     podsHaveOwnPorts: true,
     ignores: findIgnoredFields.containerd,

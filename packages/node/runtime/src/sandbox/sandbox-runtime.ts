@@ -112,6 +112,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     containers,
     images: images.service,
     hasProgram,
+    isMachine: namespaces.hasMachineNetwork,
     mountsImages: true,
     keepsLayers: true,
     missesMount: (path) => !isSameInside(namespaces, realpathSync(path)),

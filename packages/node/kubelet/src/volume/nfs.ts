@@ -1,0 +1,103 @@
+/**
+ * NFS volumes. The machine's `mount.nfs` mounts an export for each pod that uses it, below the pod's directory.
+ *
+ * Any access to a mount hangs while its server is down, so only child processes touch one until its server has answered.
+ */
+import { existsSync, mkdirSync, readdirSync, realpathSync, rmdirSync } from 'node:fs';
+import { isIPv6 } from 'node:net';
+import { join } from 'node:path';
+import type { NFSVolumeSource, Pod } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import { OperatingError } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
+import type { NodeRuntime } from '@flotilla/cri';
+import { isInstalled, machineMounts, toolEnvironment, unmountBelow } from '@flotilla/linux';
+import { readEnforcedLevel } from '../pod/pod-security.ts';
+import type { ResolvedVolume } from './volume-metrics.ts';
+
+/** The entry of a pod's `volumes` directory that holds its NFS mounts. */
+export const nfsMountsName = 'kubernetes.io~nfs';
+
+const mountTimeoutMs = 120_000;
+const answerTimeoutMs = 20_000;
+
+export interface NfsOptions {
+  readonly client: ApiClient;
+  readonly runtime: Pick<NodeRuntime, 'isMachine' | 'missesMount'>;
+}
+
+interface NfsRequest extends ResolvedVolume {
+  readonly pod: Pod;
+  /** The `nfs` of the volume, or of its PersistentVolume. */
+  readonly source: NFSVolumeSource;
+  /** The pod's directory of NFS mounts. */
+  readonly directory: string;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Mounts the export, or checks that the server of an existing mount answers.
+ * @returns the path of the mount
+ * @throws OperatingError `VOLUME_UNSUPPORTED`, `MOUNT_FAILED`
+ */
+export async function mountNfs(options: NfsOptions, request: NfsRequest): Promise<string> {
+  const { source, volume, directory, signal } = request;
+  await checkSupport(options, request);
+  mkdirSync(directory, { recursive: true, mode: 0o750 });
+  const path = join(realpathSync(directory), volume.name);
+  const isMounted = machineMounts().some(({ point }) => point === path);
+  if (!isMounted) mkdirSync(path, { recursive: true });
+  const [argv, timeoutMs] = isMounted
+    ? [['stat', '--file-system', path], answerTimeoutMs]
+    : [mountCommand(source, request, path), mountTimeoutMs];
+  const { code, stderr } = await runProgram(argv, { env: toolEnvironment(), timeoutMs, signal });
+  if (code === null)
+    throw new OperatingError(
+      'MOUNT_FAILED',
+      `the NFS server ${source.server} did not answer within ${timeoutMs / 1000} s`,
+    );
+  if (code !== 0) throw new OperatingError('MOUNT_FAILED', stderr.trim() || `${argv[0]} exited with code ${code}`);
+  if (options.runtime.missesMount?.(path) !== true) return path;
+  const message = `containers would not see the mount at ${path}: run "mount --make-rshared /" on the machine before Flotilla starts`;
+  throw new OperatingError('MOUNT_FAILED', message);
+}
+
+async function checkSupport(
+  { client, runtime }: NfsOptions,
+  { pod, source, bound, signal }: NfsRequest,
+): Promise<void> {
+  const refusal = (message: string) => new OperatingError('VOLUME_UNSUPPORTED', message);
+  if (runtime.isMachine !== true)
+    throw refusal(
+      'nfs volumes are not supported on this node: they need a machine of "flotilla init" or "flotilla join"',
+    );
+  // The machine would connect to any address, past all NetworkPolicies, and exports trust the machine.
+  const level = bound ? undefined : await readEnforcedLevel(client, pod, signal);
+  if (level !== undefined)
+    throw refusal(
+      `the namespace enforces the Pod Security level "${level}", so its pods can't name an NFS server: claim a PersistentVolume instead`,
+    );
+  if (source.server.startsWith('-')) throw refusal(`"${source.server}" is not the name of a server`);
+  if (!isInstalled('mount.nfs'))
+    throw refusal('this machine has no mount.nfs: install the package nfs-common, or nfs-utils');
+}
+
+function mountCommand(source: NFSVolumeSource, { volume, bound }: ResolvedVolume, target: string): readonly string[] {
+  const { server, path, readOnly = false } = source;
+  const isReadOnly = readOnly || volume.persistentVolumeClaim?.readOnly === true;
+  // The kubelet retries, and reports each failure. Without `retry=0`, mount.nfs would retry silently for two minutes.
+  const options = ['retry=0', ...(bound?.persistentVolume.spec.mountOptions ?? []), ...(isReadOnly ? ['ro'] : [])];
+  return ['mount.nfs', `${isIPv6(server) ? `[${server}]` : server}:${path}`, target, '-o', options.join(',')];
+}
+
+/**
+ * Unmounts a pod's exports. The mount points are removed too, with `rmdir`, so that the `mount.nfs` of a killed kubelet can't
+ * mount an export into a directory whose files are being deleted. Idempotent.
+ * @throws OperatingError `UNMOUNT_FAILED`
+ */
+export async function unmountNfs(directory: string): Promise<void> {
+  if (!existsSync(directory)) return;
+  await unmountBelow(directory);
+  for (const name of readdirSync(directory)) rmdirSync(join(directory, name));
+  rmdirSync(directory);
+}
