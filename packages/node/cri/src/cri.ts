@@ -79,6 +79,12 @@ export interface PodSandboxConfig {
   };
 }
 
+/**
+ * Not in CRI: a sandbox has this annotation, with the value `true`, if its containers share its memory limit. Otherwise that
+ * limit is the sum of theirs, and grows with them.
+ */
+export const sharedLimitsAnnotation = 'flotilla.pod.shares-limits';
+
 export type PodSandboxState = 'SANDBOX_READY' | 'SANDBOX_NOTREADY';
 
 export interface PodSandbox {

@@ -10,6 +10,7 @@ export {
   type SharedSource,
 } from './cri-images.ts';
 export type { ContainerStats, StatsService } from './cri-stats.ts';
+export { sharedLimitsAnnotation } from './cri.ts';
 export type {
   CallOptions,
   Container,

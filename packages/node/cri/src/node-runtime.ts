@@ -23,6 +23,8 @@ export interface NodeRuntime {
   hasProgram?(program: string): boolean;
   /** True if the node has its machine to itself: it runs as root, in the machine's network. Default: false. */
   readonly isMachine?: boolean;
+  /** The resources, of `cpu` and `memory`, that it can limit for all containers of a pod together. Default: none. */
+  readonly podLimits?: readonly string[];
   /** True if it mounts image volumes. Default: a pod with an image volume is rejected. */
   readonly mountsImages?: boolean;
   /** True if it honors `ContainerConfig.kept_layer`. */

@@ -202,7 +202,17 @@ interface SharedParts {
 /** Returns the function that assembles the parts of one pod's worker. */
 function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
   const { nodeRuntime, client, node, podsDirectory, admission, csi, recordEvent, clock, logger } = options;
-  const { containers: runtime, dial, images, stats, fileOwners, plainProcesses, ignores, rejects } = nodeRuntime;
+  const {
+    containers: runtime,
+    dial,
+    images,
+    stats,
+    fileOwners,
+    plainProcesses,
+    ignores,
+    rejects,
+    podLimits,
+  } = nodeRuntime;
   const { directories, services, configWatches, keptLayers, targets, runHook, createStops } = shared;
   const ignoredAnnotations = images ? [] : imageAnnotations;
   const configs = createRuntimeConfigs({
@@ -261,7 +271,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       recordEvent,
       portClashes: clashesOf,
     });
-    const fieldChecks = createFieldChecks({ ignores, rejects, ignoredAnnotations, recordEvent });
+    const fieldChecks = createFieldChecks({ ignores, rejects, podLimits, ignoredAnnotations, recordEvent });
     const steps = { fieldChecks, volumes, startSandbox, startContainer, resizer, stops };
     const sync = createContainerSync(steps, {
       runtime,

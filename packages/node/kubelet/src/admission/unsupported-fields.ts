@@ -22,13 +22,15 @@ export interface FieldChecksOptions {
   /** Fields qualified by their struct, e.g. `SecurityContext.privileged`. */
   readonly ignores: readonly string[];
   readonly rejects: readonly string[];
+  /** The resources whose limit a pod's containers can share. Default: none. */
+  readonly podLimits?: readonly string[] | undefined;
   /** Default: none. */
   readonly ignoredAnnotations?: readonly string[];
   readonly recordEvent: RecordPodEvent;
 }
 
 export function createFieldChecks(options: FieldChecksOptions): FieldChecks {
-  const { ignores, rejects, ignoredAnnotations = [], recordEvent } = options;
+  const { ignores, ignoredAnnotations = [], recordEvent } = options;
   const reportedFields = new Set<string>();
   const reportedRejections = new Set<string>();
   // All containers of a pod get the same answer, except for the ephemeral ones.
@@ -37,7 +39,7 @@ export function createFieldChecks(options: FieldChecksOptions): FieldChecks {
     const messages = messagesOf(pod);
     const key =
       pod.spec.ephemeralContainers?.some(({ name }) => name === container.name) === true ? container.name : '';
-    if (!messages.has(key)) messages.set(key, rejectionMessage(pod, container, rejects));
+    if (!messages.has(key)) messages.set(key, rejectionMessage(pod, container, options));
     return messages.get(key);
   };
   return {
@@ -62,14 +64,18 @@ export function createFieldChecks(options: FieldChecksOptions): FieldChecks {
   };
 }
 
-function rejectionMessage(pod: Pod, container: Container, rejects: readonly string[]): string | undefined {
+function rejectionMessage(pod: Pod, container: Container, options: FieldChecksOptions): string | undefined {
   const limit = exceededLimit(pod, container);
   if (limit !== undefined) return `This node does not support pods with more than ${limit}`;
-  const fields = rejectedFields(pod, container, rejects);
+  const fields = rejectedFields(pod, container, options);
   return fields.length > 0 ? `This node does not support these fields: ${fields.join(', ')}` : undefined;
 }
 
-function rejectedFields(pod: Pod, container: Container, rejects: readonly string[]): readonly string[] {
+function rejectedFields(
+  pod: Pod,
+  container: Container,
+  { rejects, podLimits = [] }: FieldChecksOptions,
+): readonly string[] {
   // An ephemeral container cannot be removed, so its fields must not block the other containers.
   const ephemeralContainers = (pod.spec.ephemeralContainers ?? []).map((one) =>
     one.name === container.name ? one : { name: one.name },
@@ -77,9 +83,12 @@ function rejectedFields(pod: Pod, container: Container, rejects: readonly string
   return [
     ...usedFields({ ...pod, spec: { ...pod.spec, ephemeralContainers } }, rejects),
     ...Object.keys(podResources(pod.spec, 'limits')).filter((name) => name.startsWith('hugepages-')),
-    ...sharedLimits(pod).map(
-      (name) => `spec.resources.limits.${name} (containers can't share a limit: give each its own part of it)`,
-    ),
+    ...sharedLimits(pod)
+      .filter((name) => !podLimits.includes(name))
+      .map(
+        (name) =>
+          `spec.resources.limits.${name} (containers can't share a limit on a node without cgroups: give each its own part of it)`,
+      ),
   ];
 }
 

@@ -1,6 +1,6 @@
 /**
- * Limits of a whole pod (`spec.resources`). Runtimes limit single containers, so a container without a limit of its own gets the pod's. That
- * keeps the pod within its limit only if the limits of the containers that run together add up to no more.
+ * Limits of a whole pod (`spec.resources`). A container without a limit of its own gets the pod's. If the limits of the containers that run
+ * together then add up to more, the containers share the pod's limit, which takes a cgroup for the pod.
  */
 import { type Container, type Pod, type ResourceList, parseQuantity, podResources } from '@flotilla/api';
 

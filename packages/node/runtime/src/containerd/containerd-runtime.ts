@@ -10,7 +10,7 @@ import { type RegistrySettings, readRegistrySettings } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
 import { findIgnoredFields, findRejectedFields } from '../missing-fields.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
-import { cgroupTimer, defaultPodMaxPids } from '../pod-cgroup.ts';
+import { cgroupTimer, defaultPodMaxPids, limitableResources } from '../pod-cgroup.ts';
 import { toSafeInteger } from '@flotilla/wire';
 import { withCheckedPulls } from './checked-pull.ts';
 import { readSettings } from './containerd-settings.ts';
@@ -21,7 +21,7 @@ import { criStreaming } from './cri-streaming.ts';
 import { statsFromWire } from './from-wire.ts';
 import { withImageImport } from './image-import.ts';
 import { rotateLogs } from './log-rotation.ts';
-import { cgroupfsDriver, locatePodCgroup, systemdDriver, timedDriver } from './pod-cgroups.ts';
+import { cgroupfsDriver, locatePodCgroup, podControllers, systemdDriver, timedDriver } from './pod-cgroups.ts';
 import { openSubPathPins } from './sub-path-pins.ts';
 import { containerFilterToWire } from './to-wire.ts';
 
@@ -113,6 +113,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     // Only root can connect to containerd, so this process needs no other program to act as root.
     fileOwners: fileOwners(),
     isMachine: true,
+    podLimits: limitableResources(podControllers()),
     injectsCdiDevices,
     podsHaveOwnPorts: true,
     ignores: findIgnoredFields.containerd,

@@ -154,7 +154,7 @@ function createContainerLifecycle(context: Context): ContainerLifecycle {
 
   const fitPodOf = async (containerId: string): Promise<void> => {
     const pod = watch.podOf(containerId);
-    if (pod) await cgroups.limit(pod.metadata, fittedLimits(locatePodCgroup(cgroups, pod.metadata)));
+    if (pod) await cgroups.limit(pod.metadata, fittedLimits(locatePodCgroup(cgroups, pod.metadata), pod));
   };
 
   return {

@@ -4,7 +4,15 @@
  */
 import { rmSync } from 'node:fs';
 import type { PodSandboxMetadata } from '@flotilla/cri';
-import { type Cgroup, readProcessCgroup, childCgroup, mayManageCgroup, removeCgroup, systemctl } from '@flotilla/linux';
+import {
+  type Cgroup,
+  readProcessCgroup,
+  childCgroup,
+  mayManageCgroup,
+  readCgroupFile,
+  removeCgroup,
+  systemctl,
+} from '@flotilla/linux';
 import { type CgroupTimer, type Limits, writeLimits } from '../pod-cgroup.ts';
 
 export interface CgroupDriver {
@@ -18,9 +26,21 @@ export interface CgroupDriver {
 }
 
 /** Empty if the kubelet cannot write to the machine's cgroups. */
+function topCgroup(): Cgroup {
+  return readProcessCgroup('self')
+    .map((directory) => ({ ...directory, path: directory.mountPoint }))
+    .filter(mayManageCgroup);
+}
+
 export function locatePodCgroup(driver: CgroupDriver, pod: PodSandboxMetadata): Cgroup {
-  const top = readProcessCgroup('self').map((directory) => ({ ...directory, path: directory.mountPoint }));
-  return childCgroup(top.filter(mayManageCgroup), driver.pathOf(pod));
+  return childCgroup(topCgroup(), driver.pathOf(pod));
+}
+
+/** The controllers that the pods' cgroups get. On v2 those of the top count, which the kubelet's own service may lack. */
+export function podControllers(): readonly string[] {
+  return topCgroup().flatMap((top) =>
+    top.version === 1 ? top.controllers : readCgroupFile([top], 'cgroup.controllers').split(/\s+/),
+  );
 }
 
 export const cgroupfsDriver: CgroupDriver = {
@@ -40,14 +60,23 @@ const unitProperties: Readonly<Record<string, string>> = {
   'memory.limit_in_bytes': 'MemoryMax',
   'cpu.weight': 'CPUWeight',
   'cpu.shares': 'CPUShares',
+  'cpu.max': 'CPUQuota',
+  'cpu.cfs_quota_us': 'CPUQuota',
 };
+
+function toProperty([file, value]: Limits[number]): string {
+  const name = unitProperties[file];
+  if (value === 'max') return `${name}=infinity`;
+  // A quota counts microseconds in 100 ms, and systemd takes a percentage.
+  return name === 'CPUQuota' ? `${name}=${value / 1000}%` : `${name}=${value}`;
+}
 
 /** Limits are properties of the pod's slice, because systemd overwrites the control files whenever it reloads. */
 export const systemdDriver: CgroupDriver = {
   pathOf: (pod) => `/kubepods.slice/${sliceOf(pod)}`,
   nameOf: (containerId) => `cri-containerd-${containerId}.scope`,
   async limit(pod, limits) {
-    const properties = limits.map(([file, value]) => `${unitProperties[file]}=${value === 'max' ? 'infinity' : value}`);
+    const properties = limits.map(toProperty);
     if (properties.length > 0) await systemctl('set-property', '--runtime', sliceOf(pod), ...properties);
   },
   async remove(pod) {

@@ -2,7 +2,7 @@
  * A container's cgroup, which enforces its resource limits. It exists from the container's start to its exit, below
  * the cgroup of its pod.
  */
-import type { LinuxContainerResources } from '@flotilla/cri';
+import type { LinuxContainerResources, PodSandboxConfig } from '@flotilla/cri';
 import {
   type Cgroup,
   cgroupJoinFiles,
@@ -15,7 +15,7 @@ import {
   sendSignal,
   writeCgroupFile,
 } from '@flotilla/linux';
-import { fittedLimits, maxCpuShares, maxCpuWeight, writeLimits } from '../pod-cgroup.ts';
+import { fittedLimits, maxCpuShares, maxCpuWeight, minCpuQuota, writeLimits } from '../pod-cgroup.ts';
 import type { Program } from './isolation.ts';
 
 export interface ContainerCgroup {
@@ -31,13 +31,10 @@ export interface ContainerCgroup {
   remove(): boolean;
 }
 
-/** The kernel's minimum CFS quota, in microseconds. */
-const minQuota = 1000;
-
 /** Arguments: the files to write to, `--`, the program. */
 const joinScript = 'while [ "$1" != -- ]; do echo 0 > "$1" || exit; shift; done; shift; exec "$@"';
 
-export function containerCgroup(pod: Cgroup, id: string): ContainerCgroup {
+export function containerCgroup(pod: Cgroup, id: string, sandbox?: PodSandboxConfig): ContainerCgroup {
   const own = childCgroup(pod, id);
   return {
     controllers: cgroupControllers(own),
@@ -47,7 +44,7 @@ export function containerCgroup(pod: Cgroup, id: string): ContainerCgroup {
         const settings = directory.version === 1 ? v1Settings(resources) : v2Settings(resources);
         for (const [file, value] of settings) writeCgroupFile([directory], file, value);
       }
-      writeLimits(pod, fittedLimits(pod));
+      writeLimits(pod, fittedLimits(pod, sandbox));
     },
     enter: (program) => ({
       ...program,
@@ -103,7 +100,7 @@ function limitsOf(resources: LinuxContainerResources) {
   } = resources;
   return {
     bytes: bytes > 0 ? bytes : undefined,
-    quota: quota > 0 ? Math.max(minQuota, quota) : undefined,
+    quota: quota > 0 ? Math.max(minCpuQuota, quota) : undefined,
     period: period || 100_000,
     shares: shares >= 2 ? Math.min(shares, maxCpuShares) : undefined,
   };

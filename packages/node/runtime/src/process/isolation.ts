@@ -45,7 +45,7 @@ export interface Isolation {
   /** Called when a running container's resources have changed. */
   resized?(context: ContainerContext): void;
   /** Absent or undefined: containers have no cgroups. */
-  cgroupOf?(container: ContainerRecord): ContainerCgroup | undefined;
+  cgroupOf?(container: ContainerRecord, pod?: SandboxRecord): ContainerCgroup | undefined;
   /** The container's first process inside its namespaces. Absent: containers have no namespaces. */
   initOf?(leader: ProcessIdentity, pod: SandboxRecord): number | undefined;
   /** Sends a stop or kill signal to the container. */

@@ -420,7 +420,7 @@ export class ProcessContainers implements RuntimeService {
       directory: this.#containerStore.directoryOf(record.id),
       marker: this.#markerOf(record.id),
       isolation,
-      cgroup: isolation.cgroupOf?.(record),
+      cgroup: isolation.cgroupOf?.(record, sandbox.record),
       pod: sandbox.record,
       leaderOf: (id) => this.#container(id).leader,
       save: (changed) => this.#containerStore.write(changed),

@@ -177,8 +177,10 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
       return programForExec(context, command, { cluster: namespaces.identity, first, hasOtherUsers });
     },
     resized: writeCgroupFiles,
-    cgroupOf: ({ id, sandboxId }) =>
-      namespaces.cgroup.length > 0 ? containerCgroup(childCgroup(namespaces.cgroup, sandboxId), id) : undefined,
+    cgroupOf: ({ id, sandboxId }, pod) =>
+      namespaces.cgroup.length > 0
+        ? containerCgroup(childCgroup(namespaces.cgroup, sandboxId), id, pod?.config)
+        : undefined,
     initOf,
     signal(leader, signal, pod) {
       // As in containerd, only the init process gets the signal. When it exits, the kernel kills the container's other

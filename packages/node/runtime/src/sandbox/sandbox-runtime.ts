@@ -22,7 +22,7 @@ import { fileOwners } from '../file-owners.ts';
 import { groupFields, findIgnoredFields, findRejectedFields, rootFields, seccompFields } from '../missing-fields.ts';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
-import { cgroupTimer, defaultPodMaxPids } from '../pod-cgroup.ts';
+import { cgroupTimer, defaultPodMaxPids, limitableResources } from '../pod-cgroup.ts';
 import { openAddressPool, parseCidr } from '../process/address-pool.ts';
 import { ProcessContainers } from '../process/process-containers.ts';
 import { processNotices } from '../process/process-notices.ts';
@@ -113,6 +113,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     images: images.service,
     hasProgram,
     isMachine: namespaces.hasMachineNetwork,
+    podLimits: limitableResources(cgroupControllers(namespaces.cgroup)),
     mountsImages: true,
     keepsLayers: true,
     missesMount: (path) => !isSameInside(namespaces, realpathSync(path)),

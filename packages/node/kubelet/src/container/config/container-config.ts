@@ -2,7 +2,15 @@
 import { join } from 'node:path';
 import type { Container, Pod, Probes } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
-import type { ContainerConfig, Mount, NamespaceOption, PodSandboxConfig, PortMapping } from '@flotilla/cri';
+import {
+  type ContainerConfig,
+  type Mount,
+  type NamespaceOption,
+  type PodSandboxConfig,
+  type PortMapping,
+  sharedLimitsAnnotation,
+} from '@flotilla/cri';
+import { sharedLimits } from '../../pod/pod-limits.ts';
 import { allContainers, expand } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
 import { normalizeSysctl } from '../../pod/sysctls.ts';
@@ -33,7 +41,10 @@ export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns }: San
     port_mappings: pod.spec.containers.flatMap(portMappings),
     has_several_containers: allContainers(pod).length > 1,
     labels: { ...pod.metadata.labels, ...podLabels(identity) },
-    annotations: pod.metadata.annotations ?? {},
+    annotations: {
+      ...pod.metadata.annotations,
+      ...(sharedLimits(pod).includes('memory') && { [sharedLimitsAnnotation]: 'true' }),
+    },
     linux: {
       security_context: {
         namespace_options: {

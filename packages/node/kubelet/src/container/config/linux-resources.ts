@@ -12,6 +12,7 @@ import {
   quantityUnits,
 } from '@flotilla/api';
 import type { LinuxContainerResources } from '@flotilla/cri';
+import { sharedLimits } from '../../pod/pod-limits.ts';
 
 /** Microseconds, as Kubernetes sets it. */
 const cpuPeriod = 100_000;
@@ -34,8 +35,15 @@ export function linuxResources({ limits = {}, requests = {} }: ResourceRequireme
   };
 }
 
+/** The pod's memory limit, and the CPU limit if its containers share one. */
+export function podLinuxResources(pod: Pod): LinuxContainerResources {
+  const limits = sharedLimits(pod).includes('cpu') ? { ...pod.spec.resources?.limits } : {};
+  const { cpu_quota: quota } = linuxResources({ limits });
+  return { ...podMemoryLimit(pod), ...(quota !== undefined && { cpu_period: cpuPeriod, cpu_quota: quota }) };
+}
+
 /** A pod has a memory limit only if each of its containers has one. */
-export function podLinuxResources({ spec }: Pod): LinuxContainerResources {
+function podMemoryLimit({ spec }: Pod): LinuxContainerResources {
   const all = [...(spec.initContainers ?? []), ...spec.containers];
   if (all.some(({ resources }) => quantityUnits(memoryIn(resources?.limits) ?? '0') === 0)) return {};
   return { memory_limit_in_bytes: quantityUnits(memoryIn(podResources(spec, 'limits')) ?? '0') };
