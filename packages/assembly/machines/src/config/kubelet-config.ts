@@ -1,8 +1,9 @@
 /** The keys below `kubelet` in a machine's config, and the kubelet's flags that they stand for. */
 import { durationMs } from '@flotilla/base';
-import { type Report, type Schema, optional } from '@flotilla/base/schema';
+import { type Report, type Schema, list, optional } from '@flotilla/base/schema';
 import type { PlannedKubeletOptions } from '@flotilla/cluster';
 import { integer, mapping, mustBe, text, withDefault } from '@flotilla/cluster/config';
+import { allowedSysctlsProblem } from '@flotilla/kubelet';
 
 const quantityPattern = '\\d{1,15}(\\.\\d{1,9})?([KMGT]i|[mkMGT])?';
 const percentPattern = '(100|\\d{1,2}(\\.\\d+)?)%';
@@ -23,6 +24,13 @@ const period: Schema<string> = (value, path, report) => {
   if (typeof value === 'string' && (durationMs(value) ?? -1) >= 0) return value;
   report(path, mustBe('a duration such as 1m30s', value));
   return '';
+};
+
+const sysctlPattern: Schema<string> = (value, path, report) => {
+  if (typeof value !== 'string') report(path, mustBe('the name of a sysctl, such as net.core.somaxconn', value));
+  const problem = typeof value === 'string' ? allowedSysctlsProblem([value]) : undefined;
+  if (problem !== undefined) report(path, `can't be used: ${problem}`);
+  return String(value);
 };
 
 type Amounts = Readonly<Record<string, string>>;
@@ -64,6 +72,7 @@ export const kubeletConfigSchema = mapping({
   evictionSoftGracePeriod: someOf(signals, period),
   evictionMaxPodGracePeriod: optional(integer(0, 86_400), undefined),
   evictionMinimumReclaim: someOf(signals, threshold),
+  allowedUnsafeSysctls: withDefault(list(sysctlPattern, { min: 0, max: 100 }), []),
 });
 
 type KubeletConfig = ReturnType<typeof kubeletConfigSchema>;
@@ -84,6 +93,7 @@ export function configuredKubeletOptions(config: KubeletConfig): PlannedKubeletO
   const { maxPods, evictionMaxPodGracePeriod } = config;
   return {
     ...(maxPods !== undefined && { 'max-pods': maxPods }),
+    'allowed-unsafe-sysctls': config.allowedUnsafeSysctls,
     'kube-reserved': pairs(config.kubeReserved, '='),
     'system-reserved': pairs(config.systemReserved, '='),
     'eviction-hard': pairs({ ...defaultEvictionHard, ...config.evictionHard }, '<'),
