@@ -390,3 +390,4 @@ export {
   secondsToBecomeHealthy,
   withoutExpansion,
 } from './pod/docker-annotations.ts';
+export { isExtended } from './validation/resource-names.ts';

@@ -1,5 +1,5 @@
 /** The changes that devices make to a container's config. */
-import { join } from 'node:path';
+import { resolve } from 'node:path';
 import type { ContainerConfig, Device, Mount } from '@flotilla/cri';
 
 export interface ContainerEdits {
@@ -41,7 +41,7 @@ export function applyEdits(config: ContainerConfig, edits: ContainerEdits): Cont
 function firstAtEachPath<T extends Mount | Device>(items: readonly T[]): T[] {
   const byPath = new Map<string, T>();
   for (const item of items) {
-    const path = join('/', item.container_path || item.host_path);
+    const path = resolve('/', item.container_path || item.host_path);
     if (!byPath.has(path)) byPath.set(path, item);
   }
   return [...byPath.values()];

@@ -1,7 +1,7 @@
 /**
  * Gives containers the devices of device plugins, and counts them for the node's status.
  *
- * A container gets its devices before its first start, and keeps them until its pod has terminated. The checkpoint has an allocation
+ * A pod gets its devices before its first container starts, and keeps them until it has terminated. The checkpoint has an allocation
  * before any container uses it, so no kubelet gives a device away twice. While devices are missing, the container waits.
  */
 import { type Container, type Pod, type ResourceList, canonicalQuantity, quantityUnits } from '@flotilla/api';
@@ -9,6 +9,7 @@ import { OperatingError, errorMessageOf, unlessAborted } from '@flotilla/base';
 import { readBootId } from '@flotilla/linux';
 import { createKeyedLock } from '../pod/keyed-lock.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
+import { allContainers } from '../pod/pod-spec.ts';
 import { type Allocation, type Checkpoint, findCandidates, readCheckpoint, writeCheckpoint } from './allocations.ts';
 import { resolveCdiDevices } from './cdi.ts';
 import { type ContainerEdits, mergeEdits, noEdits } from './container-edits.ts';
@@ -63,9 +64,9 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
     },
   });
 
-  const prepareResource = async (request: DeviceRequest): Promise<ContainerEdits> => {
-    const { pod, container, resource, signal } = request;
-    const allocation = await withLock(resource, async () => {
+  const ensureAllocation = (request: DeviceRequest): Promise<Allocation> =>
+    withLock(request.resource, async () => {
+      const { pod, container, resource, signal } = request;
       const held = state.allocations.filter((one) => one.resource === resource);
       const known = held.find((one) => one.podUid === podIdentityOf(pod).uid && one.container === container);
       if (known?.bootId === readBootId()) return known;
@@ -77,8 +78,16 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
       state = saved;
       return next;
     });
-    if (allocation.needsPreStart) await requirePlugin(plugins, resource).preStart(allocation.ids, signal);
-    return allocation.edits;
+
+  const prepare: DeviceManager['prepare'] = async (pod, { name }, signal) => {
+    const all: Allocation[] = [];
+    for (const request of listRequests(pod, state.resources)) all.push(await ensureAllocation({ ...request, signal }));
+    const own = all.filter(({ container }) => container === name);
+    if (own.length === 0) return noEdits;
+    for (const { resource, ids, needsPreStart } of own)
+      if (needsPreStart) await requirePlugin(plugins, resource).preStart(ids, signal);
+    const edits = mergeEdits(own.map((one) => one.edits));
+    return options.injectsCdiDevices ? edits : resolveCdiDevices(edits);
   };
 
   const countBy = (count: (resource: string) => number): ResourceList =>
@@ -91,26 +100,27 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
       capacity: countBy((resource) => plugins.devicesOf(resource).size),
       allocatable: countBy((resource) => healthyDevices(plugins, resource).length),
     }),
-    async prepare(pod, { name: container, resources }, signal) {
-      const all: ContainerEdits[] = [];
-      try {
-        for (const resource of state.resources) {
-          const count = quantityUnits(resources?.limits?.[resource] ?? '0');
-          if (count > 0)
-            all.push(await unlessAborted(prepareResource({ pod, container, resource, count, signal }), signal));
-        }
-        if (all.length === 0) return noEdits;
-        return options.injectsCdiDevices ? mergeEdits(all) : resolveCdiDevices(mergeEdits(all));
-      } catch (cause) {
+    async prepare(pod, container, signal) {
+      if (state.resources.length === 0) return noEdits;
+      return unlessAborted(prepare(pod, container, signal), signal).catch((cause: unknown) => {
         signal.throwIfAborted();
         throw new OperatingError('CONTAINER_CONFIG', `failed to prepare devices: ${errorMessageOf(cause)}`, { cause });
-      }
+      });
     },
     release(isChosen) {
       const allocations = state.allocations.filter(({ podUid }) => !isChosen(podUid));
       if (allocations.length < state.allocations.length) change({ ...state, allocations });
     },
   };
+}
+
+/** In the order in which the containers start, so that later ones can reuse the devices of init containers. */
+function listRequests(pod: Pod, resources: readonly string[]): readonly Omit<DeviceRequest, 'signal'>[] {
+  return allContainers(pod).flatMap(({ name: container, resources: own }) =>
+    resources
+      .map((resource) => ({ pod, container, resource, count: quantityUnits(own?.limits?.[resource] ?? '0') }))
+      .filter(({ count }) => count > 0),
+  );
 }
 
 /** @param held all allocations of the resource */

@@ -40,7 +40,7 @@ export function findForbiddenSysctl({ spec }: Pod, allowedUnsafe: readonly strin
     const namespace = sysctlNamespaceOf(name);
     if (namespace === undefined) return `${forbidden} not allowlisted, and not known to be namespaced`;
     if (!patterns.some((one) => (one.endsWith('*') ? name.startsWith(one.slice(0, -1)) : name === one)))
-      return `${forbidden} not allowlisted: add it to the kubelet's --allowed-unsafe-sysctls`;
+      return `${forbidden} not allowlisted: add it to the node's allowedUnsafeSysctls (on a machine, below kubelet in /etc/flotilla/config.yaml)`;
     if ((namespace === 'net' ? spec.hostNetwork : spec.hostIPC) === true)
       return `${forbidden} not allowed with host ${namespace} enabled`;
   }

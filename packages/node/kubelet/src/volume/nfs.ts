@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, readdirSync, realpathSync, rmdirSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
-import type { NFSVolumeSource, Pod } from '@flotilla/api';
+import type { Pod, Volume } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
@@ -17,6 +17,8 @@ import type { ResolvedVolume } from './volume-metrics.ts';
 
 /** The entry of a pod's `volumes` directory that holds its NFS mounts. */
 export const nfsMountsName = 'kubernetes.io~nfs';
+
+type NfsSource = NonNullable<Volume['nfs']>;
 
 const mountTimeoutMs = 120_000;
 const answerTimeoutMs = 20_000;
@@ -29,7 +31,7 @@ export interface NfsOptions {
 interface NfsRequest extends ResolvedVolume {
   readonly pod: Pod;
   /** The `nfs` of the volume, or of its PersistentVolume. */
-  readonly source: NFSVolumeSource;
+  readonly source: NfsSource;
   /** The pod's directory of NFS mounts. */
   readonly directory: string;
   readonly signal: AbortSignal;
@@ -82,7 +84,7 @@ async function checkSupport(
     throw refusal('this machine has no mount.nfs: install the package nfs-common, or nfs-utils');
 }
 
-function mountCommand(source: NFSVolumeSource, { volume, bound }: ResolvedVolume, target: string): readonly string[] {
+function mountCommand(source: NfsSource, { volume, bound }: ResolvedVolume, target: string): readonly string[] {
   const { server, path, readOnly = false } = source;
   const isReadOnly = readOnly || volume.persistentVolumeClaim?.readOnly === true;
   // The kubelet retries, and reports each failure. Without `retry=0`, mount.nfs would retry silently for two minutes.

@@ -68,7 +68,10 @@ export function mountConsole(root: string, config: ContainerConfig, users: Users
 }
 
 /** /proc shows the PID namespace of the process that mounts it. */
-export function mountProcAndSys({ config }: ContainerContext, { joinsPids }: { readonly joinsPids: boolean }): Step[] {
+export function mountProcAndSys(
+  { config, pod }: ContainerContext,
+  { joinsPids }: { readonly joinsPids: boolean },
+): Step[] {
   const masks = [
     ...readOnlyPaths.filter((path) => existsSync(path)).map((path): Step => ['make_read_only', path]),
     ...maskedPaths.filter((path) => existsSync(path)).map(mask),
@@ -76,6 +79,7 @@ export function mountProcAndSys({ config }: ContainerContext, { joinsPids }: { r
   return [
     joinsPids ? ['mount_joined_proc', kernelOptions] : ['mount_new', 'proc', '/proc', 'proc', kernelOptions],
     ['mount_sysfs', controlsMachine(config) ? kernelOptions : `ro,${kernelOptions}`],
+    ...(controlsMachine(config) && pod.ownAddress ? [['make_sysfs_writable', kernelOptions] as const] : []),
     ...(config.linux?.security_context?.unmasked_proc === true ? [] : masks),
   ];
 }

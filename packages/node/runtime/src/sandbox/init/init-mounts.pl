@@ -139,6 +139,9 @@ sub mount_sysfs {
   eval { mount_new('sysfs', '/sys', 'sysfs', $options); 1 } or $! == 1 ? mount_bind('/sys', '/sys', $options) : die $@;
 }
 
+# The containers of a pod share one sysfs, which is read-only if the first mount was. Their mounts stay read-only by their own flag.
+sub make_sysfs_writable { must_mount('', 'root/sys', '', "remount,$_[0]") }
+
 # The source is a path without symlinks.
 sub open_source {
   my ($source) = @_;
