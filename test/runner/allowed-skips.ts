@@ -244,6 +244,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'leases-on-ours',
         'converted',
         'odd-objects',
+        'device-plugins',
         'move-in',
         'move-out',
       ],
@@ -315,6 +316,11 @@ export const allowedSkips: readonly AllowedSkips[] = [
     reason: 'the kernel does not track connections of SCTP',
     dependsOnMachine: true,
     tests: { 'components/dataplanes.test.ts': ['packets find the endpoint and the way back'] },
+  },
+  {
+    reason: 'needs an export in NFS_SERVER and NFS_PATH',
+    dependsOnMachine: true,
+    tests: { 'runtimes/nfs.long.test.ts': ["pods share an export's files, which outlast them"] },
   },
   {
     reason: 'systemd is not running',

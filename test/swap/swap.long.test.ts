@@ -6,6 +6,7 @@ import { skipWithout } from '../tools/programs.ts';
 import { cells, ciCells } from './cells.ts';
 import { forbiddenRequests, startMixedCluster } from './cluster.ts';
 import { runConverted } from './converted.ts';
+import { compareDevicePlugins } from './device-plugins.ts';
 import { checkIdentities } from './identities.ts';
 import { takeTurns } from './leases.ts';
 import { move, moveApiServerIn } from './moving.ts';
@@ -45,5 +46,6 @@ void t.test('leases-on-real', { skip: skipVariant }, (t) => takeTurns(t, 'real')
 void t.test('leases-on-ours', { skip: skipVariant }, (t) => takeTurns(t, 'flotilla'));
 void t.test('converted', { skip: skipVariant || skipWithout('add-ons') }, runConverted);
 void t.test('odd-objects', { skip: skipVariant }, storeOddObjects);
+void t.test('device-plugins', { skip: skipVariant }, compareDevicePlugins);
 void t.test('move-in', { skip: skipVariant }, (t) => move(t, 'in'));
 void t.test('move-out', { skip: skipVariant }, (t) => move(t, 'out'));

@@ -27,6 +27,8 @@ memorySwap: {}
   );
   const { flags, unsupported } = readKubeletConfig(file);
   t.same(flags.slice(3), [
+    '--node-log-dir=/var/log',
+    '--device-plugin-dir=/var/lib/kubelet/device-plugins',
     '--anonymous-auth=false',
     `--client-ca-file=${directory}/ca.crt`,
     '--cluster-dns=10.96.0.10',

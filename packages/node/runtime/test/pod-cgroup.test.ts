@@ -186,8 +186,8 @@ t.test('a field that a runtime lacks is named by its struct, and is either ignor
       findRejectedFields[name].includes('PodSpec.hostUsers') &&
         findIgnoredFields[name].includes('SecurityContext.seLinuxOptions'),
     );
-    t.equal(findIgnoredFields[name].includes('SecurityContext.privileged'), name !== 'containerd');
-    t.equal(findRejectedFields[name].includes('PodSecurityContext.sysctls'), name !== 'containerd');
+    t.equal(findIgnoredFields[name].includes('SecurityContext.privileged'), name === 'process');
+    t.equal(findRejectedFields[name].includes('PodSecurityContext.sysctls'), name === 'process');
     for (const field of ['PodSecurityContext.fsGroup', 'SecurityContext.seccompProfile', 'VolumeMount.readOnly'])
       t.equal(findIgnoredFields[name].includes(field), name === 'process');
   }

@@ -54,6 +54,10 @@ t.test('each problem of a config is reported with its line', async (t) => {
       'brain: { heartbeatIntervalMs: 500 }',
       /^c:1: brain.electionTimeoutMs must be at least 5 heartbeat intervals, 2500 ms/,
     ],
+    [
+      'kubelet: { allowedUnsafeSysctls: [vm.*] }',
+      /allowedUnsafeSysctls\[0\] can't be used: .* not known to be namespaced/,
+    ],
     ['kubelet: { maxPods: 251 }', /kubelet.maxPods must be a whole number from 1 to 250, not 251$/],
     [
       'kubelet: { kubeReserved: { memory: 1GB } }',
@@ -135,6 +139,7 @@ t.test('each key reaches the component that it is for', async (t) => {
     nodes: { monitorGraceSeconds: 22, podEvictionSeconds: 23, notReadyEvictionSeconds: 24, pressureTransitionSeconds: 25 }
     kubelet:
       maxPods: 26
+      allowedUnsafeSysctls: [net.core.*]
       kubeReserved: { cpu: 0.5 }
       systemReserved: { memory: 1k, ephemeral-storage: 2Ki }
       evictionHard: { nodefs.available: 1Ki, imagefs.available: 0, nodefs.inodesFree: 0%, imagefs.inodesFree: 0 }
@@ -149,7 +154,7 @@ t.test('each key reaches the component that it is for', async (t) => {
     scheduler: { 'leader-elect-lease-duration': '21s' },
     controllers: { 'leader-elect-lease-duration': '21s', 'node-monitor-grace-seconds': 22, 'pod-eviction-seconds': 23 },
     apiserver: { 'default-unreachable-toleration-seconds': 23, 'default-not-ready-toleration-seconds': 24 },
-    kubelet: { 'node-lease-duration-seconds': 22, 'max-pods': 26 },
+    kubelet: { 'node-lease-duration-seconds': 22, 'max-pods': 26, 'allowed-unsafe-sysctls': ['net.core.*'] },
   };
   for (const [kind, options] of Object.entries(cases)) t.hasStrict(find(kind)?.options, options, kind);
   t.strictSame(find('apiserver')?.argv, ['--oidc-client-id=one', '--oidc-issuer-url=https://a.example']);

@@ -199,6 +199,8 @@ t.test('the standard components get the options of a machine', async (t) => {
       'cluster-cidr': ['10.244.0.0/16'],
       'private-ports': ['10053'],
       'csi-dir': '/var/lib/kubelet',
+      'device-plugin-dir': '/var/lib/kubelet/device-plugins',
+      'node-log-dir': '/var/log',
       'volume-directory': '/s/volumes',
       'stop-pods-on-exit': false,
       ...policies,

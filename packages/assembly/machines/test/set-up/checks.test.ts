@@ -440,6 +440,9 @@ t.test("cleaning unmounts volumes first, so that the user's files stay", onOwnSy
     'run/flotilla/policies-loaded': '',
     'var/lib/kubelet/pods/a/': '',
     'var/lib/kubelet/plugins/a/': '',
+    'var/lib/kubelet/device-plugins/kubelet.sock': '',
+    'var/log/pods/default_web_u1/main/0.log': '',
+    'var/log/containers/': '',
   });
   sh(
     `for place in ${context.state.node('one')}/mount /var/lib/kubelet/pods/a /var/lib/kubelet/plugins/a; do mount --bind /run/user-files $place; done`,
@@ -452,6 +455,9 @@ t.test("cleaning unmounts volumes first, so that the user's files stay", onOwnSy
     '/run/flotilla',
     '/var/lib/kubelet/pods/a/photo',
     '/var/lib/kubelet/plugins/a/photo',
+    '/var/lib/kubelet/device-plugins',
+    '/var/log/pods',
+    '/var/log/containers',
   ];
   t.strictSame(paths.filter(existsSync), ['/run/user-files/photo']);
 });

@@ -1,4 +1,4 @@
-/** Importing this module first gives the test file namespaces with their own `/etc`, `/var/lib` and network: `eth0` has 192.0.2.1 to 192.0.2.3. */
+/** Importing this module first gives the test file namespaces with their own `/etc`, `/var/lib`, `/var/log` and network: `eth0` has 192.0.2.1 to 192.0.2.3. */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 
 export const onOwnSystem = onOwnMachine('nft', 'bridge', 'perl');
@@ -8,6 +8,7 @@ if (onOwnSystem.skip === false) {
     for name in alternatives hosts passwd group protocols; do [ ! -e /etc/$name ] || cp -R /etc/$name /run/etc; done
     mount --bind /run/etc /etc
     mount -t tmpfs -o mode=755 none /var/lib
+    mount -t tmpfs -o mode=755 none /var/log
     ip link add eth0 type veth peer name peer0
     ip link set eth0 up; ip link set peer0 up
     for host in 1 2 3; do ip address add 192.0.2.$host/24 dev eth0; done`);

@@ -100,7 +100,7 @@ t.test('a dual-stack node runs pods, and reaches their ports from inside', where
     [!hasOtherUsers, !isRootOfMachine(), false],
   );
   t.ok(
-    node.ignores.includes('SecurityContext.privileged') &&
+    node.ignores.includes('SecurityContext.appArmorProfile') &&
       node.rejects.includes('PodSpec.hostUsers') &&
       [...node.ignores, ...node.rejects].every((field) => field.includes('.')),
   );

@@ -90,7 +90,8 @@ export async function prepareContainerd(
   return { archive, configFile: join(directory, 'config.toml'), socket: join(directory, 'containerd.sock') };
 }
 
-export async function startContainerd({ systemdCgroup = false } = {}): Promise<Containerd> {
+/** @param sharesNamespaces containerd runs in the caller's namespaces, which must be the test's own */
+export async function startContainerd({ systemdCgroup = false, sharesNamespaces = false } = {}): Promise<Containerd> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-containerd-'));
   const couldForward = readFileSync(forwarding, 'utf8');
   const { archive, socket } = await prepareContainerd(directory, { systemdCgroup });
@@ -101,7 +102,7 @@ export async function startContainerd({ systemdCgroup = false } = {}): Promise<C
   process.once('exit', unmount);
   const namespaces = ['--mount', '--propagation=slave', '--pid', '--fork', '--kill-child', '--mount-proc'];
   const command =
-    systemdCgroup && hasSystemd() ? ['sh', '-c', besideSystemd] : [...namespaces, 'sh', '-c', firstProcess];
+    sharesNamespaces || (systemdCgroup && hasSystemd()) ? ['sh', '-c', besideSystemd] : [...namespaces, 'sh', '-c', firstProcess];
   const child = spawn('unshare', [...command, 'sh', directory], {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,

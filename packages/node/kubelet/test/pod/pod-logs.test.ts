@@ -1,0 +1,68 @@
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { silentLogger } from '@flotilla/base';
+import type { RuntimeService } from '@flotilla/cri';
+import { directoryWith, onLinux } from '@flotilla/runtime/test/support/fixtures';
+import { openPodLogs } from '../../dist/pod/pod-logs.js';
+import { locateHostPath, usualDirectories } from '../../dist/volume/node-directories.js';
+
+const pod = { namespace: 'shop', name: 'web', uid: 'u1' };
+const open = (directory: string, formerDirectory = join(directory, 'former')) =>
+  openPodLogs({ directory, pathInPods: directory, formerDirectory, logger: silentLogger });
+
+async function checkUpgrade(t: Test, directory: string): Promise<void> {
+  const former = directoryWith(t, { 'shop_web_u1/main/0.log': 'before\n' });
+  const runtime = {
+    listPodSandbox: () => Promise.resolve({ items: [{ id: 'p1', metadata: pod }] }),
+    listContainers: () => Promise.resolve({ containers: [{ id: 'abc', pod_sandbox_id: 'p1', metadata: { name: 'main', attempt: 0 } }] }),
+  } as unknown as RuntimeService;
+  open(directory, former);
+  const logs = open(directory, former);
+  await logs.linkAll(runtime);
+  appendFileSync(join(former, 'shop_web_u1/main/0.log'), 'after\n');
+  t.equal(readFileSync(join(directory, `containers/web_shop_main-${'0'.repeat(61)}abc.log`), 'utf8'), 'before\nafter\n');
+  logs.removePod(pod);
+  t.strictSame([former, join(directory, 'pods'), join(directory, 'containers')].flatMap((one) => readdirSync(one)), []);
+}
+
+t.test('the log of a container that an earlier release started has both paths', (t) => checkUpgrade(t, directoryWith(t)));
+
+t.test('it also has both paths if it is on another file system', onLinux, (t) => {
+  const directory = mkdtempSync('/dev/shm/flotilla-test-');
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  return checkUpgrade(t, directory);
+});
+
+t.test("a link goes with its container or its pod, and other programs' files stay", async (t) => {
+  const directory = directoryWith(t, { 'pods/shop_web_u1/main/0.log': '', 'pods/shop_db_u2/main/0.log': '', 'pods/notes': '', 'containers/own.log': '' });
+  symlinkSync('/missing', join(directory, 'containers/foreign.log'));
+  const logs = open(directory);
+  const links = () => readdirSync(join(directory, 'containers')).map((name) => name.replace(/-0+/, '-'));
+  for (const attempt of [0, 1]) logs.link(pod, { id: `c${attempt}`, name: 'main', attempt });
+  logs.link({ ...pod, name: 'db', uid: 'u2' }, { id: 'c2', name: 'main', attempt: 0 });
+  logs.removeContainer(pod, { id: 'c0', name: 'main', attempt: 0 });
+  logs.removeOrphans((uid) => uid !== 'u1');
+  t.strictSame(links(), ['foreign.log', 'own.log', 'web_shop_main-c1.log']);
+  t.strictSame(readdirSync(join(directory, 'pods')), ['notes', 'shop_web_u1']);
+  t.notOk(existsSync(join(directory, 'pods/shop_web_u1/main/0.log')));
+  logs.link({ ...pod, name: 'x'.repeat(200) }, { id: 'c3', name: 'main', attempt: 0 });
+  t.equal(readdirSync(join(directory, 'containers')).at(-1)?.length, 255, 'a long name is cut');
+});
+
+t.test("a hostPath leads to the node's own logs and sockets, and otherwise to the machine", async (t) => {
+  const cases = {
+    '/var/log/': '/n/log',
+    '/var/log/pods': '/n/log/pods',
+    '/var/log/containers/a.log': '/n/log/containers/a.log',
+    '/var/lib/docker/containers': '/n/log/docker',
+    '/var/lib/kubelet/device-plugins/': '/n/plugins',
+    '/var/log/journal': '/var/log/journal',
+    '/var/log/pods-old': '/var/log/pods-old',
+    '/var': '/var',
+  };
+  for (const [path, located] of Object.entries(cases)) {
+    t.equal(locateHostPath(path, { log: '/n/log', devicePlugins: '/n/plugins' }), located);
+    t.equal(locateHostPath(path, usualDirectories), path.replace(/\/$/, ''));
+  }
+});

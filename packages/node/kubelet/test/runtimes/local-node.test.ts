@@ -1,0 +1,43 @@
+/** What node agents get on a node that shares its machine with others, as those of `flotilla up` do: as root, and as an ordinary user. */
+import t from 'tap';
+import { isRootOfMachine } from '@flotilla/linux';
+import { isRoot, plainUser, runAgain } from '@flotilla/runtime/test/support/other-users';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
+import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
+import { main, sh } from '../support/kubelet-bench.ts';
+import { findEvent, runPod, withHostPaths } from '../support/pod-output.ts';
+import { openSandboxKubelet } from '../support/sandbox-kubelet.ts';
+
+await t.test('each node has its own /var/log and its own socket for device plugins', whereAllowed, async (t) => {
+  const paths = ['/var/log', '/var/lib/docker/containers', '/var/lib/kubelet/device-plugins'];
+  const agent = main(
+    sh(`echo hello >&2; until grep -qs hello /var/log/containers/*.log; do sleep 0.05; done
+      ls /var/log/pods /var/log/containers /var/lib/kubelet/device-plugins | grep -o '^[a-z_.]*[_k]'`),
+  );
+  for (const name of ['one', 'two']) {
+    const bench = await openSandboxKubelet(t);
+    const output = await runPod(bench, name, withHostPaths(agent, Object.fromEntries(paths.map((path) => [path, path]))));
+    t.equal(output, `hello\nkubelet.sock\n${name}_default_\ndefault_${name}_\n`);
+  }
+});
+
+await t.test('a pod sets safe sysctls, and is told what it does not get', whereAllowed, async (t) => {
+  const bench = await openSandboxKubelet(t);
+  const sysctls = [
+    { name: 'net.ipv4.ip_local_port_range', value: '1024 65000' },
+    { name: 'net.ipv4.ping_group_range', value: '0 2147483647' },
+  ];
+  const reader = main(sh('cd /proc/sys/net/ipv4; cat ip_local_port_range ping_group_range'));
+  t.match(await runPod(bench, 'sysctls', { securityContext: { sysctls }, containers: [reader] }), /^1024\t65000\n0\t\d+\n$/);
+
+  const agent = main(sh("grep ' /sys ' /proc/mounts"), { securityContext: { privileged: true } });
+  t.match(await runPod(bench, 'agent', withHostPaths(agent, { '/host-run': '/run' })), isRootOfMachine() ? ' rw,' : ' ro,');
+  t.match(await until(() => findEvent(bench, 'agent', 'HostPathNotShared')), "the hostPath /run is not the machine's");
+  const limits = await until(async () => (await findEvent(bench, 'agent', 'PrivilegesLimited')) ?? (isRootOfMachine() && 'none'));
+  t.match(limits, isRootOfMachine() ? 'none' : "gets none of the machine's devices");
+
+  const volumes = [{ name: 'share', nfs: { server: 'filer', path: '/' } }];
+  t.match(await runPod(bench, 'nfs', { volumes, containers: [main(['true'])] }), 'nfs volumes are not supported on this node');
+});
+
+if (isRoot) await runAgain(import.meta.url, plainUser());

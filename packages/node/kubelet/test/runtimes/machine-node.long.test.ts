@@ -1,0 +1,287 @@
+/** What node agents expect of a node that is a machine. Each test runs in the sandbox and on containerd, with the same expectations. */
+import { coverDirectory, onOwnMachine, sh as onMachine, standIn } from '@flotilla/linux/test/support/own-machine';
+import { existsSync, mkdirSync, readFileSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { type Container, type Pod, namespaces, persistentVolumeClaims, persistentVolumes } from '@flotilla/api';
+import { endAll, silentLogger, systemClock } from '@flotilla/base';
+import type { NodeRuntime } from '@flotilla/cri';
+import { childCgroup, readCgroupFile, readProcessCgroup } from '@flotilla/linux';
+import { openImageLibrary } from '@flotilla/oci';
+import { listContainerdPods, openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
+import {
+  type Containerd,
+  startContainerd,
+  testImage,
+  withContainerd,
+} from '@flotilla/runtime/test/support/containerd-bench';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
+import { createTestPlugin, untilCounted, widgets } from '../support/device-plugin.ts';
+import { type KubeletBench, isReady, openKubelet, sh } from '../support/kubelet-bench.ts';
+import { runPod, withHostPaths } from '../support/pod-output.ts';
+
+const isMachineRoot = /\b4294967295$/m.test(
+  existsSync('/proc/self/uid_map') ? readFileSync('/proc/self/uid_map', 'utf8') : '',
+);
+const skip = isMachineRoot ? withContainerd.skip || onOwnMachine().skip : 'needs root';
+const pluginDirectory = '/var/lib/kubelet/device-plugins';
+const privileged = { securityContext: { privileged: true } };
+
+/** The image has no links to most of BusyBox's programs. */
+const script = (text: string, more: Partial<Container> = {}): Container =>
+  ({ name: 'main', image: testImage, command: ['/bin/busybox', ...sh(text).with(0, 'sh')], ...more }) as Container;
+
+/** Prints each of the devices that the container can open. */
+const printOpened = (...paths: readonly string[]): string =>
+  `for d in ${paths.join(' ')}; do if (exec 3<$d) 2>&-; then echo $d; fi; done`;
+
+async function openSandbox({ directory, archive }: Containerd): Promise<NodeRuntime> {
+  const imageDirectory = join(directory, 'sandbox-images');
+  await openImageLibrary({ directory: imageDirectory, clock: systemClock }).load(archive);
+  const cluster = await openClusterNamespaces({ hasMachineNetwork: true });
+  const runtime = await openSandboxRuntime({
+    namespaces: cluster,
+    directory: join(directory, 'sandbox'),
+    owner: { clusterId: 'test', nodeName: 'node-1' },
+    podCidr: '10.244.0.0/24',
+    imageDirectory,
+    clock: systemClock,
+    logger: silentLogger,
+  });
+  return { ...runtime, close: () => endAll([() => runtime.close(), () => cluster.close()]) };
+}
+
+async function checkLogs(t: Test, bench: KubeletBench): Promise<void> {
+  const files = '/var/log/pods/default_collector_*/main/0.log /var/log/containers/collector_default_main-*.log';
+  const collector = script(
+    `echo hello; until [ "$(cat ${files} 2>&- | grep -c 'stdout F hello')" = 2 ]; do sleep 0.05; done`,
+  );
+  t.equal(
+    await runPod(bench, 'collector', withHostPaths(collector, { '/var/log': '/var/log' }, { readOnly: true })),
+    'hello\n',
+  );
+  const { metadata, status } = (await bench.pod('collector')) as Pod;
+  const [, id] = /\/\/([0-9a-f]{64})$/.exec(status?.containerStatuses?.[0]?.containerID ?? '') ?? [];
+  const link = `/var/log/containers/collector_default_main-${id}.log`;
+  t.equal(readlinkSync(link), `/var/log/pods/default_collector_${metadata.uid}/main/0.log`);
+  await bench.deletePod('collector', 1);
+  await bench.podGone('collector');
+  await until(() => readdirSync('/var/log/pods').length + readdirSync('/var/log/containers').length === 0);
+}
+
+async function checkHostPaths(t: Test, bench: KubeletBench): Promise<void> {
+  t.teardown(() => void onMachine('umount -l /run/snap /run/agent/later || :; rm -rf /run/agent /run/snap'));
+  // snapd keeps mount namespaces in /run, and the kernel refuses to attach those elsewhere.
+  onMachine(`touch /run/reboot-required; mkdir /run/snap; mount -t tmpfs --make-private none /run/snap; touch /run/snap/app.mnt
+    for try in 1 2 3 4 5 6 7 8; do if unshare --mount=/run/snap/app.mnt true; then break; fi; done`);
+  const paths = { '/agent': '/var/run/agent', '/whole': '/var/run', '/host-proc': '/proc', '/host': '/' };
+  const reader = script(`echo x > /agent/from-pod; ls /whole/reboot-required /host/run/reboot-required
+    cat /host-proc/${process.pid}/comm /host/proc/${process.pid}/comm`);
+  const name = readFileSync('/proc/self/comm', 'utf8');
+  t.equal(
+    await runPod(bench, 'paths', withHostPaths(reader, paths)),
+    `/host/run/reboot-required\n/whole/reboot-required\n${name}${name}`,
+  );
+  t.equal(readFileSync('/run/agent/from-pod', 'utf8'), 'x\n');
+
+  const waiter = script('echo > /agent/waits; until [ -e /agent/later/file ]; do sleep 0.05; done; echo seen');
+  const output = runPod(
+    bench,
+    'follows',
+    withHostPaths(waiter, { '/agent': '/run/agent' }, { mountPropagation: 'HostToContainer' }),
+  );
+  await until(() => existsSync('/run/agent/waits'));
+  onMachine('mkdir /run/agent/later; mount -t tmpfs none /run/agent/later; touch /run/agent/later/file');
+  t.equal(await output, 'seen\n');
+}
+
+async function checkPrivileged(t: Test, bench: KubeletBench, runtime: string): Promise<void> {
+  const probe = `mknod /dev/made c 10 237; mknod /made c 10 237; ${printOpened('/dev/null', '/dev/loop-control', '/dev/made', '/made')}
+    grep -E '^(sysfs /sys|cgroup /sys/fs/cgroup(/memory)?) ' /proc/mounts | cut -d' ' -f4 | cut -c1-2 | sort -u`;
+  // The pause container of containerd 1.6 makes the sysfs of a pod's own network read-only. A sidecar must not do that in the sandbox.
+  const sidecar = script('exec sleep 3600', { name: 'sidecar', restartPolicy: 'Always' });
+  const setting = runtime === 'containerd' ? { hostNetwork: true } : { initContainers: [sidecar] };
+  t.equal(
+    await runPod(bench, 'privileged', { ...setting, containers: [script(probe, privileged)] }),
+    '/dev/null\n/dev/loop-control\n/dev/made\n/made\nrw\n',
+  );
+  t.match(await runPod(bench, 'confined', { containers: [script(probe)] }), /^\/dev\/null\nro\n/);
+
+  // The termination log must not be created in the machine's /dev.
+  const opener = (more = {}) =>
+    script(printOpened('/dev/null', '/dev/loop-control'), { terminationMessagePath: '/tmp/end', ...more });
+  t.equal(
+    await runPod(bench, 'host-dev', withHostPaths(opener(privileged), { '/dev': '/dev' })),
+    '/dev/null\n/dev/loop-control\n',
+  );
+  t.equal(await runPod(bench, 'confined-host-dev', withHostPaths(opener(), { '/dev': '/dev' })), '/dev/null\n');
+  const readOnly = withHostPaths(
+    script(printOpened('/one'), privileged),
+    { '/one': '/dev/loop-control' },
+    { readOnly: true },
+  );
+  t.equal(await runPod(bench, 'read-only-device', readOnly), '/one\n');
+}
+
+async function checkSysctls(t: Test, bench: KubeletBench): Promise<void> {
+  const wanted = {
+    'net/ipv4/ip_local_port_range': '2000\t3000',
+    'kernel/shm_rmid_forced': '1',
+    'kernel/msgmax': '1234',
+  };
+  const files = Object.keys(wanted).map((name) => `/proc/sys/${name}`);
+  const before = onMachine(`cat ${files.join(' ')}`);
+  const setting = (sysctls: Readonly<Record<string, string>>) => ({
+    securityContext: { sysctls: Object.entries(sysctls).map(([name, value]) => ({ name, value })) },
+    containers: [script(`cat ${files.join(' ')}`)],
+  });
+  t.equal(await runPod(bench, 'sysctls', setting(wanted)), `${Object.values(wanted).join('\n')}\n`);
+  t.equal(onMachine(`cat ${files.join(' ')}`), before, 'the machine keeps its own values');
+  t.match(
+    await runPod(bench, 'unsafe', setting({ 'net.core.somaxconn': '9' })),
+    /^SysctlForbidden: forbidden sysctl: "net.core.somaxconn" not allowlisted/,
+  );
+  t.match(
+    await runPod(bench, 'invalid', setting({ 'net.ipv4.tcp_fin_timeout': 'never' })),
+    /tcp_fin_timeout.*invalid argument/i,
+  );
+  await bench.deletePod('invalid', 0);
+}
+
+async function checkDevices(t: Test, bench: KubeletBench): Promise<void> {
+  onMachine('mkdir -p /run/cdi /run/driver; echo library > /run/driver/file');
+  const edits = { env: ['FROM_CDI=yes'], deviceNodes: [{ path: '/dev/from-cdi', hostPath: '/dev/fuse' }] };
+  writeFileSync(
+    '/run/cdi/widget.json',
+    JSON.stringify({ cdiVersion: '0.5.0', kind: widgets, devices: [{ name: 'e', containerEdits: edits }] }),
+  );
+  const plugin = createTestPlugin(t, pluginDirectory, (ids) => ({
+    envs: { WIDGETS: ids },
+    devices: [{ host_path: '/dev/loop-control', container_path: '/dev/widget', permissions: 'rw' }],
+    mounts: [{ host_path: '/run/driver', container_path: '/driver', read_only: true }],
+    cdi_devices: [{ name: `${widgets}=${ids}` }],
+  }));
+  await plugin.register();
+  await untilCounted({ ...bench, nodeName: 'node-1' }, '5/5');
+  const probe = `echo $WIDGETS $FROM_CDI; cat /driver/file; mknod /dev/other b 7 0; ${printOpened('/dev/widget', '/dev/from-cdi', '/dev/other')}`;
+  const resources = { limits: { [widgets]: '1' }, requests: { [widgets]: '1' } };
+  t.equal(
+    await runPod(bench, 'device', { containers: [script(probe, { resources })] }),
+    'e yes\nlibrary\n/dev/widget\n/dev/from-cdi\n',
+  );
+}
+
+/** CI's kernel has no NFS client, so a script mounts a directory instead. `nfs.long.test.ts` mounts a real export. */
+async function checkNfs(t: Test, bench: KubeletBench): Promise<void> {
+  onMachine('rm -rf /run/export /run/calls; mkdir /run/export');
+  standIn(
+    t,
+    'mount.nfs',
+    'echo "$1 $4" >> /run/calls; [ "$1" != down:/ ] || { echo Connection refused >&2; exit 32; }; mount --bind /run/export "$2"',
+  );
+  const mounting = (source: object, text = 'cat /n/file') => ({
+    volumes: [{ name: 'share', ...source }],
+    containers: [script(text, { volumeMounts: [{ name: 'share', mountPath: '/n' }] })],
+  });
+  t.equal(
+    await runPod(bench, 'writer', mounting({ nfs: { server: 'fd00::1', path: '/data' } }, 'echo kept > /n/file')),
+    '',
+  );
+  await until(() => !readFileSync('/proc/self/mountinfo', 'utf8').includes('kubernetes.io~nfs'));
+  await bench.deletePod('writer', 1);
+  await bench.podGone('writer');
+  t.match(
+    await runPod(bench, 'down', mounting({ nfs: { server: 'down', path: '/' } })),
+    /"share" : Connection refused$/,
+  );
+  await bench.deletePod('down', 0);
+
+  const metadata = { name: 'default', labels: { 'pod-security.kubernetes.io/enforce': 'baseline' } };
+  await bench.client.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata, spec: {} });
+  t.match(
+    await runPod(bench, 'tenant', mounting({ nfs: { server: 'mine', path: '/' } })),
+    /"baseline", so its pods can't name an NFS server/,
+  );
+  const [storage, accessModes] = [{ storage: '1Gi' }, ['ReadWriteMany']];
+  const spec = { nfs: { server: 'filer', path: '/data' }, mountOptions: ['vers=4.2'], capacity: storage, accessModes };
+  await bench.client
+    .resource(persistentVolumes)
+    .create({ apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name: 'share' }, spec });
+  const claims = bench.client.resource(persistentVolumeClaims);
+  const claim = { name: 'share', namespace: 'default' };
+  await claims.create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: claim,
+    spec: { volumeName: 'share', accessModes, resources: { requests: storage } },
+  });
+  await claims.patch(
+    claim,
+    { type: 'application/merge-patch+json', body: { status: { phase: 'Bound' } } },
+    { subresource: 'status' },
+  );
+  t.equal(
+    await runPod(bench, 'claimer', mounting({ persistentVolumeClaim: { claimName: 'share', readOnly: true } })),
+    'kept\n',
+  );
+  await until(() => !readFileSync('/proc/self/mountinfo', 'utf8').includes('kubernetes.io~nfs'));
+  t.strictSame(
+    [...new Set(onMachine('cat /run/calls').split('\n'))],
+    ['[fd00::1]:/data retry=0', 'down:/ retry=0', 'filer:/data retry=0,vers=4.2,ro'],
+  );
+}
+
+async function checkSharedLimits(t: Test, bench: KubeletBench, runtime: NodeRuntime): Promise<void> {
+  const containers = ['main', 'other'].map((name) => script('exec sleep 3600', { name }));
+  const resources = { limits: { memory: '64Mi', cpu: '500m' } };
+  await bench.createPod('sharing', { resources, containers, terminationGracePeriodSeconds: 0 });
+  const { status } = await bench.podUntil('sharing', isReady);
+  const ids = (status?.containerStatuses ?? []).map(({ containerID = '' }) => containerID.replace(/^.*\//, ''));
+  const limits = ids.map((id) => {
+    const [pid = 0] = runtime.stats.processesOf({ container_id: id });
+    const pod = childCgroup(readProcessCgroup(pid), '..');
+    const read = (...files: readonly string[]) =>
+      Number.parseInt(files.map((file) => readCgroupFile(pod, file)).join(''), 10);
+    return [read('memory.max', 'memory.limit_in_bytes'), read('cpu.max', 'cpu.cfs_quota_us')];
+  });
+  t.strictSame(limits, [
+    [64 << 20, 50_000],
+    [64 << 20, 50_000],
+  ]);
+}
+
+await t.test('a node that is a machine', { skip }, async (t) => {
+  for (const path of ['/var/log', '/var/lib']) coverDirectory(t, path, {});
+  onMachine('mount --make-rshared /');
+  mkdirSync(pluginDirectory, { recursive: true });
+  const containerd = await startContainerd({ sharesNamespaces: true });
+  t.teardown(() => containerd.close());
+
+  for (const [name, open] of Object.entries({ sandbox: openSandbox, containerd: () => containerd.open() })) {
+    await t.test(name, async (t) => {
+      const runtime = await open(containerd);
+      const bench = await openKubelet(t, {
+        openRuntime: () => Promise.resolve(runtime),
+        logDirectory: '/var/log',
+        devicePluginDirectory: pluginDirectory,
+        allowedUnsafeSysctls: ['kernel.msg*'],
+      });
+      await t.test("a collector finds a container's log in /var/log, until its pod is deleted", (t) =>
+        checkLogs(t, bench),
+      );
+      await t.test("a hostPath is the machine's path, also in /run and /proc", (t) => checkHostPaths(t, bench));
+      await t.test("only a privileged container opens the machine's devices and writes to /sys", (t) =>
+        checkPrivileged(t, bench, name),
+      );
+      await t.test('a pod sets the safe and the allowed sysctls, in its own namespaces', (t) => checkSysctls(t, bench));
+      await t.test("a container gets its plugin's devices, mounts and CDI devices, and no other device", (t) =>
+        checkDevices(t, bench),
+      );
+      await t.test("a pod's containers share its limits", (t) => checkSharedLimits(t, bench, runtime));
+      await t.test('an NFS export is mounted while its pod runs, and a tenant needs a PersistentVolume for it', (t) =>
+        checkNfs(t, bench),
+      );
+      t.equal((await listContainerdPods(containerd.endpoint)).includes('default/sharing'), name === 'containerd');
+    });
+  }
+});

@@ -1,0 +1,34 @@
+/** Runs pods to their end on a kubelet of the bench. */
+import { type Container, type PodSpec, events, isFinished } from '@flotilla/api';
+import { until } from '@flotilla/runtime/test/support/runtime-bench';
+import { type KubeletBench, readContainerLog } from './kubelet-bench.ts';
+
+/** The output of the pod's container `main`, or why the pod or that container did not start. */
+export async function runPod(bench: KubeletBench, name: string, spec: Partial<PodSpec> & Pick<PodSpec, 'containers'>): Promise<string> {
+  await bench.createPod(name, { restartPolicy: 'Never', terminationGracePeriodSeconds: 0, ...spec });
+  return until(async () => {
+    const pod = await bench.pod(name);
+    const { reason, message, containerStatuses } = pod?.status ?? {};
+    const { waiting, terminated } = containerStatuses?.find((one) => one.name === 'main')?.state ?? {};
+    if (reason !== undefined) return `${reason}: ${message}`;
+    if (pod && isFinished(pod)) return terminated?.message ?? (await readContainerLog(bench, name));
+    return waiting?.message ?? (await findEvent(bench, name, 'FailedCreatePodSandBox'));
+  });
+}
+
+/** The message of the pod's event with this reason, if it has been written yet. */
+export async function findEvent(bench: KubeletBench, pod: string, wanted: string): Promise<string | undefined> {
+  const { items } = await bench.client.resource(events).list({ namespace: 'default' });
+  return items.find(({ involvedObject, reason }) => involvedObject.name === pod && reason === wanted)?.message;
+}
+
+type MountSettings = Partial<NonNullable<Container['volumeMounts']>[number]>;
+
+/** The spec of a pod whose one container mounts these paths of the node. The keys are the paths in the container. */
+export function withHostPaths(container: Container, paths: Readonly<Record<string, string>>, settings: MountSettings = {}) {
+  const entries = Object.entries(paths).map(([mountPath, path], index) => ({ name: `v${index}`, mountPath, path }));
+  return {
+    volumes: entries.map(({ name, path }) => ({ name, hostPath: { path } })),
+    containers: [{ ...container, volumeMounts: entries.map(({ name, mountPath }) => ({ name, mountPath, ...settings })) }],
+  };
+}

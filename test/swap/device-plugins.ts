@@ -1,0 +1,17 @@
+/** Kubernetes' kubelet passes the scenario of our kubelet's device plugin test, so the calls that it expects are Kubernetes' own. */
+import { checkPluginCalls } from '@flotilla/kubelet/test/support/device-plugin';
+import type { Test } from 'tap';
+import { busyboxImage } from '../hosts/containers.ts';
+import { allOurs, withoutAddOns } from './cells.ts';
+import { startMixedCluster, workerName } from './cluster.ts';
+
+export async function compareDevicePlugins(t: Test): Promise<void> {
+  const { plane, worker } = await startMixedCluster(t, { ...allOurs, ...withoutAddOns, kubelet: 'real' });
+  await checkPluginCalls(t, {
+    client: plane.api,
+    nodeName: workerName,
+    directory: worker.host.path('/var/lib/kubelet/device-plugins'),
+    image: busyboxImage,
+    restartKubelet: () => worker.restart(() => Promise.resolve()),
+  });
+}
