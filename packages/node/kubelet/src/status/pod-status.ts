@@ -45,6 +45,8 @@ export function computePodStatus(input: PodStatusInput): PodStatus {
   const { phase, reason, message } = verdictOf(input, { init, main });
   const sandbox = readySandbox(view);
   const podIPs = sandbox?.addresses.map((ip) => ({ ip })) ?? old.podIPs ?? [];
+  // As in Kubernetes, a pod that was rejected has no container statuses, so kubectl shows its reason and not `ContainerCreating`.
+  const wasRejected = phase === 'Failed' && old.containerStatuses === undefined && view.sandboxes.length === 0;
   const status: PodStatus = {
     observedGeneration: pod.metadata.generation,
     phase,
@@ -55,8 +57,8 @@ export function computePodStatus(input: PodStatusInput): PodStatus {
     ...(podIPs[0] && { podIP: podIPs[0].ip, podIPs }),
     startTime: old.startTime ?? timestamp(nowMs),
     qosClass: old.qosClass ?? qosClassOf(pod.spec),
-    ...(init.length > 0 && { initContainerStatuses: init }),
-    containerStatuses: main,
+    ...(init.length > 0 && !wasRejected && { initContainerStatuses: init }),
+    ...(!wasRejected && { containerStatuses: main }),
     ...(ephemeral.length > 0 && { ephemeralContainerStatuses: ephemeral }),
   };
   return { ...status, conditions: conditionsOf(input, { phase, init, main, sandboxReady: sandbox !== undefined }) };

@@ -9,7 +9,10 @@ import { runPod } from '../support/pod-output.ts';
 
 const using = (count: number, script: string) => {
   const amounts = { [widgets]: String(count) };
-  return { containers: [main(sh(script), { resources: { limits: amounts, requests: amounts } })], terminationGracePeriodSeconds: 0 };
+  return {
+    containers: [main(sh(script), { resources: { limits: amounts, requests: amounts } })],
+    terminationGracePeriodSeconds: 0,
+  };
 };
 
 async function openWithPlugin(t: Test, answerTo = (ids: string) => ({ envs: { WIDGETS: ids } })) {
@@ -36,6 +39,7 @@ t.test('a pod that has ended gives its devices back, and one that asks for too m
   const { bench } = await openWithPlugin(t);
   for (const name of ['first', 'second']) t.equal(await runPod(bench, name, using(5, 'echo $WIDGETS')), 'abcde\n');
   t.match(await runPod(bench, 'greedy', using(6, 'true')), `OutOf${widgets}`);
+  t.equal((await bench.pod('greedy'))?.status?.containerStatuses, undefined, 'kubectl shows that reason');
 });
 
 t.test("a container waits with the plugin's error", async (t) => {
@@ -59,7 +63,9 @@ t.test('after a boot, a container waits until its plugin has listed its devices 
   const file = join(bench.directory, 'devices.json');
   writeFileSync(file, readFileSync(file, 'utf8').replace(/"bootId":"[^"]*"/, '"bootId":"earlier"'));
   await bench.start();
-  await until(async () => (await waitingOf(bench, 'kept'))?.includes('has not reported these devices as healthy since the boot: e'));
+  await until(async () =>
+    (await waitingOf(bench, 'kept'))?.includes('has not reported these devices as healthy since the boot: e'),
+  );
   const plugin = createTestPlugin(t, join(bench.directory, 'device-plugins'), () => ({}));
   await plugin.register();
   await bench.podUntil('kept', isReady);

@@ -252,7 +252,8 @@ async function checkSharedLimits(t: Test, bench: KubeletBench, runtime: NodeRunt
 
 await t.test('a node that is a machine', { skip }, async (t) => {
   for (const path of ['/var/log', '/var/lib']) coverDirectory(t, path, {});
-  onMachine('mount --make-rshared /');
+  // A real machine has mounted the sysfs of its network before any container does.
+  onMachine('mount --make-rshared /; mkdir /run/sysfs; mount -t sysfs sysfs /run/sysfs');
   mkdirSync(pluginDirectory, { recursive: true });
   const containerd = await startContainerd({ sharesNamespaces: true });
   t.teardown(() => containerd.close());

@@ -16,7 +16,10 @@ await t.test("pods share an export's files, which outlast them", { skip }, async
   const bench = await openSandboxKubelet(t, { isMachine: true });
   const run = async (name: string, nfs: object, script: string): Promise<string> => {
     const volumes = [{ name: 'share', nfs: { server, path, ...nfs } }];
-    const containers = [main(sh(script), { volumeMounts: [{ name: 'share', mountPath: '/n' }] })];
+    // In an emulated guest, the TLS handshake of a request for the log can time out.
+    const containers = [
+      main(sh(`exec > /dev/termination-log 2>&1; ${script}`), { volumeMounts: [{ name: 'share', mountPath: '/n' }] }),
+    ];
     const output = await runPod(bench, name, { volumes, containers });
     await bench.deletePod(name, 1);
     await bench.podGone(name);
@@ -24,7 +27,7 @@ await t.test("pods share an export's files, which outlast them", { skip }, async
   };
   t.equal(await run('writer', {}, 'echo kept > /n/flotilla-test; stat -f -c %T /n'), 'nfs\n');
   t.match(
-    await run('reader', { readOnly: true }, 'exec 2>&1; cat /n/flotilla-test; rm /n/flotilla-test'),
+    await run('reader', { readOnly: true }, 'cat /n/flotilla-test; rm /n/flotilla-test'),
     /^kept\n.*Read-only file system/,
   );
   t.match(

@@ -275,7 +275,7 @@ t.test('other users see no volumes, and those of a pod that went meanwhile are s
     });
     await output(bench, name);
     const onDisk = join(bench.directory, 'pods', metadata.uid ?? '');
-    const logs = join(bench.directory, 'logs', `default_${name}_${metadata.uid}`);
+    const logs = join(bench.directory, 'var-log/pods', `default_${name}_${metadata.uid}`);
     return { onDisk, logs, inMemory: dirname(realpathSync(join(onDisk, 'volumes/files'))) };
   };
   const [gone, kept] = [await volumeOf('gone'), await volumeOf('kept')];
