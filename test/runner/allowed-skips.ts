@@ -318,11 +318,6 @@ export const allowedSkips: readonly AllowedSkips[] = [
     tests: { 'components/dataplanes.test.ts': ['packets find the endpoint and the way back'] },
   },
   {
-    reason: 'needs an export in NFS_SERVER and NFS_PATH',
-    dependsOnMachine: true,
-    tests: { 'runtimes/nfs.long.test.ts': ["pods share an export's files, which outlast them"] },
-  },
-  {
     reason: 'systemd is not running',
     dependsOnMachine: true,
     tests: {

@@ -1,4 +1,4 @@
-/** Kubernetes' kubelet passes the scenario of our kubelet's device plugin test, so the calls that it expects are Kubernetes' own. */
+/** Kubernetes' kubelet passes the first part of our kubelet's device plugin test, so the calls that it expects are Kubernetes' own. */
 import { checkPluginCalls } from '@flotilla/kubelet/test/support/device-plugin';
 import type { Test } from 'tap';
 import { busyboxImage } from '../hosts/containers.ts';
@@ -12,6 +12,5 @@ export async function compareDevicePlugins(t: Test): Promise<void> {
     nodeName: workerName,
     directory: worker.host.path('/var/lib/kubelet/device-plugins'),
     image: busyboxImage,
-    restartKubelet: () => worker.restart(() => Promise.resolve()),
   });
 }

@@ -77,7 +77,7 @@ function isConfidential({ sources }: ProjectedVolumeSource): boolean {
 
 /** @param changed called when `refresh` has work to do */
 export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
-  const { client, csi, tokens, directories, fileOwners, mountsImages, node, clock } = options;
+  const { client, csi, tokens, directories, fileOwners, mountsImages, node, nodeDirectories, clock } = options;
   const objects = followConfigObjects(options, changed);
   /** Names of the volumes that were given to the pod's `fsGroup`. */
   const given = new Set<string>();
@@ -87,8 +87,6 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
   let isWaiting = false;
   /** Renewed for each pass over the volumes. */
   let spend = projectionBudget();
-
-  const nfsMountsOf = (pod: Pod): string => directories.volumeOnDisk(podIdentityOf(pod).uid, nfsMountsName);
 
   const writeFiles = async (
     pod: Pod,
@@ -114,10 +112,10 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     const { uid } = podIdentityOf(pod);
     const projection = toProjectedSource(volume);
     if (projection) return writeFiles(pod, { name, projection }, signal);
-    if (hostPath) return prepareHostPath({ ...hostPath, path: locateHostPath(hostPath.path, options.nodeDirectories) });
+    if (hostPath) return prepareHostPath({ ...hostPath, path: locateHostPath(hostPath.path, nodeDirectories) });
     if (volume.csi ?? bound?.persistentVolume.spec.csi) return csi.setUp(pod, { volume, bound }, signal);
     const source = volume.nfs ?? bound?.persistentVolume.spec.nfs;
-    if (source) return mountNfs(options, { pod, volume, bound, source, directory: nfsMountsOf(pod), signal });
+    if (source) return mountNfs(options, { pod, volume, bound, source, directory: nfsMountsOf(options, pod), signal });
     const { fsGroup: group, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
     /** Once only: a container that starts later finds the modes that the others have set. */
     const shared = async (path: string, { unlessGiven }: { readonly unlessGiven: boolean }): Promise<string> => {
@@ -132,8 +130,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       return shared(path, { unlessGiven: fsGroupChangePolicy === 'OnRootMismatch' });
     }
     if (emptyDir) return shared(prepareEmptyDir(emptyDir, { directories, uid, name }), { unlessGiven: true });
-    const kind = Object.keys(volume).find((key) => key !== 'name') ?? 'unknown';
-    throw new OperatingError('VOLUME_UNSUPPORTED', `${kind} volumes are not supported`);
+    throw unsupportedKind(volume);
   };
 
   const mount = async (pod: Pod, volume: Volume, signal: AbortSignal): Promise<string> => {
@@ -173,11 +170,20 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     },
     async tearDown(pod) {
       options.localMounts.release(pod);
-      await unmountNfs(nfsMountsOf(pod));
+      await unmountNfs(nfsMountsOf(options, pod));
       await csi.tearDown(podIdentityOf(pod).uid);
     },
     close: objects.close,
   };
+}
+
+function unsupportedKind(volume: Volume): OperatingError {
+  const kind = Object.keys(volume).find((key) => key !== 'name') ?? 'unknown';
+  return new OperatingError('VOLUME_UNSUPPORTED', `${kind} volumes are not supported`);
+}
+
+function nfsMountsOf({ directories }: PodVolumesOptions, pod: Pod): string {
+  return directories.volumeOnDisk(podIdentityOf(pod).uid, nfsMountsName);
 }
 
 /** Reads the ConfigMaps and Secrets of one pod, each again only after its watch has reported a change. */

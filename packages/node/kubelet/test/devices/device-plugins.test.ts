@@ -27,12 +27,18 @@ async function openWithPlugin(t: Test, answerTo = (ids: string) => ({ envs: { WI
 const waitingOf = async (bench: KubeletBench, name: string) =>
   (await bench.pod(name))?.status?.containerStatuses?.[0]?.state?.waiting?.message;
 
-t.test("the kubelet makes the calls of Kubernetes' kubelet, also after a restart", async (t) => {
+t.test("the kubelet makes the calls of Kubernetes' kubelet, and knows its allocations after a restart", async (t) => {
   const bench = await openKubelet(t, { stopPodsOnClose: false });
   await bench.kubelet.registered;
   const restartKubelet = () => bench.kubelet.close().then(() => bench.start({ stopPodsOnClose: true }));
   const directory = join(bench.directory, 'device-plugins');
-  await checkPluginCalls(t, { client: bench.client, nodeName: 'node-1', directory, image: 'none', restartKubelet });
+  const checkRestart = await checkPluginCalls(t, {
+    client: bench.client,
+    nodeName: 'node-1',
+    directory,
+    image: 'none',
+  });
+  await checkRestart(restartKubelet);
 });
 
 t.test('a pod that has ended gives its devices back, and one that asks for too many is rejected', async (t) => {

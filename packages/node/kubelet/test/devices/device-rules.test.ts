@@ -7,23 +7,28 @@ import { type Allocation, findCandidates } from '../../dist/devices/allocations.
 import { resolveCdiDevices } from '../../dist/devices/cdi.js';
 import { applyEdits, mergeEdits, noEdits } from '../../dist/devices/container-edits.js';
 
-t.test("a container may reuse the devices of its pod's init containers, unless another container has them", async (t) => {
-  const initContainers = [{ name: 'init' }, { name: 'sidecar', restartPolicy: 'Always' }];
-  const pod = { metadata: { uid: 'own' }, spec: { initContainers } } as unknown as Pod;
-  const cases: readonly (readonly [held: readonly string[], reusable: string, free: string])[] = [
-    [[], '', 'abc'],
-    [['own init a'], 'a', 'bc'],
-    [['other init a'], '', 'bc'],
-    [['own sidecar a'], '', 'bc'],
-    [['own init ab', 'own main a'], 'b', 'c'],
-    [['own init z'], '', 'abc'],
-  ];
-  for (const [held, reusable, free] of cases) {
-    const allocations = held.map((one) => one.split(' ')).map(([podUid, container, ids = '']) => ({ podUid, container, ids: ids.split('') }));
-    const found = findCandidates(pod, ['a', 'b', 'c'], allocations as unknown as Allocation[]);
-    t.strictSame([found.reusable.join(''), found.free.join('')], [reusable, free], held.join());
-  }
-});
+t.test(
+  "a container may reuse the devices of its pod's init containers, unless another container has them",
+  async (t) => {
+    const initContainers = [{ name: 'init' }, { name: 'sidecar', restartPolicy: 'Always' }];
+    const pod = { metadata: { uid: 'own' }, spec: { initContainers } } as unknown as Pod;
+    const cases: readonly (readonly [held: readonly string[], reusable: string, free: string])[] = [
+      [[], '', 'abc'],
+      [['own init a'], 'a', 'bc'],
+      [['other init a'], '', 'bc'],
+      [['own sidecar a'], '', 'bc'],
+      [['own init ab', 'own main a'], 'b', 'c'],
+      [['own init z'], '', 'abc'],
+    ];
+    for (const [held, reusable, free] of cases) {
+      const allocations = held
+        .map((one) => one.split(' '))
+        .map(([podUid, container, ids = '']) => ({ podUid, container, ids: ids.split('') }));
+      const found = findCandidates(pod, ['a', 'b', 'c'], allocations as unknown as Allocation[]);
+      t.strictSame([found.reusable.join(''), found.free.join('')], [reusable, free], held.join());
+    }
+  },
+);
 
 t.test("the first edit of a variable or path counts, and the pod's own mounts come before all edits", async (t) => {
   const mount = (path: string, source: string) => ({ container_path: path, host_path: source, readonly: true });
@@ -32,13 +37,19 @@ t.test("the first edit of a variable or path counts, and the pod's own mounts co
     { ...noEdits, variables: { A: 'second', B: 'second' }, mounts: [mount('/lib', '/second')] },
   ]);
   t.strictSame(edits.variables, { A: 'first', B: 'second' });
-  const { mounts } = applyEdits(containerConfig([], { mounts: [mount('/lib/own', '/pod'), mount('/data', '/pod')] }), edits);
+  const { mounts } = applyEdits(
+    containerConfig([], { mounts: [mount('/lib/own', '/pod'), mount('/data', '/pod')] }),
+    edits,
+  );
   t.strictSame(mounts, [mount('/data', '/pod'), mount('/lib', '/first'), mount('/lib/own', '/pod')]);
 });
 
 t.test('a CDI device becomes variables, devices and mounts, or is refused with the reason', onLinux, async (t) => {
   const root = directoryWith(t, {
-    'run/new.json': JSON.stringify({ kind: 'a.com/gpu', devices: [{ name: 'twice', containerEdits: { env: ['FROM=run'] } }] }),
+    'run/new.json': JSON.stringify({
+      kind: 'a.com/gpu',
+      devices: [{ name: 'twice', containerEdits: { env: ['FROM=run'] } }],
+    }),
     'etc/broken.yaml': '{',
     'etc/gpu.yaml': `kind: a.com/gpu
 containerEdits: { mounts: [{ hostPath: /lib/a, containerPath: /a, options: [ro, bind] }], hooks: [] }

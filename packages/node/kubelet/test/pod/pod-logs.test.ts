@@ -15,18 +15,27 @@ async function checkUpgrade(t: Test, directory: string): Promise<void> {
   const former = directoryWith(t, { 'shop_web_u1/main/0.log': 'before\n' });
   const runtime = {
     listPodSandbox: () => Promise.resolve({ items: [{ id: 'p1', metadata: pod }] }),
-    listContainers: () => Promise.resolve({ containers: [{ id: 'abc', pod_sandbox_id: 'p1', metadata: { name: 'main', attempt: 0 } }] }),
+    listContainers: () =>
+      Promise.resolve({ containers: [{ id: 'abc', pod_sandbox_id: 'p1', metadata: { name: 'main', attempt: 0 } }] }),
   } as unknown as RuntimeService;
   open(directory, former);
   const logs = open(directory, former);
   await logs.linkAll(runtime);
   appendFileSync(join(former, 'shop_web_u1/main/0.log'), 'after\n');
-  t.equal(readFileSync(join(directory, `containers/web_shop_main-${'0'.repeat(61)}abc.log`), 'utf8'), 'before\nafter\n');
+  t.equal(
+    readFileSync(join(directory, `containers/web_shop_main-${'0'.repeat(61)}abc.log`), 'utf8'),
+    'before\nafter\n',
+  );
   logs.removePod(pod);
-  t.strictSame([former, join(directory, 'pods'), join(directory, 'containers')].flatMap((one) => readdirSync(one)), []);
+  t.strictSame(
+    [former, join(directory, 'pods'), join(directory, 'containers')].flatMap((one) => readdirSync(one)),
+    [],
+  );
 }
 
-t.test('the log of a container that an earlier release started has both paths', (t) => checkUpgrade(t, directoryWith(t)));
+t.test('the log of a container that an earlier release started has both paths', (t) =>
+  checkUpgrade(t, directoryWith(t)),
+);
 
 t.test('it also has both paths if it is on another file system', onLinux, (t) => {
   const directory = mkdtempSync('/dev/shm/flotilla-test-');
@@ -35,7 +44,12 @@ t.test('it also has both paths if it is on another file system', onLinux, (t) =>
 });
 
 t.test("a link goes with its container or its pod, and other programs' files stay", async (t) => {
-  const directory = directoryWith(t, { 'pods/shop_web_u1/main/0.log': '', 'pods/shop_db_u2/main/0.log': '', 'pods/notes': '', 'containers/own.log': '' });
+  const directory = directoryWith(t, {
+    'pods/shop_web_u1/main/0.log': '',
+    'pods/shop_db_u2/main/0.log': '',
+    'pods/notes': '',
+    'containers/own.log': '',
+  });
   symlinkSync('/missing', join(directory, 'containers/foreign.log'));
   const logs = open(directory);
   const links = () => readdirSync(join(directory, 'containers')).map((name) => name.replace(/-0+/, '-'));

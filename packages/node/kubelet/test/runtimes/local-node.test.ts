@@ -1,4 +1,4 @@
-/** What node agents get on a node that shares its machine with others, as those of `flotilla up` do: as root, and as an ordinary user. */
+/** Node agents on a node that shares its machine with others, as those of `flotilla up` do: as root, and as an ordinary user. */
 import t from 'tap';
 import { isRootOfMachine } from '@flotilla/linux';
 import { isRoot, plainUser, runAgain } from '@flotilla/runtime/test/support/other-users';
@@ -16,7 +16,11 @@ await t.test('each node has its own /var/log and its own socket for device plugi
   );
   for (const name of ['one', 'two']) {
     const bench = await openSandboxKubelet(t);
-    const output = await runPod(bench, name, withHostPaths(agent, Object.fromEntries(paths.map((path) => [path, path]))));
+    const output = await runPod(
+      bench,
+      name,
+      withHostPaths(agent, Object.fromEntries(paths.map((path) => [path, path]))),
+    );
     t.equal(output, `hello\nkubelet.sock\n${name}_default_\ndefault_${name}_\n`);
   }
 });
@@ -28,16 +32,27 @@ await t.test('a pod sets safe sysctls, and is told what it does not get', whereA
     { name: 'net.ipv4.ping_group_range', value: '0 2147483647' },
   ];
   const reader = main(sh('cd /proc/sys/net/ipv4; cat ip_local_port_range ping_group_range'));
-  t.match(await runPod(bench, 'sysctls', { securityContext: { sysctls }, containers: [reader] }), /^1024\t65000\n0\t\d+\n$/);
+  t.match(
+    await runPod(bench, 'sysctls', { securityContext: { sysctls }, containers: [reader] }),
+    /^1024\t65000\n0\t\d+\n$/,
+  );
 
   const agent = main(sh("grep ' /sys ' /proc/mounts"), { securityContext: { privileged: true } });
-  t.match(await runPod(bench, 'agent', withHostPaths(agent, { '/host-run': '/run' })), isRootOfMachine() ? ' rw,' : ' ro,');
+  t.match(
+    await runPod(bench, 'agent', withHostPaths(agent, { '/host-run': '/run' })),
+    isRootOfMachine() ? ' rw,' : ' ro,',
+  );
   t.match(await until(() => findEvent(bench, 'agent', 'HostPathNotShared')), "the hostPath /run is not the machine's");
-  const limits = await until(async () => (await findEvent(bench, 'agent', 'PrivilegesLimited')) ?? (isRootOfMachine() && 'none'));
+  const limits = await until(
+    async () => (await findEvent(bench, 'agent', 'PrivilegesLimited')) ?? (isRootOfMachine() && 'none'),
+  );
   t.match(limits, isRootOfMachine() ? 'none' : "gets none of the machine's devices");
 
   const volumes = [{ name: 'share', nfs: { server: 'filer', path: '/' } }];
-  t.match(await runPod(bench, 'nfs', { volumes, containers: [main(['true'])] }), 'nfs volumes are not supported on this node');
+  t.match(
+    await runPod(bench, 'nfs', { volumes, containers: [main(['true'])] }),
+    'nfs volumes are not supported on this node',
+  );
 });
 
 if (isRoot) await runAgain(import.meta.url, plainUser());

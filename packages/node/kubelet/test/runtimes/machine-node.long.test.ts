@@ -1,4 +1,4 @@
-/** What node agents expect of a node that is a machine. Each test runs in the sandbox and on containerd, with the same expectations. */
+/** Node agents on a node that is a machine. Each test runs in the sandbox and on containerd, with the same expectations. */
 import { coverDirectory, onOwnMachine, sh as onMachine, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, mkdirSync, readFileSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -171,7 +171,7 @@ async function checkDevices(t: Test, bench: KubeletBench): Promise<void> {
   );
 }
 
-/** CI's kernel has no NFS client, so a script mounts a directory instead. `nfs.long.test.ts` mounts a real export. */
+/** CI's kernel has no NFS client, so a script mounts a directory instead. */
 async function checkNfs(t: Test, bench: KubeletBench): Promise<void> {
   onMachine('rm -rf /run/export /run/calls; mkdir /run/export');
   standIn(

@@ -12,7 +12,9 @@ import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 export const widgets = 'example.com/widget';
 
-type Answer = NonNullable<Parameters<typeof devicePluginService.Allocate.response.encode>[0]['container_responses']>[number];
+type Answer = NonNullable<
+  Parameters<typeof devicePluginService.Allocate.response.encode>[0]['container_responses']
+>[number];
 
 export interface TestPlugin {
   /** The kubelet's calls since this was last asked, with sorted IDs. */
@@ -92,28 +94,43 @@ export interface PluginNode {
   readonly directory: string;
   /** An image with `sh` and `sleep`. */
   readonly image: string;
-  /** Its pods keep running. */
-  restartKubelet(): Promise<unknown>;
 }
 
 /** Waits until the node has these numbers of devices: all of them, and the healthy ones. */
-export async function untilCounted({ client, nodeName: name }: Pick<PluginNode, 'client' | 'nodeName'>, counts: string): Promise<void> {
+export async function untilCounted(
+  { client, nodeName: name }: Pick<PluginNode, 'client' | 'nodeName'>,
+  counts: string,
+): Promise<void> {
   await until(async () => {
     const { status } = await client.resource(nodes).get({ name });
     return `${status?.capacity?.[widgets]}/${status?.allocatable?.[widgets]}` === counts;
   });
 }
 
-export async function checkPluginCalls(t: Test, node: PluginNode): Promise<void> {
+/** @param restartKubelet leaves the pods running */
+type RestartCheck = (restartKubelet: () => Promise<unknown>) => Promise<void>;
+
+/** Returns the rest of the scenario, which is for our kubelet only: after a restart, Kubernetes' gave the first pod's devices away. */
+export async function checkPluginCalls(t: Test, node: PluginNode): Promise<RestartCheck> {
   const { client, nodeName, directory, image } = node;
   const plugin = createTestPlugin(t, directory, (ids) => ({ envs: { WIDGETS: ids } }));
   const using = (name: string, count: number, script = 'exec sleep 3600'): Container => {
     const amounts = { [widgets]: String(count) };
-    return { name, image, command: ['sh', '-c', script], resources: { limits: amounts, requests: amounts } } as Container;
+    return {
+      name,
+      image,
+      command: ['sh', '-c', script],
+      resources: { limits: amounts, requests: amounts },
+    } as Container;
   };
   const run = async (name: string, spec: Partial<PodSpec>): Promise<void> => {
     const metadata = { name, namespace: 'default' };
-    const whole = { nodeName, terminationGracePeriodSeconds: 1, automountServiceAccountToken: false, ...spec } as PodSpec;
+    const whole = {
+      nodeName,
+      terminationGracePeriodSeconds: 1,
+      automountServiceAccountToken: false,
+      ...spec,
+    } as PodSpec;
     await client.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec: whole });
     await until(async () => (await client.resource(pods).get(metadata)).status?.phase === 'Running');
   };
@@ -138,19 +155,21 @@ export async function checkPluginCalls(t: Test, node: PluginNode): Promise<void>
     'a pod gets healthy devices that the plugin prefers, and reuses those of its init container',
   );
 
-  await node.restartKubelet();
-  await until(() => !existsSync(join(directory, 'widget.sock')));
-  (await until(() => connectIfListening(join(directory, 'kubelet.sock')))).destroy();
-  await untilCounted(node, '0/0');
-  await plugin.register();
-  await untilCounted(node, '5/4');
-  await run('second', { containers: [using('main', 1)] });
-  t.strictSame(
-    plugin.takeCalls(),
-    [...greeting, 'GetPreferredAllocation 1 of ab with none', 'Allocate b', 'PreStartContainer b'],
-    'the next kubelet knows which devices are in use',
-  );
+  return async (restartKubelet) => {
+    await restartKubelet();
+    await until(() => !existsSync(join(directory, 'widget.sock')));
+    (await until(() => connectIfListening(join(directory, 'kubelet.sock')))).destroy();
+    await untilCounted(node, '0/0');
+    await plugin.register();
+    await untilCounted(node, '5/4');
+    await run('second', { containers: [using('main', 1)] });
+    t.strictSame(
+      plugin.takeCalls(),
+      [...greeting, 'GetPreferredAllocation 1 of ab with none', 'Allocate b', 'PreStartContainer b'],
+      'the next kubelet knows which devices are in use',
+    );
 
-  await plugin.stop();
-  await untilCounted(node, '5/0');
+    await plugin.stop();
+    await untilCounted(node, '5/0');
+  };
 }

@@ -4,7 +4,11 @@ import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { type KubeletBench, readContainerLog } from './kubelet-bench.ts';
 
 /** The output of the pod's container `main`, or why the pod or that container did not start. */
-export async function runPod(bench: KubeletBench, name: string, spec: Partial<PodSpec> & Pick<PodSpec, 'containers'>): Promise<string> {
+export async function runPod(
+  bench: KubeletBench,
+  name: string,
+  spec: Partial<PodSpec> & Pick<PodSpec, 'containers'>,
+): Promise<string> {
   await bench.createPod(name, { restartPolicy: 'Never', terminationGracePeriodSeconds: 0, ...spec });
   return until(async () => {
     const pod = await bench.pod(name);
@@ -25,10 +29,16 @@ export async function findEvent(bench: KubeletBench, pod: string, wanted: string
 type MountSettings = Partial<NonNullable<Container['volumeMounts']>[number]>;
 
 /** The spec of a pod whose one container mounts these paths of the node. The keys are the paths in the container. */
-export function withHostPaths(container: Container, paths: Readonly<Record<string, string>>, settings: MountSettings = {}) {
+export function withHostPaths(
+  container: Container,
+  paths: Readonly<Record<string, string>>,
+  settings: MountSettings = {},
+) {
   const entries = Object.entries(paths).map(([mountPath, path], index) => ({ name: `v${index}`, mountPath, path }));
   return {
     volumes: entries.map(({ name, path }) => ({ name, hostPath: { path } })),
-    containers: [{ ...container, volumeMounts: entries.map(({ name, mountPath }) => ({ name, mountPath, ...settings })) }],
+    containers: [
+      { ...container, volumeMounts: entries.map(({ name, mountPath }) => ({ name, mountPath, ...settings })) },
+    ],
   };
 }

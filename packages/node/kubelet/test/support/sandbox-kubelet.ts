@@ -1,13 +1,11 @@
 /** A kubelet on the sandbox runtime. */
 import { join } from 'node:path';
 import { endAll, systemClock } from '@flotilla/base';
-import type { NodeRuntime } from '@flotilla/cri';
 import { openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
 import type { Test } from 'tap';
 import { openKubelet, type KubeletBench } from './kubelet-bench.ts';
 
-/** @param overrides replace what the runtime says of itself */
-export function openSandboxKubelet(test: Test, overrides: Partial<NodeRuntime> = {}): Promise<KubeletBench> {
+export function openSandboxKubelet(test: Test): Promise<KubeletBench> {
   return openKubelet(test, {
     async openRuntime({ clusterId, nodeName, dataDirectory, logger }) {
       const namespaces = await openClusterNamespaces();
@@ -16,12 +14,7 @@ export function openSandboxKubelet(test: Test, overrides: Partial<NodeRuntime> =
       const imageDirectory = join(dataDirectory, 'images');
       const runtime = await openSandboxRuntime({ ...options, imageDirectory, clock: systemClock, logger });
       // These containers run the machine's programs, and need no images.
-      return {
-        ...runtime,
-        ...overrides,
-        images: undefined,
-        close: () => endAll([() => runtime.close(), () => namespaces.close()]),
-      };
+      return { ...runtime, images: undefined, close: () => endAll([() => runtime.close(), () => namespaces.close()]) };
     },
   });
 }

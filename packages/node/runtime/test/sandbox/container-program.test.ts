@@ -323,7 +323,8 @@ t.test(
       message: 'the volume at /missing does not exist',
     });
     const both = () => mounted({ propagation: 'PROPAGATION_BIDIRECTIONAL' }, { statePaths });
-    if (findContainingMount(volume)?.isShared === true) t.strictSame(both(), ['mount_from_machine V /data nodev', 'slave']);
+    if (findContainingMount(volume)?.isShared === true)
+      t.strictSame(both(), ['mount_from_machine V /data nodev', 'slave']);
     else
       t.throws(both, {
         code: 'INVALID_CONTAINER',

@@ -12,7 +12,8 @@ t.test('a device becomes a mount, unless the sandbox could not enforce its permi
   const link = join(directoryWith(t), 'by-id');
   symlinkSync('/dev/zero', link);
   const mountsOf = (path: string, permissions = 'rwm') =>
-    withDeviceMounts(containerConfig([], { devices: [{ host_path: path, container_path: '/in', permissions }] })).mounts;
+    withDeviceMounts(containerConfig([], { devices: [{ host_path: path, container_path: '/in', permissions }] }))
+      .mounts;
   t.strictSame(mountsOf(link), [{ host_path: '/dev/zero', container_path: '/in', readonly: true, is_device: true }]);
   t.ok(mountsOf('/dev').some((mount) => mount.host_path === '/dev/null' && mount.container_path === '/in/null'));
   t.throws(() => mountsOf('/dev/zero', 'r'), /has the permissions "r"/);
@@ -41,9 +42,15 @@ t.test('the range of groups that may ping ends at the last mapped group', async 
 });
 
 t.test('the sandbox writes no sysctl of the machine, whatever the kubelet asks for', async (t) => {
-  const cases = [['vm.swappiness', {}], ['net.ipv4.ip_forward', { network: 'NODE' }], ['kernel.msgmax', { ipc: 'NODE' }]] as const;
+  const cases = [
+    ['vm.swappiness', {}],
+    ['net.ipv4.ip_forward', { network: 'NODE' }],
+    ['kernel.msgmax', { ipc: 'NODE' }],
+  ] as const;
   for (const [name, shared] of cases) {
     const config = podConfig({ linux: { sysctls: { [name]: '1' }, security_context: { namespace_options: shared } } });
-    await t.rejects(setPodSysctls({} as never, 'p1', config), { message: `the sysctl ${name} is not in a namespace of the pod` });
+    await t.rejects(setPodSysctls({} as never, 'p1', config), {
+      message: `the sysctl ${name} is not in a namespace of the pod`,
+    });
   }
 });

@@ -102,7 +102,9 @@ export async function startContainerd({ systemdCgroup = false, sharesNamespaces 
   process.once('exit', unmount);
   const namespaces = ['--mount', '--propagation=slave', '--pid', '--fork', '--kill-child', '--mount-proc'];
   const command =
-    sharesNamespaces || (systemdCgroup && hasSystemd()) ? ['sh', '-c', besideSystemd] : [...namespaces, 'sh', '-c', firstProcess];
+    sharesNamespaces || (systemdCgroup && hasSystemd())
+      ? ['sh', '-c', besideSystemd]
+      : [...namespaces, 'sh', '-c', firstProcess];
   const child = spawn('unshare', [...command, 'sh', directory], {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
