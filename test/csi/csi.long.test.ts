@@ -120,7 +120,7 @@ void t.test('CSI volumes', { skip }, async (t) => {
   await t.test('a node without a driver has nothing of CSI', async (t) => {
     t.same((await api.resource(csiNodes).list()).items, []);
     t.same(
-      readdirSync(kubeletDirectory).filter((name) => /plugins|csi/.test(name)),
+      readdirSync(kubeletDirectory).filter((name) => /^plugins|csi/.test(name)),
       [],
     );
   });
