@@ -1,5 +1,5 @@
 /** Removes all that Flotilla has put on a machine, except the data of PersistentVolumes. Its supervisor must have stopped. */
-import { existsSync, readdirSync, rmdirSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, rmdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorCodeOf, sleep } from '@flotilla/base';
 import { type MachineRecord, type StateDirectory, machineRunDirectory } from '@flotilla/cluster';
@@ -46,8 +46,7 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
     await cleanNodeNetwork();
     removePodLogs(nodeLogDirectory, () => true);
     for (const name of ['pods', 'containers']) removeIfEmpty(join(nodeLogDirectory, name));
-    await removeTree(devicePluginDirectory);
-    removeIfEmpty(dirname(devicePluginDirectory));
+    removePluginSockets();
   }
   const forwarding = restoreForwarding();
   if (forwarding !== undefined) report(forwarding);
@@ -75,6 +74,14 @@ async function removeImages({ state, clock, report }: MachineContext, { isComple
   const isNeeded = store.heldImages().size > 0 || list().length > 0;
   if (isNeeded) report(`the images in ${directory} are kept: \`flotilla image rm\` removes them`);
   else await removeTree(directory);
+}
+
+/** The other files in that directory are those of plugins, or the checkpoint of another kubelet, and it may hold a mount. They stay. */
+function removePluginSockets(): void {
+  if (!existsSync(devicePluginDirectory)) return;
+  for (const entry of readdirSync(devicePluginDirectory, { withFileTypes: true }))
+    if (entry.isSocket()) rmSync(join(devicePluginDirectory, entry.name), { force: true });
+  for (const directory of [devicePluginDirectory, dirname(devicePluginDirectory)]) removeIfEmpty(directory);
 }
 
 /** The log process ends by itself, a moment after the last pod. */

@@ -440,13 +440,15 @@ t.test("cleaning unmounts volumes first, so that the user's files stay", onOwnSy
     'run/flotilla/policies-loaded': '',
     'var/lib/kubelet/pods/a/': '',
     'var/lib/kubelet/plugins/a/': '',
-    'var/lib/kubelet/device-plugins/kubelet.sock': '',
+    'var/lib/kubelet/device-plugins/drivers/': '',
     'var/log/pods/default_web_u1/main/0.log': '',
     'var/log/containers/': '',
   });
-  sh(
-    `for place in ${context.state.node('one')}/mount /var/lib/kubelet/pods/a /var/lib/kubelet/plugins/a; do mount --bind /run/user-files $place; done`,
-  );
+  const plugins = '/var/lib/kubelet/device-plugins';
+  sh(`for place in ${context.state.node('one')}/mount /var/lib/kubelet/pods/a /var/lib/kubelet/plugins/a ${plugins}/drivers; do
+      mount --bind /run/user-files $place
+    done
+    perl -MSocket -e 'socket my $s, AF_UNIX, SOCK_STREAM, 0; bind $s, pack_sockaddr_un "${plugins}/kubelet.sock" or die $!'`);
   await cleanMachine(context, { ...serverRecord, runtime });
   t.match(context.said().join('\n'), /^its pods were not removed, because containerd does not answer.*$/);
   const paths = [
@@ -455,11 +457,16 @@ t.test("cleaning unmounts volumes first, so that the user's files stay", onOwnSy
     '/run/flotilla',
     '/var/lib/kubelet/pods/a/photo',
     '/var/lib/kubelet/plugins/a/photo',
-    '/var/lib/kubelet/device-plugins',
+    `${plugins}/kubelet.sock`,
     '/var/log/pods',
     '/var/log/containers',
   ];
   t.strictSame(paths.filter(existsSync), ['/run/user-files/photo']);
+
+  sh(`umount ${plugins}/drivers; rmdir ${plugins}/drivers`);
+  createFiles(context.state.root, { 'kubeconfigs/node': '', 'nodes/one/': '' });
+  await cleanMachine(context, { ...serverRecord, runtime });
+  t.notOk(existsSync(plugins), "the plugins' directory goes once it is empty");
 });
 
 t.test('cleaning keeps the images that were loaded here, and removes an empty image store', onOwnSystem, async (t) => {
