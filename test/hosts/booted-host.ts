@@ -122,7 +122,8 @@ async function prepareDisk(
   symlinkSync(flotillaCommand, changed('/usr/local/bin/flotilla'));
   const wanted = '/etc/systemd/system/multi-user.target.wants';
   await outside.sh(
-    `cd "$1"; mkdir -p root work home/ann/.ssh; cp -a "$2/var/lib" lib; mknod "$3" c 0 0
+    `cd "$1"; mkdir -p root work lib home/ann/.ssh; mknod "$3" c 0 0
+    mkfs.ext4 -q -m 0 -E lazy_journal_init=1,assume_storage_prezeroed=1 -d "$2/var/lib" disk.img 4G
     ssh-keygen -q -t ed25519 -N '' -f key; cp key.pub home/ann/.ssh/authorized_keys; chown -R 1000:1000 home/ann
     tr -d - </proc/sys/kernel/random/uuid >changes/etc/machine-id`,
     directory,
