@@ -24,7 +24,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Pacer, createPacer, systemClock } from '@flotilla/base';
+import { type Pacer, createPacer, errorCodeOf, systemClock } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 import type { VolumeFiles } from './projection.ts';
 
@@ -101,10 +101,20 @@ async function hasFiles(directory: string, files: VolumeFiles, pace: Pacer): Pro
   if (found.size !== files.size) return false;
   for (const [path, { bytes }] of files) {
     const file = join(directory, path);
-    if (!found.has(file) || lstatSync(file).size !== bytes.length || !readFileSync(file).equals(bytes)) return false;
+    if (!found.has(file) || !hasContent(file, bytes)) return false;
     await pace();
   }
   return true;
+}
+
+/** Without root, the kubelet can't read a token that it has given to the pod's user. Such a file counts as changed. */
+function hasContent(file: string, bytes: Uint8Array): boolean {
+  try {
+    return lstatSync(file).size === bytes.length && readFileSync(file).equals(bytes);
+  } catch (error) {
+    if (errorCodeOf(error) === 'EACCES') return false;
+    throw error;
+  }
 }
 
 async function plainFilesIn(root: string, pace: Pacer): Promise<ReadonlySet<string>> {
