@@ -67,6 +67,11 @@ export function createMachineFirewall(options: MachineFirewallOptions): MachineF
   };
 }
 
+/** True if another program filters the packets for this machine, which then needs {@link admissionTable}. */
+export async function hasFirewall(): Promise<boolean> {
+  return inputFilterTables(await listChains()).length > 0 || hasLegacyIptables();
+}
+
 async function listChains(): Promise<readonly Chain[]> {
   const listing = await runTool(['nft', '--json', 'list', 'chains']);
   return (JSON.parse(listing) as { nftables: readonly { chain?: Chain }[] }).nftables.flatMap(

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { probeAddressIn } from '@flotilla/api';
 import { readScript } from '@flotilla/base/child-process';
 import { runNft, writeJson } from '@flotilla/linux';
+import { admissionTable } from './admission-rules.ts';
 import { ownCniFile } from './cni.ts';
 import { distrustInFirewalld } from './firewalld.ts';
 import {
@@ -19,6 +20,7 @@ import {
   tunnelOverheadBytes,
 } from './kernel-network.ts';
 import { arpTable, linkTable } from './link-rules.ts';
+import { hasFirewall } from './machine-firewall.ts';
 import { nodeTable } from './node-rules.ts';
 import { runScript, runTool } from './run-tool.ts';
 
@@ -36,7 +38,7 @@ export function probeNamespaceScript(): string {
 /**
  * Returns the tables that the kubelet and the proxy of a machine should have, and that the kernel lacks.
  * @param hasPolicies whether the cluster has a NetworkPolicy
- * @throws OperatingError `NFT_FAILED`
+ * @throws OperatingError `NFT_FAILED`, `NETWORK_SETUP_FAILED`
  */
 export async function findMissingTables({
   hasPolicies,
@@ -50,6 +52,7 @@ export async function findMissingTables({
     nodeTable,
     'ip flotilla-services',
     ...(hasPolicies ? ['ip flotilla-policies'] : []),
+    ...((await hasFirewall()) ? [admissionTable] : []),
   ];
   return expected.filter((table) => !listed.has(`table ${table}`));
 }

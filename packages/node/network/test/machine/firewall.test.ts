@@ -8,6 +8,7 @@ import { createRecordingLogger, until } from '@flotilla/linux/test/support/bench
 import { hasZoneFor } from '../../dist/machine/firewalld.js';
 import { inputFilterTables } from '../../dist/machine/machine-firewall.js';
 import { createMachineNetwork } from '../../dist/machine/machine-network.js';
+import { findMissingTables } from '../../dist/machine/managed-network.js';
 import { asRootOfNode, createUplink, ownNode, settings } from '../support/machine.ts';
 
 void t.test("only another program's filter of incoming IPv4 packets is a firewall", async (t) => {
@@ -75,11 +76,16 @@ void t.test('the firewall decides by the published port and by the client', asRo
   const network = openNetwork();
   await network.connect([ownNode]);
   t.notMatch(sh('nft list tables'), 'flotilla-admission', 'a machine without a firewall has no rules for one');
+  const lacksAdmission = async (): Promise<boolean> =>
+    (await findMissingTables({ hasPolicies: false })).includes('ip flotilla-admission');
+  t.notOk(await lacksAdmission(), 'and does not lack them');
 
   sh(`for chain in INPUT FORWARD OUTPUT; do iptables -P $chain DROP; done
     iptables -A INPUT -s 192.0.2.1 -p udp --dport 53 -j ACCEPT
     iptables -A FORWARD -d 10.244.0.0/16 -m comment --comment flotilla-pods -j ACCEPT`);
+  t.ok(await lacksAdmission(), 'with a firewall, status would name the missing rules');
   await network.checkIptables();
+  t.notOk(await lacksAdmission(), 'until the kubelet has written them');
   t.notMatch(sh('iptables -S FORWARD'), '-d 10.244.0.0/16 -m comment', "an earlier release's rule is removed");
   const receives = async (expected: readonly string[], title: string): Promise<void> => {
     const count = received.length + expected.length;

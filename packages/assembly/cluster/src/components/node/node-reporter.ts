@@ -37,7 +37,10 @@ export interface NodeReporterOptions {
   readonly network: NetworkChoice;
   readonly runtime: NodeRuntime;
   readonly eviction: KubeletOptions['eviction'];
-  readonly flags: Pick<OptionValues<typeof kubeletOptions>, 'cluster-state-dir' | 'cluster-dns' | 'cluster-domain'>;
+  readonly flags: Pick<
+    OptionValues<typeof kubeletOptions>,
+    'cluster-state-dir' | 'cluster-dns' | 'cluster-domain' | 'node-log-dir'
+  >;
   readonly clock: Clock;
 }
 
@@ -69,7 +72,7 @@ export function startNodeReporter(options: NodeReporterOptions): NodeReporter {
 
 async function listDirectories(options: NodeReporterOptions): Promise<readonly WatchedDirectory[]> {
   const { choice, runtime, eviction, flags } = options;
-  const { 'cluster-state-dir': stateDirectory } = flags;
+  const { 'cluster-state-dir': stateDirectory, 'node-log-dir': logDirectory } = flags;
   const watched = (path: string, filesystem: 'nodefs' | 'imagefs'): WatchedDirectory => ({
     path,
     evictsBelow(resource, capacity) {
@@ -88,6 +91,7 @@ async function listDirectories(options: NodeReporterOptions): Promise<readonly W
     ...(state ? [state.root, join(state.root, 'brain'), state.volumes] : []).map((path) => ({ path })),
     watched(choice.rootDirectory, 'nodefs'),
     ...imageDisks.map(({ fs_id: { mountpoint } }) => watched(mountpoint, 'imagefs')),
+    ...(logDirectory === undefined ? [] : [{ path: logDirectory }]),
   ];
 }
 
