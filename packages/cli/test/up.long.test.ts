@@ -89,14 +89,14 @@ kubelets: [{ name: node-1 }]
 ${extra}`;
 }
 
-/** No node starts this pod: its containers would have to share one limit. */
+/** No node starts this pod: no runtime gives a pod a user namespace of its own. */
 const refusedPod = `
 apiVersion: v1
 kind: Pod
-metadata: { name: greedy }
+metadata: { name: refused }
 spec:
-  resources: { limits: { cpu: 100m } }
-  containers: [{ name: a, image: none }, { name: b, image: none }]
+  hostUsers: false
+  containers: [{ name: a, image: none }]
 `;
 
 const manifest = `
@@ -239,10 +239,10 @@ void t.test(
     t.match(why.stdout, /^default\/hello is on node-1\. If it were scheduled now:\n\nNODE +TOTAL/, why.stderr);
     t.equal((await place.run('why', 'nobody')).stderr, 'flotilla: pods "nobody" not found\n', 'a refusal is no bug');
     mkdirSync(join(place.directory, 'deploy'));
-    place.write('deploy/greedy.yaml', refusedPod);
-    t.equal((await place.run('apply', '-f', 'deploy')).stdout, 'pod/greedy created\n');
+    place.write('deploy/refused.yaml', refusedPod);
+    t.equal((await place.run('apply', '-f', 'deploy')).stdout, 'pod/refused created\n');
     await until('why names the refused field', async () =>
-      /not ready: .*FieldsRefused: .*limits\.cpu/.test((await place.run('why', 'pods/greedy')).stdout),
+      /not ready: .*FieldsRefused: .*hostUsers/.test((await place.run('why', 'pods/refused')).stdout),
     );
     t.match(await place.run('delete', 'pods'), { code: 1, stderr: /name the objects to delete/ });
     const status = await place.run('status');
