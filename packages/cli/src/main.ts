@@ -5,6 +5,7 @@
 import { describeOptions } from '@flotilla/base';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { type DaemonCommand, daemons, runDaemon } from '@flotilla/cluster/daemon';
+import { preventExitDeadlock } from './exit-deadlock.ts';
 import { explainsItself } from './terminal/failure-text.ts';
 
 const envtest: DaemonCommand = {
@@ -56,5 +57,6 @@ function fail(error: unknown): void {
   process.exit(1);
 }
 
+preventExitDeadlock();
 // Exit without waiting for the event loop to drain: nothing needs the handles that are still open.
 main().then((code) => process.exit(code), fail);
