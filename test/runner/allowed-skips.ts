@@ -113,7 +113,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'with a dead server, only that one can be removed',
         'a server leaves, and the last one only by force',
       ],
-      'e2e/machines/slow.long.test.ts': [
+      'e2e/failover/slow-set-up.long.test.ts': [
         'a server and a worker with 5 % of a core',
         'three servers with syncs of 500 ms',
         'up with 5 % of a core',

@@ -4,7 +4,7 @@ import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';
 import { type Hosts, openHosts } from '../../hosts/hosts.ts';
 import { kubernetesProgram } from '../../tools/programs.ts';
-import { type Machine, createToken, printedJoinString, startMachine, stateDirectory } from './machines.ts';
+import { type Machine, createToken, printedJoinString, startMachine, stateDirectory } from '../machines/machines.ts';
 
 export interface Slowness {
   /** The share of one core that all hosts get together. Default: no limit. */

@@ -2,7 +2,7 @@
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { hostsMissing } from '../../hosts/hosts.ts';
-import { skipWithoutCpuLimit } from '../failover/cpu-limit.ts';
+import { skipWithoutCpuLimit } from './cpu-limit.ts';
 import { missingTools } from '../support/tools.ts';
 import { testSlowMachines, testSlowUp } from './slow-machines.ts';
 
