@@ -192,6 +192,13 @@ const nested = (path: string, value: unknown): unknown =>
 void t.test('each supported field of a KubeletConfiguration sets the flag that Kubernetes has for it', async (t) => {
   const directory = createDirectory(t);
   const file = join(directory, 'config');
+  const defaultFlags = [
+    '--address=0.0.0.0',
+    '--healthz-port=10248',
+    '--runtime=containerd',
+    '--node-log-dir=/var/log',
+    '--device-plugin-dir=/var/lib/kubelet/device-plugins',
+  ];
   const read = (field: string, value: unknown) => {
     writeFileSync(
       file,
@@ -202,7 +209,7 @@ void t.test('each supported field of a KubeletConfiguration sets the flag that K
       }),
     );
     const { flags, unsupported } = readKubeletConfig(file);
-    return [...flags.slice(3), ...unsupported].join().replace(directory, '.');
+    return [...flags.slice(defaultFlags.length), ...unsupported].join().replace(directory, '.');
   };
   const pairs = `address:address authentication.anonymous.enabled:anonymous-auth authorization.mode:authorization-mode clusterDNS:cluster-dns clusterDomain:cluster-domain
     containerRuntimeEndpoint:container-runtime-endpoint evictionMaxPodGracePeriod:eviction-max-pod-grace-period evictionMinimumReclaim:eviction-minimum-reclaim
@@ -232,7 +239,7 @@ void t.test('each supported field of a KubeletConfiguration sets the flag that K
     ['authentication.webhook.enabled', false, 'authentication.webhook.enabled'],
   ] as const)
     t.equal(read(field, value), result, field);
-  t.strictSame(readKubeletConfig(file).flags, ['--address=0.0.0.0', '--healthz-port=10248', '--runtime=containerd']);
+  t.strictSame(readKubeletConfig(file).flags, defaultFlags);
   for (const field of ['kind', 'apiVersion'])
     t.equal(
       await describeFailure(() => read(field, 'x')),
