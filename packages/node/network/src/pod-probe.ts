@@ -43,7 +43,7 @@ export interface ProbeFailure {
 /** Long enough for the kernel to repeat a lost SYN once. */
 const attemptMs = 1_500;
 /** A target fails only if it has failed for this long, and this often. */
-const patience = { ms: 4_000, attempts: 3 };
+const giveUpAfter = { ms: 4_000, attempts: 3 };
 const pauseMs = 250;
 const noAnswer = 'no answer';
 
@@ -69,10 +69,10 @@ async function probeAll(sockets: NetworkAccess, options: ProbeOptions): Promise<
   const connect = async (server: DialTarget, limit: AbortSignal): Promise<undefined> =>
     void (await sockets.dial(server, { signal: limit })).destroy();
   const persist = async (attempt: () => Promise<string | undefined>): Promise<string | undefined> => {
-    const endMs = clock.monotonicMs() + patience.ms;
+    const endMs = clock.monotonicMs() + giveUpAfter.ms;
     for (let count = 1; ; count++) {
       const reason = await attempt();
-      if (reason === undefined || (count >= patience.attempts && clock.monotonicMs() > endMs)) return reason;
+      if (reason === undefined || (count >= giveUpAfter.attempts && clock.monotonicMs() > endMs)) return reason;
       await sleep(clock, pauseMs, signal);
       if (signal.aborted) return reason;
     }
