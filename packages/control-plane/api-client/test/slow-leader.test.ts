@@ -139,6 +139,19 @@ t.test('a leader that was too slow to renew the Lease object stays ahead of its 
   t.same([a.terms.length, b.terms.length, a.elector.isLeader], [1, 0, true]);
 });
 
+t.test('a sole replica leads without interruption while its Lease object cannot be written for 50 s', async (t) => {
+  const { clock, server, start } = setUp(t);
+  const a = await start('a', { replication: { isSoleReplica: () => true } });
+  server.intercept = ({ verb }) => {
+    if (verb === 'update') throw new Error('too slow');
+  };
+  // The first renewal is due within 24 s.
+  await clock.advance(74_000);
+  t.ok(a.elector.isLeader);
+  const { spec } = await server.client().resource(leases).get(leaseName);
+  t.equal(spec?.leaseDurationSeconds, 90, 'a candidate without a fence waits for at least as long');
+});
+
 t.test('a sole replica has a long lease, and a short one once it has a peer', async (t) => {
   const { clock, start, observedClient } = setUp(t);
   const { link, client } = observedClient();

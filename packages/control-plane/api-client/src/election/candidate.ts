@@ -1,9 +1,9 @@
 /** The steps by which one process stands in a `flotilla.v1` election. `fenced-election.ts` puts them in order. */
-import { type Backoff, createBackoff, errorMessageOf, sleep } from '@flotilla/base';
+import { type Backoff, createBackoff, errorMessageOf, sleep, untilSharedMoment } from '@flotilla/base';
 import type { CampaignResult, ElectionService } from '../transport/election-service.ts';
 import { isForbidden, isLeaderFenced, isUnimplemented, unlessNotFound } from '../transport/errors.ts';
 import { type ElectionOptions, leaseSecondsFor } from './election.ts';
-import { type Acquisition, type LeaseLock, createLeaseLock } from './lease-object.ts';
+import { type Acquisition, type LeaseLock, type Renewal, createLeaseLock } from './lease-object.ts';
 import { type LeaseSession, openLeaseSession } from './lease-session.ts';
 import { createLeaseStretch } from './lease-stretch.ts';
 
@@ -20,8 +20,8 @@ export interface Victory extends CampaignResult {
 
 export interface FencedCandidate {
   readonly lock: LeaseLock;
-  /** The duration of the Lease object, in seconds. */
-  readonly lockSeconds: number;
+  /** Returns the schedule on which to renew the Lease object that was acquired last. */
+  lockRenewal(): Renewal;
   /** Takes a new lease, and resolves once its key leads. After a failure the lease is revoked. */
   campaign(signal: AbortSignal): Promise<Victory>;
   /** Writes the Lease object with the victory's fence. Returns undefined if an unfenced candidate holds it. */
@@ -33,8 +33,9 @@ export interface FencedCandidate {
 
 export function createFencedCandidate(elections: ElectionService, options: ElectionOptions): FencedCandidate {
   const { client, name, identity, ttlSeconds, replication, clock, randomness, logger } = options;
-  const lockSeconds = Math.min(Math.max(leaseObjectMinSeconds, leaseObjectTtls * ttlSeconds), int32Max);
-  const lock = createLeaseLock({ ...options, durationSeconds: lockSeconds, isFenced: true });
+  const usualLockSeconds = Math.min(Math.max(leaseObjectMinSeconds, leaseObjectTtls * ttlSeconds), int32Max);
+  let lockSeconds = usualLockSeconds;
+  const lock = createLeaseLock({ ...options, durationSeconds: () => lockSeconds, isFenced: true });
   const createPauses = (): Backoff => createBackoff({ initialMs: 100, maxMs: 1000 }, randomness);
   /** Leases of this process that may still exist, because revoking them is best effort. */
   const earlierLeases = new Set<bigint>();
@@ -84,7 +85,10 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
 
   return {
     lock,
-    lockSeconds,
+    lockRenewal: () => ({
+      delayMs: () => untilSharedMoment(clock, (usualLockSeconds * 1000) / 2),
+      deadlineMs: 0.9 * lockSeconds * 1000,
+    }),
     retrying,
     createPauses,
     async campaign(stopped) {
@@ -112,6 +116,8 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
       }
     },
     acquireLock({ fence, session }, stopped) {
+      // A long lease is meant to outlast a long stall, which it can't do if the Lease object runs out first.
+      lockSeconds = Math.min(Math.max(usualLockSeconds, session.requestedSeconds), int32Max);
       const signal = AbortSignal.any([stopped, session.signal]);
       return retrying(() => lock.acquire(client.withFence(fence), signal), signal);
     },

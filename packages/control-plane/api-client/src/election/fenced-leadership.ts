@@ -9,7 +9,7 @@
  * The term ends as soon as a rival is seen, and at the latest one lease duration after the interruption.
  */
 import type { Lease } from '@flotilla/api';
-import { errorMessageOf, sleep, untilSharedMoment } from '@flotilla/base';
+import { errorMessageOf, sleep } from '@flotilla/base';
 import { parseResourceVersion } from '../client/keys.ts';
 import { longLeaseSeconds } from '../renewal/backup-renewal.ts';
 import { isLeaderFenced } from '../transport/errors.ts';
@@ -91,12 +91,10 @@ async function untilInterrupted(
   context: LeadershipContext,
   { rejected, released }: { readonly rejected: Promise<void>; readonly released: AbortSignal },
 ): Promise<Interruption> {
-  const { candidate, client, clock } = context;
+  const { candidate, client } = context;
   const over = new AbortController();
   const signal = AbortSignal.any([released, over.signal]);
-  const lockMs = candidate.lockSeconds * 1000;
-  const renewal = { delayMs: () => untilSharedMoment(clock, lockMs / 2), deadlineMs: 0.9 * lockMs };
-  const held = candidate.lock.hold(client.withFence(fence), renewal, signal);
+  const held = candidate.lock.hold(client.withFence(fence), candidate.lockRenewal(), signal);
   const interruptions: Promise<Interruption>[] = [
     abortReason(session.signal, signal).then((reason) => ({ reason })),
     rejected.then(() => ({ reason: 'a write was fenced' })),

@@ -42,7 +42,8 @@ export interface LeaseLock {
 }
 
 export interface LeaseLockOptions extends ElectionOptions {
-  readonly durationSeconds: number;
+  /** Returns the duration that the next write gives the Lease. */
+  readonly durationSeconds: () => number;
   readonly isFenced: boolean;
 }
 
@@ -63,7 +64,7 @@ export function createLeaseLock(options: LeaseLockOptions): LeaseLock {
     const { resourceVersion } = lease.metadata;
     if (!observed || observed.resourceVersion !== resourceVersion)
       observed = { resourceVersion, atMs: clock.monotonicMs() };
-    const { holderIdentity = '', leaseDurationSeconds = durationSeconds } = lease.spec ?? {};
+    const { holderIdentity = '', leaseDurationSeconds = durationSeconds() } = lease.spec ?? {};
     if (holderIdentity === '' || holderIdentity === identity) return false;
     return clock.monotonicMs() < observed.atMs + leaseDurationSeconds * 1000;
   };
@@ -144,7 +145,7 @@ function heldLease(old: Lease | undefined, options: LeaseLockOptions, nowMs: num
     spec: {
       ...previous,
       holderIdentity: identity,
-      leaseDurationSeconds: durationSeconds,
+      leaseDurationSeconds: durationSeconds(),
       acquireTime: kept ? (previous.acquireTime ?? now) : now,
       renewTime: now,
       leaseTransitions: !old || kept ? transitions : transitions + 1,

@@ -37,7 +37,7 @@ export function plainElection(options: ElectionOptions): Election {
     async win(signal) {
       logger.warn('the API server does not support fencing; using a plain Lease', { election: name });
       const durationSeconds = leaseSecondsFor(options);
-      const lock = createLeaseLock({ ...options, durationSeconds, isFenced: false });
+      const lock = createLeaseLock({ ...options, durationSeconds: () => durationSeconds, isFenced: false });
       for (;;) {
         signal.throwIfAborted();
         try {
