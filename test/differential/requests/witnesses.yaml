@@ -180,3 +180,7 @@
     apply by one with force: .regarding.resourceVersion = ""
     apply by two with force: without .note
     dry-run apply by two with force: .series.count = 2; .metadata.generation = 1
+- ServiceAccount: |
+    apply by one
+    apply by one: .secrets[0].name = ""
+    dry-run apply by one
