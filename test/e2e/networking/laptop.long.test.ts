@@ -17,6 +17,13 @@ const serve = (port: number, host = '0.0.0.0'): readonly string[] => [
   `http.createServer((q, r) => r.end(q.socket.localAddress)).listen(${port}, '${host}', () => console.log('up')); process.on('SIGTERM', process.exit)`,
 ];
 
+/** A DNS server at 127.0.0.1:8600 that answers every question with 192.0.2.99. */
+const nameServer = `const socket = dgram.createSocket('udp4', (query, from) => {
+  const question = query.subarray(12, query.indexOf(0, 12) + 5).toString('hex');
+  const answer = query.toString('hex', 0, 2) + '81800001000100000000' + question + 'c00c00010001000000000004c0000263';
+  socket.send(Buffer.from(answer, 'hex'), from.port, from.address);
+}).bind(8600, '127.0.0.1', () => console.log('up'))`;
+
 t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl', 'curl') }, async (t) => {
   const hosts = await openHosts(t);
   const { outside } = hosts;
@@ -58,6 +65,37 @@ t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl'
     for (const url of urls) t.match(await get(url), /^10\.244\./);
   });
 
+  await t.test('a pod reaches an Ingress at the URLs that the browser uses', async (t) => {
+    const url = await first.sh('flotilla url shop | head -1');
+    const address = await first.sh("kubectl get ingress shop -o 'jsonpath={..ip}'");
+    // curl takes NAME.localhost for 127.0.0.1, as browsers do. Most other programs ask the DNS.
+    const script = `curl -sSf -w '\\n' $1
+      address=$(getent ahostsv4 shop.localhost | awk '{ print $1; exit }')
+      curl -sSf -w '\\n' --connect-to ::$address: $1
+      curl -sSfk -w '\\n' --connect-to ::$address: https://shop.localhost/
+      curl -sSf -w '\\n' -H Host:shop.localhost $2:8080`;
+    const answers = /^(10\.244\.\S+\n?){4}$/;
+    t.match(await first.sh('kubectl exec deploy/web -- sh -ec "$1" sh "$2" "$3"', script, url, address), answers);
+    const inNewPod = async (name: string, spec: object): Promise<string> => {
+      await first.sh(
+        'kubectl run "$1" --image=none --restart=Never --overrides="$2" --command -- sh -ec "$3" sh "$4" "$5"',
+        ...[name, JSON.stringify({ spec }), script, url, address],
+      );
+      await eventually(`kubectl get pod ${name} -o 'jsonpath={.status.phase}'`, /Succeeded|Failed/);
+      return first.sh(`kubectl logs ${name}`);
+    };
+    t.match(await inNewPod('later', {}), answers, 'in a pod that starts after the Ingress');
+    t.match(await inNewPod('on-node', { hostNetwork: true }), answers, "in the node's network");
+    const { port } = new URL(url);
+    const own = `http.createServer((q, r) => r.end('own')).listen(${port}, '127.0.0.1', () =>
+      http.get('http://127.0.0.1:${port}', (r) => r.on('data', (text) => process.stdout.write(text, () => process.exit()))))`;
+    t.equal(
+      await first.sh('kubectl exec deploy/web -- node -e "$1"', own),
+      'own',
+      "a pod's own server keeps that port",
+    );
+  });
+
   await t.test('a port that another program has is an error on the Service, until it is free', async (t) => {
     const other = laptop.start(serve(3000));
     await other.printed(/up/);
@@ -84,7 +122,13 @@ t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl'
   await laptop.sh(`cp -a /var/lib/first /var/lib/copy; chown -R ${copy.uid} /var/lib/copy`);
   const restarted = await first.sh('flotilla up --detach');
   await laptop.sh(`ip route add 10.244.0.0/24 via 192.0.2.1 table 52`);
-  const network = { serviceRange: '172.20.0.0/24', nodeRange: '172.21.0.0/24', hostPorts: [5432] };
+  const network = {
+    serviceRange: '172.20.0.0/24',
+    nodeRange: '172.21.0.0/24',
+    hostPorts: [5432],
+    hosts: { '*.example': 'ingress', 'db.office': '192.0.2.7' },
+    forwardZones: { consul: '127.0.0.1:8600' },
+  };
   const moved = await copy.sh(
     'echo "$1" >single.yaml; flotilla up --adopt --detach --config ./single.yaml',
     JSON.stringify({ network }),
@@ -109,6 +153,14 @@ t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl'
       await copy.sh(`kubectl exec deploy/web -- ${retrying} -w ' %{remote_ip}' web`),
       /^10\.245\.\S+ 172\.20\.0\./,
     );
+  });
+
+  await t.test("the config adds hosts to the pods' DNS, and forwards zones", async (t) => {
+    await laptop.start(['node', '-e', nameServer]).printed(/up/);
+    const lookUp = (name: string) => copy.sh(`kubectl exec deploy/web -- getent ahostsv4 ${name}.`);
+    t.match(await lookUp('db.office'), /^192\.0\.2\.7 /);
+    t.match(await lookUp('db.service.consul'), /^192\.0\.2\.99 /);
+    t.match(await copy.sh(`kubectl exec deploy/web -- ${retrying} shop.example/cart`), /^10\.245\./);
   });
 
   await t.test('pods reach the chosen ports of localhost as host.flotilla.internal, and no others', async (t) => {

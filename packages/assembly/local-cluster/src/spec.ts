@@ -1,6 +1,7 @@
 /** The spec of a local cluster: a `ClusterSpec` with the settings of the components that only `flotilla up` has. */
 import { OperatingError } from '@flotilla/base';
 import type { ApiLoadBalancerSpec, ClusterSpec } from '@flotilla/cluster';
+import type { ConfiguredNames } from '@flotilla/dns';
 
 export interface LocalSpec extends ClusterSpec {
   readonly runtime: NonNullable<ClusterSpec['runtime']>;
@@ -15,10 +16,14 @@ export interface LocalSpec extends ClusterSpec {
 /** How the user's machine and the cluster reach each other. */
 export interface LocalhostSpec {
   readonly ingressAddress: string;
+  /** The ingress controller's address inside the cluster namespaces. */
+  readonly podIngressAddress: string;
   /** The ingress controller's ports at 127.0.0.1. */
   readonly ingressPorts: { readonly http: number; readonly https: number };
   /** The address of `host.flotilla.internal` inside the cluster namespaces, and the ports that lead from there to localhost. */
   readonly hostAccess: { readonly address: string; readonly ports: readonly number[] };
+  /** The names that pods resolve otherwise than the machine does. */
+  readonly names: ConfiguredNames;
 }
 
 /** The network between the nodes. */

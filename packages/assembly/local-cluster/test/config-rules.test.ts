@@ -1,6 +1,7 @@
 /** The rule of each field of a config, and changes of a config's size. */
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
+import { findUnreachableZone } from '../dist/config/dns-names.js';
 import { parseClusterConfig } from '../dist/config/load.js';
 import { withNodes, withSize } from '../dist/config/resize.js';
 
@@ -80,6 +81,30 @@ const rules: readonly (readonly [string, string])[] = [
   ],
   ['{ dualStack: true, runtime: process }', `dualStack ${needsSandbox}`],
   ['{ network: { hostPorts: [1] }, runtime: process }', `network.hostPorts ${needsSandbox}`],
+  ['{ network: { hosts: { a: host } }, runtime: process }', `network.hosts ${needsSandbox}`],
+  ['{ network: { forwardZones: { a: 10.0.0.1 } }, runtime: process }', `network.forwardZones ${needsSandbox}`],
+  [`network: { hosts: { '*.a.test': ingress, db: [10.0.0.1, 'fd00::1', host] } }`, ok],
+  ...['A.test', 'a.test.', 'a.*.test', '*'].map(
+    (name) =>
+      [
+        `network: { hosts: { '${name}': host } }`,
+        `network.hosts.${name} must be a DNS name in lower case and without a final dot, as in { login.example.com: ingress }`,
+      ] as const,
+  ),
+  ['network: { hosts: { a: web } }', 'network.hosts.a must be an IP address, `ingress` or `host`, not "web"'],
+  ['network: { hosts: { a: [] } }', 'network.hosts.a must be an IP address, `ingress` or `host`, not Array'],
+  [
+    'network: { hosts: { a.cluster.local: host } }',
+    "network.hosts.a.cluster.local is in cluster.local, which has only the cluster's own names",
+  ],
+  [`network: { forwardZones: { consul: ['127.0.0.1:8600', '[::1]:53', 'fd00::53', 10.0.0.53] } }`, ok],
+  ...['ns.corp', '10.0.0.1:0', '10.0.0.1:65536', '10.0.0:53'].map(
+    (server) =>
+      [
+        `network: { forwardZones: { a: '${server}' } }`,
+        `network.forwardZones.a must be the address of a DNS server, such as 10.0.0.53 or 127.0.0.1:8600, not "${server}"`,
+      ] as const,
+  ),
   [node('labels: { a.b/c: "", x.kubernetes.io/os: a, kubernetes.io/osx: b }'), ok],
   [node('labels: []'), 'kubelets[0].labels must be a mapping such as { disk: ssd }'],
   [node('labels: { a: -b }'), `kubelets[0].labels.a ${aValue} "-b"`],
@@ -171,4 +196,11 @@ void t.test('a resized config keeps its first entries, and further ones get free
     await describeFailure(() => withNodes(full, [added('y')])),
     'CONFIG_INVALID: a local cluster has at most 200 nodes',
   );
+});
+
+t.test('a zone whose server is inside the cluster is a problem', async (t) => {
+  const problem = (server: string) =>
+    findUnreachableZone({ zones: { consul: ['10.0.0.53', server] } }, ['10.96.0.0/16']);
+  t.match(problem('10.96.0.7:8600'), 'inside the cluster for consul');
+  t.equal(problem('127.0.0.1:8600'), undefined);
 });

@@ -75,6 +75,7 @@ void t.test(
       '10.243.0.10/32',
       '10.243.0.2/32',
       '10.243.0.3/32',
+      '10.243.0.9/32',
     ]);
     const resolve = `const dns = require('dns'); dns.setServers(['10.243.0.1']); dns.resolve4('host.flotilla.internal', (_, found) => process.stdout.write(found.join()))`;
     t.equal(await run(namespaces.enterNode('node-1'), `'${process.execPath}' -e "${resolve}"`), '10.243.0.10');

@@ -10,7 +10,15 @@ dualStack: true
 apiLoadBalancer: { port: 3 }
 kubelets: [{ name: a, port: 6, labels: { disk: ssd } }, { name: gone, taints: ['k:NoSchedule'] }, { name: late }]
 metricsPorts: { dns-2: 9 }
-network: { hostPorts: [5, 5], ingressPorts: { https: 443 } }`;
+network: { hostPorts: [5, 5], ingressPorts: { https: 443 }, hosts: { a.test: [ingress, host, '::2'] }, forwardZones: { corp: 10.0.0.53 } }`;
+const names = {
+  hosts: {
+    '*.localhost': ['10.243.0.9'],
+    'host.flotilla.internal': ['10.243.0.10'],
+    'a.test': ['10.243.0.9', '10.243.0.10', '::2'],
+  },
+  zones: { corp: ['10.0.0.53'] },
+};
 const nodeChanges = { added: [], stopped: ['gone'], removed: ['gone'] };
 const specFor = (text: string, more: Partial<LocalSpecOptions>) =>
   localSpec(parseClusterConfig(text, 'c.yaml'), { stateDirectory: '/s', runtime: { type: 'sandbox' }, ...more });
@@ -59,6 +67,8 @@ void t.test('with a sandbox, nodes and Services have ranges of their own', async
         ingressAddress: '127.12.255.254',
         ingressPorts: { http: 18_012, https: 443 },
         hostAccess: { address: '10.243.0.10', ports: [5] },
+        podIngressAddress: '10.243.0.9',
+        names,
       },
       adminKubeconfig: {
         isPermanent: true,
@@ -159,6 +169,8 @@ void t.test("the components of the user's machine get the addresses of all nodes
         podCidrs: ['10.244.0.0/16', 'fd00:10:244::/56'],
         gateway: { address: '10.243.0.1', prefixLength: 24 },
         hostAccess: { address: '10.243.0.10', ports: [5] },
+        podIngressAddress: '10.243.0.9',
+        names,
         loadBalancerCidr: '127.12.0.0/16',
         stateDirectory: '/s',
         keepPods: false,
@@ -166,7 +178,16 @@ void t.test("the components of the user's machine get the addresses of all nodes
     ],
     ['sandbox', 'late-networks', { nodes: all.slice(2) }],
     ['sandbox', 'api-load-balancer', { listen: { host: '127.0.0.1', port: 3 }, apiServers: ['apiserver-1'] }],
-    ['sandbox', 'dns-1', { kubeconfig: '/s/kubeconfigs/dns', address: '10.243.0.2', 'resolv-conf': '/s/resolv.conf' }],
+    [
+      'sandbox',
+      'dns-1',
+      {
+        kubeconfig: '/s/kubeconfigs/dns',
+        address: '10.243.0.2',
+        'resolv-conf': '/s/resolv.conf',
+        'hosts-file': '/dev/null',
+      },
+    ],
     [
       'sandbox',
       'node-settings',
@@ -192,7 +213,11 @@ void t.test("the components of the user's machine get the addresses of all nodes
     ['process', 'csr-approver', { nodes: [{ name: 'node-1', addresses: ['127.0.0.1'] }] }],
     ['sandbox', 'host-proxy', { nodes: ['a', 'gone', 'late'] }],
     ['process', 'host-proxy', { nodes: [] }],
-    ['sandbox', 'host-ingress', { address: '127.12.255.254', localhostPorts: { http: 18_012, https: 443 } }],
+    [
+      'sandbox',
+      'host-ingress',
+      { ingressAddress: '127.12.255.254', podIngressAddress: '10.243.0.9', ingressPorts: { http: 18_012, https: 443 } },
+    ],
     ['sandbox', 'default-objects', { dns }],
     ['process', 'default-objects', { dns: undefined }],
     ['process', 'image-registry', { portFile: '/s/registry-port' }],

@@ -3,5 +3,5 @@ export { type Found, type NameQuestion, createZone } from './cluster/zone.ts';
 export type { ClusterRecords } from './cluster/records.ts';
 export { dnsOptions } from './options.ts';
 export { startDnsRelay } from './relay.ts';
-export { hostResolver } from './upstream/host-resolver.ts';
+export { type ConfiguredNames, hostResolver } from './upstream/host-resolver.ts';
 export { type Dns, type DnsOptions, startDns } from './start.ts';

@@ -23,4 +23,10 @@ export const dnsOptions = {
     placeholder: 'FILE',
     help: 'Path to the resolv.conf that lists the upstream name servers',
   },
+  'hosts-file': {
+    kind: 'string',
+    default: '/etc/hosts',
+    placeholder: 'FILE',
+    help: 'Path to a hosts file, whose names are answered instead of being forwarded',
+  },
 } as const satisfies OptionTable;

@@ -9,7 +9,7 @@ import t, { type Test } from 'tap';
 import { endpointSlices, namespaces, services } from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
 import { type ManualClock, createManualClock, silentLogger } from '@flotilla/base';
-import { type Dns, startDns } from '@flotilla/dns';
+import { type Dns, hostResolver, startDns } from '@flotilla/dns';
 
 interface Outside {
   readonly port: number;
@@ -284,4 +284,25 @@ t.test('a question that is padded to a great length is not kept', async (t) => {
   const additionals = [{ type: 'NULL', name: '.', data: Buffer.alloc(4_000) } as const];
   for (let i = 0; i < 2; i++) await askByDatagram(dns, { ...questionFor('example.com'), additionals });
   t.strictSame(outside.asked, ['example.com A', 'example.com A']);
+});
+
+t.test("configured hosts and zones go before the machine's, and the most specific one decides", async (t) => {
+  const directory = t.testdir({ hosts: '10.0.0.1 a.test b.test other\n', resolver: 'nameserver 10.0.0.53\n' });
+  const { hosts, servers } = hostResolver({
+    resolvConf: `${directory}/resolver`,
+    hostsFile: `${directory}/hosts`,
+    hosts: { 'a.test': ['exact'], '*.test': ['wide'], '*.a.test': ['narrow'] },
+    zones: { corp: ['wide'], 'lab.corp': ['narrow'] },
+  });
+  const addresses = {
+    'a.test': ['exact'],
+    'b.test': ['wide'],
+    'x.y.a.test': ['narrow'],
+    other: ['10.0.0.1'],
+    test: undefined,
+    constructor: undefined,
+  };
+  for (const [name, wanted] of Object.entries(addresses)) t.strictSame(hosts(name), wanted, name);
+  const asked = { corp: 'wide', 'a.corp': 'wide', 'a.lab.corp': 'narrow', 'slab.corp': 'wide', megacorp: '10.0.0.53' };
+  for (const [name, wanted] of Object.entries(asked)) t.strictSame(servers(name), [wanted], name);
 });

@@ -1,5 +1,6 @@
 /** The ingress controller: HTTP from outside of the cluster to its services, by host and path. */
 export { ingressOptions } from './options.ts';
+export type { Accept } from './proxy/listeners.ts';
 export { controllerName } from './routes/classes.ts';
 export { type Backend, type Destination, type RouteTable, routeTable } from './routes/table.ts';
 export { type IngressController, type IngressOptions, startIngress } from './start.ts';

@@ -36,6 +36,7 @@ import {
   ownNetwork,
   systemClock,
 } from '@flotilla/base';
+import { type EntryPointOptions, createEntryPoints } from './entry-points.ts';
 import { nextRecords, orderedClaims } from './hosts/claims.ts';
 import { hostOwners, readSharedHosts } from './hosts/owners.ts';
 import { createRecordStore } from './hosts/records.ts';
@@ -48,34 +49,21 @@ import { type Backend, routeTable } from './routes/table.ts';
 import { type EntryPoints, createReporter } from './status.ts';
 import type { Certificates } from './tls/certificates.ts';
 
-export interface IngressOptions {
+export interface IngressOptions extends EntryPointOptions {
   /** The controller does not close it. */
   readonly client: ApiClient;
-  readonly address: string;
-  readonly httpPort: number;
-  readonly httpsPort: number;
-  /** Further ports at 127.0.0.1, to which clients resolve `NAME.localhost`. Default: none. */
-  readonly localhostPorts?: Pick<Listening, 'http' | 'https'>;
   /** The network in which pods are reached. Default: that of this process. */
   readonly network?: NetworkAccess;
   /** `namespace/name` of the LoadBalancer Service in front of the controller, whose addresses Ingresses show. Default: they show `address`. */
   readonly publishService?: string | undefined;
   /** Nodes whose pods are tried last. Default: none. */
   readonly suspects?: Suspects | undefined;
-  readonly logger: Logger;
   readonly clock?: Clock;
 }
 
 export interface IngressController extends Running {
   /** Undefined until there is an Ingress. */
   readonly ports: Pick<Listening, 'http' | 'https'> | undefined;
-}
-
-interface Listener {
-  readonly place: Pick<IngressOptions, 'address' | 'httpPort' | 'httpsPort'>;
-  /** Its name in the status of Ingresses. */
-  readonly shown: EntryPoints[number];
-  open?: Listening;
 }
 
 const byService = 'service';
@@ -114,8 +102,8 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     backends.services.onChange({ added: ifPublished, updated: ifPublished, deleted: ifPublished });
   };
 
-  const listeners = planListeners(options);
-  /** Each listener serves whether or not the other can. @returns the problems of those that can't */
+  const listeners = createEntryPoints(options);
+  /** @returns the problems of the listeners that can't serve */
   const serve = async (own: readonly Ingress[]): Promise<readonly string[]> => {
     // TLS and HTTP/2 are loaded only now: most clusters never need them.
     const [{ listen }, { certificateFor, collectCertificates }] = await Promise.all([
@@ -130,7 +118,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
         suppliesDefaults: owners.suppliesDefaults,
       });
     const serving = { clock, proxy, certificateFor: certify };
-    return openListeners(listeners, (place) => listen({ ...place, ...serving }), logger);
+    return listeners.open((place) => listen({ ...place, ...serving }));
   };
 
   /** @returns whether it should be repeated */
@@ -144,7 +132,8 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     owners = hostOwners(claims, shared.namespaces);
     table = routeTable(own, owners);
     const problems = following ? await serve(own) : [];
-    const entryPoints = listEntryPoints(listeners, backends, publishService);
+    const entryPoints =
+      publishService === undefined ? listeners.list() : publishedEntryPoints(backends.services.get(publishService));
     const situation = { ...now, owners, sharingProblems: shared.problems, entryPoints, problems };
     // Hosts are recorded before their Ingresses get an address. If that fails, the Ingresses are served and told all the same.
     const isRecorded = await replace(nextRecords(claims)).then(
@@ -171,12 +160,12 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     await stop();
     events.close();
     proxy.close();
-    for (const { open } of listeners) await open?.close();
+    await listeners.close();
   };
   let closing: Promise<void> | undefined;
   return Promise.resolve({
     get ports() {
-      return listeners[0]?.open;
+      return listeners.ports();
     },
     stopped: group.stopped,
     close: () => (closing ??= close()),
@@ -195,8 +184,6 @@ function createBackendInformers(client: ApiClient, common: { readonly clock: Clo
     secrets: createInformer(client, secrets, { ...common, fieldSelector: 'type=kubernetes.io/tls' }),
   };
 }
-
-type BackendInformers = ReturnType<typeof createBackendInformers>;
 
 /** The caches and checks of the backends. `targetsOf` lists where a request may go, and begins with the next endpoint at each call. */
 function createBackends(
@@ -229,46 +216,9 @@ function createBackends(
   return { backends, checks, reporter, targetsOf };
 }
 
-function planListeners({ address, httpPort, httpsPort, localhostPorts }: IngressOptions): readonly Listener[] {
-  const listeners: Listener[] = [{ place: { address, httpPort, httpsPort }, shown: { ip: address } }];
-  if (localhostPorts) {
-    const place = { address: '127.0.0.1', httpPort: localhostPorts.http, httpsPort: localhostPorts.https };
-    listeners.push({ place, shown: { hostname: 'localhost' } });
-  }
-  return listeners;
-}
-
-/** Opens the listeners that are not open yet, and returns the problems of those that fail. */
-async function openListeners(
-  listeners: readonly Listener[],
-  listen: (place: Listener['place']) => Promise<Listening>,
-  logger: Logger,
-): Promise<readonly string[]> {
-  const problems: string[] = [];
-  for (const listener of listeners.filter(({ open }) => !open)) {
-    try {
-      listener.open = await listen(listener.place);
-      logger.info('serving', { ...listener.shown, http: listener.open.http, https: listener.open.https });
-    } catch (error) {
-      logger.warn('failed to listen', { reason: errorMessageOf(error) });
-      problems.push(errorMessageOf(error));
-    }
-  }
-  return problems;
-}
-
-/** The addresses and ports that Ingresses show in their status. */
-function listEntryPoints(
-  listeners: readonly Listener[],
-  backends: BackendInformers,
-  publishService: string | undefined,
-): EntryPoints {
-  if (publishService === undefined) {
-    return listeners.flatMap(({ shown, open }) =>
-      open ? { ...shown, ports: [open.http, open.https].map((port) => ({ port, protocol: 'TCP' })) } : [],
-    );
-  }
-  const published = backends.services.get(publishService)?.status?.loadBalancer?.ingress ?? [];
+/** The addresses and ports of a LoadBalancer Service, as Ingresses show them in their status. */
+function publishedEntryPoints(service: Service | undefined): EntryPoints {
+  const published = service?.status?.loadBalancer?.ingress ?? [];
   return published.map(({ ip, ports }) => ({ ...(ip && { ip }), ...(ports && { ports }) }));
 }
 

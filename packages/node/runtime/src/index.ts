@@ -26,10 +26,12 @@ export {
   trySandbox,
 } from './sandbox/trial.ts';
 export {
+  type IngressRoutes,
   type NetworkNode,
   addNodeNetwork,
   createNodeNetworks,
   type NodeNetworksOptions,
+  routeIngress,
   routeLoadBalancers,
   serviceRangeRoutes,
 } from './namespaces/node-networks.ts';

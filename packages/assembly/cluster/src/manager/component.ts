@@ -18,7 +18,7 @@ import {
 } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { Acceptor } from '@flotilla/network';
-import type { NetworkNode } from '@flotilla/runtime';
+import type { IngressRoutes, NetworkNode } from '@flotilla/runtime';
 import type { Accept } from './hand-over.ts';
 
 /** A component that always runs in the supervisor's process. */
@@ -119,6 +119,8 @@ export interface Shared {
     addNodes(nodes: readonly NetworkNode[]): Promise<void>;
     /** Replaces the nodes' routes to Service ranges. */
     routeServiceCidrs(cidrs: readonly string[]): Promise<void>;
+    /** Lets pods reach the ingress controller at its loopback addresses. It does nothing without nftables. */
+    routeIngress(routes: IngressRoutes): Promise<void>;
   };
 }
 

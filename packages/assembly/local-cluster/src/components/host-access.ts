@@ -10,7 +10,7 @@ import { createTaskGroup, endAfter, endAll, ownNetwork } from '@flotilla/base';
 import { type Component, type ComponentContext, type Shared, adminApi, provided } from '@flotilla/cluster';
 import { keepObjects } from '@flotilla/cluster/objects';
 import { type ListenAddress, defaultEgressLimits, startBalancer } from '@flotilla/network';
-import type { LocalhostSpec } from '../spec.ts';
+import { type IngressAddresses, listenForPods } from '../sandbox/pod-ingress.ts';
 
 export interface ApiLoadBalancerOptions {
   readonly listen: ListenAddress;
@@ -49,21 +49,23 @@ export const hostProxy: Component<HostProxyOptions> = {
   },
 };
 
-export interface HostIngressOptions {
-  readonly address: string;
-  readonly localhostPorts: LocalhostSpec['ingressPorts'];
-}
-
-export const hostIngress: Component<HostIngressOptions> = {
+export const hostIngress: Component<IngressAddresses> = {
   async start(options, context) {
     const [{ startIngress }, { defaultIngressClass }] = await Promise.all([
       import('@flotilla/ingress'),
       import('@flotilla/cluster/ingress-class'),
     ]);
-    const client = adminApi(context);
-    const network = context.shared.clusterNetwork?.access ?? ownNetwork;
-    const logger = context.logger();
-    const ingress = await startIngress({ ...options, client, httpPort: 80, httpsPort: 443, network, logger });
+    const [network, logger] = [context.shared.clusterNetwork, context.logger()];
+    const ingress = await startIngress({
+      client: adminApi(context),
+      address: options.ingressAddress,
+      httpPort: 80,
+      httpsPort: 443,
+      localhostPorts: options.ingressPorts,
+      network: network?.access ?? ownNetwork,
+      listenForPods: network && ((accept) => listenForPods(accept, { ...options, network, logger })),
+      logger,
+    });
     const ingressClass = await keepObjects([defaultIngressClass], context);
     return { close: () => endAll([() => ingressClass.close(), () => ingress.close()]) };
   },

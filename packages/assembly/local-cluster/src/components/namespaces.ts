@@ -16,6 +16,7 @@ import { type Component, type StateDirectory, provided, replaceFile, stateDirect
 import { startConnectProxy, startEgress } from '@flotilla/network';
 import { dialForPull } from '@flotilla/oci';
 import {
+  type IngressRoutes,
   type NodeNetworksOptions,
   type OwnedNamespaces,
   addNodeNetwork,
@@ -26,12 +27,14 @@ import {
   toEgressGateway,
   keepNamespaces,
   nodeNetwork,
+  routeIngress,
   routeLoadBalancers,
   serviceRangeRoutes,
   tryClusterNamespaces,
 } from '@flotilla/runtime';
+import { findUnreachableZone } from '../config/dns-names.ts';
 import { relayHostDns } from '../sandbox/host-dns.ts';
-import { forwardHostPort, hostName } from '../sandbox/host-ports.ts';
+import { forwardHostPort } from '../sandbox/host-ports.ts';
 import { type LocalhostSpec, type SandboxSpec, SandboxUnavailableError, gatewayApiPort } from '../spec.ts';
 
 /** The addresses inside the cluster namespaces. Kept namespaces are recognized by its JSON, so the order of its fields matters. */
@@ -40,7 +43,8 @@ interface SandboxNetwork extends Pick<SandboxSpec, 'ipv6' | 'dns'> {
   readonly nodes: NodeNetworksOptions['nodes'];
 }
 
-export interface NamespacesOptions extends Pick<SandboxSpec, 'gateway'>, Pick<LocalhostSpec, 'hostAccess'> {
+export interface NamespacesOptions
+  extends Pick<SandboxSpec, 'gateway'>, Pick<LocalhostSpec, 'hostAccess' | 'podIngressAddress' | 'names'> {
   readonly network: SandboxNetwork;
   /** These contain the pod CIDRs of all nodes, also of those that are added later. */
   readonly podCidrs: readonly string[];
@@ -53,7 +57,7 @@ export interface NamespacesOptions extends Pick<SandboxSpec, 'gateway'>, Pick<Lo
 export const clusterNamespaces: Component<NamespacesOptions> = {
   /** @throws SandboxUnavailableError, leaving nothing behind; OperatingError `KEPT_PODS_ELSEWHERE` */
   async start(options, context) {
-    const { network, gateway, hostAccess } = options;
+    const { network, gateway, hostAccess, podIngressAddress, names } = options;
     const [state, clock, logger] = [stateDirectoryAt(options.stateDirectory), context.clock, context.logger()];
     const namespaces = adopt(options, state) ?? (await create(options, state, clock));
     const endings: EndStep[] = [() => namespaces.close()];
@@ -64,7 +68,7 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
       endings.unshift(async () => (await connecting).close?.());
       const [apiListener] = await Promise.all([
         namespaces.listen({ host: gateway.address, port: gatewayApiPort }),
-        namespaces.run(addAddresses, [hostAccess.address, ...(network.dns?.servers ?? [])]),
+        namespaces.run(addAddresses, [hostAccess.address, podIngressAddress, ...(network.dns?.servers ?? [])]),
       ]);
       const toKubelets = await startConnectProxy({
         socketPath: state.egressSocket,
@@ -75,8 +79,9 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
       const toRegistries = await startConnectProxy({ socketPath: state.registriesSocket, dial: dialForPull, logger });
       endings.unshift(() => toRegistries.close());
       replaceFile(state.egress, egressSelectorConfiguration(toKubelets.socketPath));
-      const dns = { address: gateway.address, names: new Map([[hostName, [hostAccess.address]]]) };
+      const dns = { address: gateway.address, names };
       endings.unshift(await relayHostDns(namespaces, { ...dns, resolverFile: state.resolver, clock, logger }));
+      context.onProblem?.(findUnreachableZone(names, rangesOf(options)));
       for (const port of hostAccess.ports)
         endings.unshift(await forwardHostPort(namespaces, { host: hostAccess.address, port }, logger));
       const { limitation, hasNftables } = await connecting;
@@ -129,6 +134,8 @@ function networkChanges(
   const inOrder = (change: () => Promise<void>): Promise<void> => (last = last.then(change, change));
   return {
     routeServiceCidrs: (cidrs: readonly string[]) => inOrder(() => route((serviceCidrs = cidrs))),
+    routeIngress: (routes: IngressRoutes) =>
+      loadBalancerCidr === undefined ? Promise.resolve() : inOrder(() => routeIngress(namespaces, routes)),
     addNodes: (nodes: NodeNetworksOptions['nodes']) =>
       inOrder(async () => {
         for (const node of nodes.filter(({ name }) => layout.nodes.every((one) => one.name !== name))) {

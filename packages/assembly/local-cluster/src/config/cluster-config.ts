@@ -15,6 +15,7 @@ import {
   timingSchemas,
   withDefault,
 } from '@flotilla/cluster/config';
+import { forwardZonesSchema, hostsSchema } from './dns-names.ts';
 
 /** 0 stands for a port that is drawn at the first start. */
 const port = withDefault(integer(0, 65_535), 0);
@@ -152,6 +153,10 @@ export const clusterConfigSchema = mapping({
       ),
       /** The TCP ports of this machine's localhost that pods reach as `host.flotilla.internal`. */
       hostPorts: withDefault(list(integer(1, 65_535), { min: 0, max: 100 }), []),
+      /** Name → the addresses that pods get for it. */
+      hosts: withDefault(hostsSchema, {}),
+      /** Zone → the DNS servers that answer for it. */
+      forwardZones: withDefault(forwardZonesSchema, {}),
     }),
     {},
   ),

@@ -63,7 +63,8 @@ function checkNetwork(config: ClusterConfig, report: Report): void {
     const problem = rangeProblem(cidr, field, config) ?? (rival && `overlaps ${rival} ${network[rival]}`);
     if (problem !== undefined) report(['network', field], problem);
   });
-  if (network.hostPorts.length > 0 && runtime === 'process') report(['network', 'hostPorts'], needsSandbox);
+  for (const field of ['hostPorts', 'hosts', 'forwardZones'] as const)
+    if (Object.keys(network[field]).length > 0 && runtime === 'process') report(['network', field], needsSandbox);
 }
 
 function rangeProblem(

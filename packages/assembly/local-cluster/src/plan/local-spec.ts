@@ -16,6 +16,7 @@ import {
   stateDirectoryAt,
 } from '@flotilla/cluster';
 import type { ClusterConfig } from '../config/cluster-config.ts';
+import { resolveNames } from '../config/dns-names.ts';
 import { type NodeChanges, noNodeChanges } from '../config/node-changes.ts';
 import { type Ranges, plannedRanges } from '../config/ranges.ts';
 import { type LocalSpec, type LocalhostSpec, type SandboxSpec, gatewayApiPort } from '../spec.ts';
@@ -25,7 +26,7 @@ const ipv6Cidrs = { nodes: 'fd00:10:243::/64', pods: 'fd00:10:244::/56', service
 const ipv6PodCidr = (index: number): string => `${ipAddressIn(`fd00:10:244:${index.toString(16)}::/64`, 0)}/64`;
 
 /** Offsets in the nodes' network. The DNS servers follow the gateway. */
-const [gateway, firstDnsServer, host, firstNode] = [1, 2, 10, 11];
+const [gateway, firstDnsServer, ingress, host, firstNode] = [1, 2, 9, 10, 11];
 
 export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory' | 'firstName' | 'grpcEngine'> {
   /** The context in the administrator's kubeconfig. Default: the cluster's name. */
@@ -138,13 +139,17 @@ function sandboxSpec({ dns, dualStack }: ClusterConfig, ranges: Ranges): Sandbox
   };
 }
 
-function localhostSpec({ network: { ingressPorts, hostPorts } }: ClusterConfig, ranges: Ranges): LocalhostSpec {
+function localhostSpec({ network }: ClusterConfig, ranges: Ranges): LocalhostSpec {
+  const { ingressPorts, hostPorts } = network;
+  const addresses = { ingress: addressAt(ranges.nodes, ingress), host: addressAt(ranges.nodes, host) };
   // No other running cluster has this number.
   const octet = Number(ranges.loadBalancers.split('.')[1]);
   return {
     ingressAddress: addressAt(ranges.loadBalancers, -2),
+    podIngressAddress: addresses.ingress,
     ingressPorts: { http: ingressPorts.http ?? 18_000 + octet, https: ingressPorts.https ?? 19_000 + octet },
-    hostAccess: { address: addressAt(ranges.nodes, host), ports: [...new Set(hostPorts)] },
+    hostAccess: { address: addresses.host, ports: [...new Set(hostPorts)] },
+    names: resolveNames(network, addresses),
   };
 }
 

@@ -17,10 +17,11 @@ import {
 } from '@flotilla/cluster';
 import type { CsrApproverOptions } from '../components/csr-approver.ts';
 import type { DefaultObjectsOptions } from '../components/default-objects.ts';
-import type { ApiLoadBalancerOptions, HostIngressOptions, HostProxyOptions } from '../components/host-access.ts';
+import type { ApiLoadBalancerOptions, HostProxyOptions } from '../components/host-access.ts';
 import type { ImageRegistryOptions } from '../components/image-registry.ts';
 import type { LateNetworksOptions, NamespacesOptions } from '../components/namespaces.ts';
 import type { NodeSettingsOptions } from '../components/node-settings.ts';
+import type { IngressAddresses } from '../sandbox/pod-ingress.ts';
 import type { LocalSpec } from '../spec.ts';
 
 export type LocalInput = PlanInput<LocalSpec>;
@@ -52,6 +53,8 @@ export const planNamespaces = onLocalhost<NamespacesOptions>(({ spec }) => {
     podCidrs,
     gateway,
     hostAccess: spec.localhost.hostAccess,
+    podIngressAddress: spec.localhost.podIngressAddress,
+    names: spec.localhost.names,
     loadBalancerCidr,
     stateDirectory: spec.stateDirectory,
     keepPods: spec.runtime.keepPods,
@@ -81,6 +84,8 @@ export const planDns = onLocalhost<PlannedDnsOptions>((input) =>
       kubeconfig: componentKubeconfigPath(input, dnsIdentity),
       address,
       'resolv-conf': input.state.resolver,
+      // The relay on the machine answers from /etc/hosts, after the hosts of the config.
+      'hosts-file': '/dev/null',
       ...monitoringOptions(input, { name: `dns-${i + 1}`, address }),
     },
     enter: input.outputs.namespaces?.enterGateway,
@@ -109,9 +114,10 @@ export const planHostProxy = withAdminClient<HostProxyOptions>(({ spec }) => {
   return workers.length === 0 ? undefined : { nodes: spec.sandbox ? workers : [] };
 });
 
-export const planHostIngress = withAdminClient<HostIngressOptions>(({ spec: { localhost } }) => ({
-  address: localhost.ingressAddress,
-  localhostPorts: localhost.ingressPorts,
+export const planHostIngress = withAdminClient<IngressAddresses>(({ spec: { localhost } }) => ({
+  ingressAddress: localhost.ingressAddress,
+  podIngressAddress: localhost.podIngressAddress,
+  ingressPorts: localhost.ingressPorts,
 }));
 
 export const planDefaultObjects = withAdminClient<DefaultObjectsOptions>(({ spec }) => ({ dns: spec.sandbox?.dns }));

@@ -11,7 +11,7 @@ import {
   parseResolverFile,
 } from '@flotilla/base';
 import { replaceFile } from '@flotilla/cluster';
-import { hostResolver, startDnsRelay } from '@flotilla/dns';
+import { type ConfiguredNames, hostResolver, startDnsRelay } from '@flotilla/dns';
 import type { OwnedNamespaces } from '@flotilla/runtime';
 
 const resolvConf = '/etc/resolv.conf';
@@ -23,8 +23,8 @@ export interface HostDnsOptions {
   readonly resolverFile: string;
   /** The gateway's address. */
   readonly address: string;
-  /** Name → addresses, besides those of the machine's hosts file. Default: none. */
-  readonly names?: ReadonlyMap<string, readonly string[]>;
+  /** These go before the machine's hosts file and name servers. Default: none. */
+  readonly names?: ConfiguredNames;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -37,7 +37,7 @@ export async function startHostDns(
   const ofMachine = followFile(resolvConf, parseResolverFile);
   const place = { host: address, port: 53 };
   const sockets = { datagrams: await namespaces.listenDatagrams(place), server: await namespaces.listen(place) };
-  const close = startDnsRelay(sockets, { ...hostResolver({ resolvConf, names }), clock, logger });
+  const close = startDnsRelay(sockets, { ...hostResolver({ resolvConf, ...names }), clock, logger });
   return { settings: () => ({ ...ofMachine(), servers: [address] }), close };
 }
 

@@ -4,8 +4,7 @@ import { type EndStep, type Logger, dialTcp, joinSockets, limitConnections, erro
 import { loopback } from '@flotilla/cluster';
 import { type ListenAddress, defaultEgressLimits } from '@flotilla/network';
 import type { OwnedNamespaces } from '@flotilla/runtime';
-
-export const hostName = 'host.flotilla.internal';
+import { hostName } from '../config/dns-names.ts';
 
 export async function forwardHostPort(
   namespaces: OwnedNamespaces,

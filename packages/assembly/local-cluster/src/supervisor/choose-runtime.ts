@@ -38,6 +38,9 @@ export async function settleRuntime(
     useRuntime({ type: 'process', advice: `for a sandbox, ${error.remedy}` });
     const host =
       config.network.hostPorts.length > 0 ? ', and reach it as localhost, not as host.flotilla.internal' : '';
-    return `${plainPods}${host}, because a sandbox did not start (${error.reason}): \`flotilla doctor\` shows what to do`;
+    const { hosts, forwardZones } = config.network;
+    const hasNames = Object.keys({ ...hosts, ...forwardZones }).length > 0;
+    const names = hasNames ? ', and resolve names without `network.hosts` and `network.forwardZones`' : '';
+    return `${plainPods}${host}${names}, because a sandbox did not start (${error.reason}): \`flotilla doctor\` shows what to do`;
   }
 }

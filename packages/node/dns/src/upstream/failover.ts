@@ -5,6 +5,7 @@
  */
 import { type Clock, type Logger, sleep } from '@flotilla/base';
 import type { Protocol } from '../protocol/transports.ts';
+import { parseNameServer } from './name-server.ts';
 import { askServer } from './upstream.ts';
 
 /** As in the C library's resolver. */
@@ -37,7 +38,7 @@ export function createFailover({ serverPort: port = 53, clock, logger }: Failove
     let answer: Buffer | undefined;
     for (const host of servers) {
       if (signal.aborted) break;
-      const attempt = askServer(question, { host, port, protocol }, signal).then((found) => {
+      const attempt = askServer(question, { host, port, ...parseNameServer(host), protocol }, signal).then((found) => {
         if (!found) return;
         silent.delete(host);
         answer ??= found;

@@ -14,12 +14,12 @@ export interface Forwarder {
 }
 
 export interface ForwarderOptions {
-  /** The addresses of the servers to ask, in order, as they are now. */
-  readonly servers: () => readonly string[];
-  /** The port of those servers. Default: 53. */
+  /** The servers to ask for a lower-case name, in order, as they are now. `parseNameServer` gives their format. */
+  readonly servers: (name: string) => readonly string[];
+  /** The port of those servers that name none. Default: 53. */
   readonly serverPort?: number;
-  /** Lower-case name → addresses, as they are now. These names are not forwarded. Default: none. */
-  readonly hosts?: () => ReadonlyMap<string, readonly string[]>;
+  /** The addresses of a lower-case name, as they are now; undefined if the name is forwarded. Default: all are. */
+  readonly hosts?: (name: string) => readonly string[] | undefined;
   /** Maximum number of pending queries of one client. Further ones fail at once. Default: 200. */
   readonly waitingPerClientMax?: number;
   readonly clock: Clock;
@@ -59,9 +59,10 @@ export function createForwarder(options: ForwarderOptions): Forwarder {
     async forward(question, { protocol, address }) {
       const asked = questionOf(question);
       if (!asked) return undefined;
-      const addresses = options.hosts?.().get(asked.name.toLowerCase());
+      const name = asked.name.toLowerCase();
+      const addresses = options.hosts?.(name);
       if (addresses && (asked.type === 'A' || asked.type === 'AAAA')) return hostsAnswer(question, asked, addresses);
-      const servers = options.servers();
+      const servers = options.servers(name);
       // In another network a name may have another answer.
       const key = `${servers.join()} ${protocol} ${questionKey(question)}`;
       const known = kept.get(key);

@@ -4,6 +4,7 @@
 import { once } from 'node:events';
 import { type Server as HttpServer, createServer } from 'node:http';
 import { type Http2SecureServer, type ServerHttp2Session, createSecureServer } from 'node:http2';
+import type { Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import {
   type Clock,
@@ -30,7 +31,11 @@ export interface ListenOptions {
   certificateFor(serverName: string): SecureContext | undefined;
 }
 
+/** Serves a connection that another listener has accepted. */
+export type Accept = (socket: Socket, scheme: 'http' | 'https') => void;
+
 export interface Listening {
+  readonly accept: Accept;
   /** The ports that are served. */
   readonly http: number;
   readonly https: number;
@@ -92,8 +97,13 @@ export async function listen({
     });
     return bound;
   };
+  const accept: Accept = (socket, scheme) => {
+    socket.allowHalfOpen = scheme === 'http';
+    (scheme === 'http' ? plain : secure).emit('connection', socket.setNoDelay());
+  };
   try {
-    return { http: await open(plain, httpPort), https: await open(secure, httpsPort), close: () => endAll(endings) };
+    const ports = { http: await open(plain, httpPort), https: await open(secure, httpsPort) };
+    return { ...ports, accept, close: () => endAll(endings) };
   } catch (error) {
     return await endAfter(error, endings);
   }

@@ -12,6 +12,9 @@ while [ $# -gt 0 ]; do
 ip route replace local "$1" dev lo src "$2" table local
 nft "add table ip load-balancers; delete table ip load-balancers
 table ip load-balancers { chain unserved { type nat hook prerouting priority -90; ip daddr $1 meta l4proto { tcp, udp } dnat to $2:1; }; }"
+# See ingress-routes.sh.
+echo 1 > /proc/sys/net/ipv4/conf/eth0/route_localnet
+if [ -e /run/ingress.nft ]; then nft -f /run/ingress.nft; fi
 ' sh "$range" "$2"
   shift 2
 done

@@ -88,6 +88,23 @@ export function routeLoadBalancers(
   ]);
 }
 
+const ingressScript = readScript(new URL('./ingress-routes.sh', import.meta.url));
+
+export interface IngressRoutes {
+  /** The ingress controller's address in the cluster network. */
+  readonly clusterAddress: string;
+  /** Its loopback address on the machine, which the status of an Ingress shows. */
+  readonly machineAddress: string;
+  /** Its ports at the machine's 127.0.0.1. */
+  readonly localhostPorts: readonly number[];
+}
+
+/** Lets all present and future pods reach the ingress controller where the machine does. Call `routeLoadBalancers` first. */
+export function routeIngress(namespaces: OwnedNamespaces, routes: IngressRoutes): Promise<void> {
+  const { clusterAddress, machineAddress, localhostPorts } = routes;
+  return namespaces.run(ingressScript, [clusterAddress, machineAddress, localhostPorts.join()]);
+}
+
 /** Arguments: `ip` commands; the names of the nodes' network namespaces. */
 const onEachNode = `set -e
 commands=$1

@@ -25,7 +25,11 @@ export const dns: Daemon<typeof table> = {
         address,
         port: flags.port,
         clusterDomain: flags['cluster-domain'],
-        ...hostResolver({ resolvConf: flags['resolv-conf'], ownAddress: flags.port === 53 ? address : undefined }),
+        ...hostResolver({
+          resolvConf: flags['resolv-conf'],
+          hostsFile: flags['hosts-file'],
+          ownAddress: flags.port === 53 ? address : undefined,
+        }),
         metrics,
         logger: log,
       });

@@ -20,6 +20,8 @@ if [ -e /run/load-balancer-range ]; then read -r balancers < /run/load-balancer-
 nsenter --net="/run/netns/$id" sh -ec '
 if [ -n "$3" ]; then echo 1 > /proc/sys/net/ipv4/conf/eth0/route_localnet; fi
 echo 0 > /proc/sys/net/ipv4/ip_unprivileged_port_start
+# See ingress-routes.sh.
+if [ -e /run/ingress.nft ]; then nft -f /run/ingress.nft; fi
 ip -batch - <<END
 link set lo up
 link set eth0 up

@@ -1,0 +1,68 @@
+/** `network.hosts` and `network.forwardZones`: the names that a config adds to the pods' DNS. */
+import { isIP } from 'node:net';
+import { isInRanges } from '@flotilla/base';
+import { type Schema, dictionary } from '@flotilla/base/schema';
+import { mustBe } from '@flotilla/cluster/config';
+import type { ConfiguredNames } from '@flotilla/dns';
+import { parseNameServer } from '@flotilla/dns/name-server';
+
+/** The name at which pods reach the `hostPorts` of the machine. */
+export const hostName = 'host.flotilla.internal';
+
+const label = '[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9])?';
+const domainPattern = new RegExp(`^(?=.{1,253}$)${label}(\\.${label})*$`);
+
+interface TableRules {
+  readonly allowsWildcards: boolean;
+  readonly example: string;
+  /** Describes a value, for messages. */
+  readonly expected: string;
+  readonly accepts: (value: string) => boolean;
+}
+
+/** A mapping from a DNS name to one value or a list of them. */
+function nameTable({ allowsWildcards, example, expected, accepts }: TableRules) {
+  const entry: Schema<readonly string[]> = (value, path, report) => {
+    const name = String(path.at(-1));
+    if (!domainPattern.test(allowsWildcards ? name.replace(/^\*\./u, '') : name))
+      report(path, `must be a DNS name in lower case and without a final dot, as in ${example}`);
+    if (/(^|\.)cluster\.local$/u.test(name))
+      report(path, "is in cluster.local, which has only the cluster's own names");
+    const values: readonly unknown[] = Array.isArray(value) && value.length > 0 ? value : [value];
+    for (const one of values) if (typeof one !== 'string' || !accepts(one)) report(path, mustBe(expected, one));
+    return values.map(String);
+  };
+  return dictionary(entry, (value) => mustBe(`a mapping such as ${example}`, value));
+}
+
+export const hostsSchema = nameTable({
+  allowsWildcards: true,
+  example: '{ login.example.com: ingress }',
+  expected: 'an IP address, `ingress` or `host`',
+  accepts: (value) => (isIP(value) !== 0 && !value.includes('%')) || value === 'ingress' || value === 'host',
+});
+
+export const forwardZonesSchema = nameTable({
+  allowsWildcards: false,
+  example: '{ corp.example.com: 10.0.0.53 }',
+  expected: 'the address of a DNS server, such as 10.0.0.53 or 127.0.0.1:8600',
+  accepts: (value) => parseNameServer(value) !== undefined,
+});
+
+/** Adds the names that every cluster has, and replaces the words `ingress` and `host` by their addresses in the cluster network. */
+export function resolveNames(
+  { hosts, forwardZones }: Readonly<Record<'hosts' | 'forwardZones', Required<ConfiguredNames>['hosts']>>,
+  addresses: Readonly<Record<'ingress' | 'host', string>>,
+): ConfiguredNames {
+  const addressOf = (value: string): string => (value === 'ingress' || value === 'host' ? addresses[value] : value);
+  const all = Object.entries({ '*.localhost': ['ingress'], [hostName]: ['host'], ...hosts });
+  return { hosts: Object.fromEntries(all.map(([name, values]) => [name, values.map(addressOf)])), zones: forwardZones };
+}
+
+/** The machine asks the servers of a zone, and it has no route into the cluster's ranges. Returns a problem for the user, if there is one. */
+export function findUnreachableZone({ zones = {} }: ConfiguredNames, ranges: readonly string[]): string | undefined {
+  const isInCluster = (server: string): boolean => isInRanges(parseNameServer(server)?.host ?? '', ranges);
+  const [zone] = Object.entries(zones).find(([, servers]) => servers.some(isInCluster)) ?? [];
+  if (zone === undefined) return undefined;
+  return `network.forwardZones names an address inside the cluster for ${zone}, which this machine can't ask: give that server a LoadBalancer Service, and name its address`;
+}

@@ -1,0 +1,41 @@
+# Sends the connections that pods make to an Ingress's URL to the ingress controller: docs/decisions/one-url-for-an-ingress.md.
+# Arguments: the controller's address in the cluster network, its address on the machine, and its ports at 127.0.0.1 (comma-separated).
+set -e
+inside=$1 outside=$2 ports=$3
+rules=/run/ingress.nft
+# A connection to 127.0.0.1 is redirected only if the pod has refused it, so a server of the pod keeps its port.
+cat > $rules.new <<END
+add table ip flotilla-ingress
+delete table ip flotilla-ingress
+table ip flotilla-ingress {
+  set refused { type inet_service . inet_service; flags dynamic, timeout; timeout 5s; size 65535; }
+  chain refusals {
+    type filter hook output priority filter;
+    ip saddr 127.0.0.1 tcp sport { $ports } tcp flags == rst | ack tcp sequence 0 update @refused { tcp dport . tcp sport } drop
+  }
+  chain destination {
+    type nat hook output priority -110;
+    ip daddr $outside dnat to $inside
+    ip daddr 127.0.0.1 tcp sport . tcp dport @refused dnat to $inside
+  }
+  chain source {
+    type nat hook postrouting priority srcnat;
+    ip saddr 127.0.0.0/8 ip daddr $inside masquerade
+  }
+}
+END
+nft --check -f $rules.new
+# A copy of the SYN fetches the refusal before the original is routed. Without it, the client repeats its SYN after a second.
+probe="table ip flotilla-ingress {
+  chain probe {
+    type filter hook output priority raw;
+    ip daddr 127.0.0.1 tcp dport { $ports } tcp flags & (syn | ack) == syn dup to 127.0.0.1 device lo
+  }
+}"
+if echo "$probe" | nft --check -f - 2>/dev/null; then echo "$probe" >> $rules.new; fi
+# From now on, each new pod and each new node loads the file itself.
+mv $rules.new $rules
+for network in /run/netns/*; do
+  # A namespace that is just being created or deleted can't be entered.
+  if nsenter --net="$network" true 2>/dev/null; then nsenter --net="$network" nft -f $rules || [ ! -e "$network" ]; fi
+done
