@@ -124,8 +124,23 @@ export function chosenControllers(specs: readonly string[]): readonly Controller
   });
 }
 
+/** Kubernetes' controllers that Flotilla does not have. They can be disabled, as k3s does with `-route`, but not enabled. */
+const absentControllers = [
+  'kube-apiserver-serving-clustertrustbundle-publisher-controller',
+  'node-route-controller',
+  'podcertificaterequest-cleaner-controller',
+  'selinux-warning-controller',
+  'storage-version-migrator-controller',
+  'storageversion-garbage-collector-controller',
+];
+
+/** Returns the words of `--controllers` that can't be honored, as they were written. */
 export function unknownControllers(specs: readonly string[]): readonly string[] {
-  const names = new Set(['*', ...allControllers.flatMap(({ name }) => [name, `-${name}`])]);
+  const names = new Set([
+    '*',
+    ...allControllers.flatMap(({ name }) => [name, `-${name}`]),
+    ...absentControllers.map((name) => `-${name}`),
+  ]);
   return specs.filter((word) => !today([word]).every((name) => names.has(name)));
 }
 
@@ -133,6 +148,8 @@ export function unknownControllers(specs: readonly string[]): readonly string[] 
 const legacyNames: ReadonlyMap<string, string> = new Map([
   ['attachdetach', 'persistentvolume-attach-detach-controller'],
   ['bootstrapsigner', 'bootstrap-signer-controller'],
+  ['cloud-node', 'cloud-node-controller'],
+  ['cloud-node-lifecycle', 'cloud-node-lifecycle-controller'],
   ['clusterrole-aggregation', 'clusterrole-aggregation-controller'],
   ['cronjob', 'cronjob-controller'],
   ['csrapproving', 'certificatesigningrequest-approving-controller'],
@@ -146,10 +163,14 @@ const legacyNames: ReadonlyMap<string, string> = new Map([
   ['endpointslicemirroring', 'endpointslice-mirroring-controller'],
   ['ephemeral-volume', 'ephemeral-volume-controller'],
   ['garbagecollector', 'garbage-collector-controller'],
+  ['horizontalpodautoscaling', 'horizontal-pod-autoscaler-controller'],
   ['job', 'job-controller'],
+  ['legacy-service-account-token-cleaner', 'legacy-serviceaccount-token-cleaner-controller'],
   ['namespace', 'namespace-controller'],
+  ['nodeipam', 'node-ipam-controller'],
   ['nodelifecycle', 'node-lifecycle-controller'],
   ['persistentvolume-binder', 'persistentvolume-binder-controller'],
+  ['persistentvolume-expander', 'persistentvolume-expander-controller'],
   ['podgc', 'pod-garbage-collector-controller'],
   ['pv-protection', 'persistentvolume-protection-controller'],
   ['pvc-protection', 'persistentvolumeclaim-protection-controller'],
@@ -158,9 +179,12 @@ const legacyNames: ReadonlyMap<string, string> = new Map([
   ['resource-claim-controller', 'resourceclaim-controller'],
   ['resourcequota', 'resourcequota-controller'],
   ['root-ca-cert-publisher', 'root-ca-certificate-publisher-controller'],
+  ['route', 'node-route-controller'],
+  ['service', 'service-lb-controller'],
   ['serviceaccount', 'serviceaccount-controller'],
   ['serviceaccount-token', 'serviceaccount-token-controller'],
   ['statefulset', 'statefulset-controller'],
+  ['storage-version-gc', 'storageversion-garbage-collector-controller'],
   ['tokencleaner', 'token-cleaner-controller'],
   ['ttl', 'ttl-controller'],
   ['ttl-after-finished', 'ttl-after-finished-controller'],
