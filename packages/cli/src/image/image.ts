@@ -1,7 +1,7 @@
 /** The commands of `flotilla image`: they list and change the images of this machine, and on a server the cluster's shared ones. */
-import { createWriteStream } from 'node:fs';
+import { Readable, addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { OperatingError, errorCodeOf, systemClock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, systemClock, writeOutputFile } from '@flotilla/base';
 import { isServer } from '@flotilla/cluster';
 import type * as machine from '@flotilla/machines';
 import {
@@ -138,7 +138,8 @@ export function saveImages(
       throw new OperatingError('INVALID_OPTIONS', 'an archive is not for a terminal: give -o FILE, or redirect it');
     for (const image of images) await adoptShared(findServerContext(flags, context), library, image);
     const archive = library.save(images);
-    await pipeline(archive, output === '-' ? process.stdout : createWriteStream(output, { mode: 0o600 }), { signal });
+    if (output === '-') await pipeline(archive, process.stdout, { signal });
+    else await writeOutputFile(output, addAbortSignal(signal, Readable.from(archive)));
   });
 }
 

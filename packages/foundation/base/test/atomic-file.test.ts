@@ -1,7 +1,16 @@
-import { closeSync, mkdirSync, openSync, readFileSync, readdirSync, statSync, symlinkSync } from 'node:fs';
+import {
+  closeSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  readlinkSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { writeFileAtomically, writeFileDurably } from '@flotilla/base';
+import { writeFileAtomically, writeFileDurably, writeOutputFile } from '@flotilla/base';
 
 type Write = (file: string, content: string, options?: { mode?: number; temporary?: string }) => Promise<void>;
 
@@ -76,4 +85,34 @@ t.test('concurrent writes of one file leave one of the contents whole', async (t
   const file = join(t.testdir(), 'file');
   await Promise.all([writeFileDurably(file, 'aaaa'), writeFileDurably(file, Buffer.from('bb'))]);
   t.match(readFileSync(file, 'utf8'), /^(aaaa|bb)$/);
+});
+
+async function* chunks(text: string, failure?: Error): AsyncGenerator<Buffer> {
+  yield Buffer.from(text);
+  if (failure) throw failure;
+}
+
+t.test('an output file is replaced only by the complete content, also through links', async (t) => {
+  const directory = t.testdir({ real: { file: 'old' } });
+  const at = (name: string): string => join(directory, name);
+  symlinkSync('real/file', at('link'));
+  symlinkSync(at('link'), at('chain'));
+  symlinkSync('real/new', at('dangling'));
+  for (const name of ['real/file', 'link', 'chain', 'dangling'])
+    await t.rejects(writeOutputFile(at(name), chunks('part', new Error('broken'))), { message: 'broken' });
+  t.strictSame([readdirSync(at('real')), readFileSync(at('real/file'), 'utf8')], [['file'], 'old']);
+  for (const name of ['chain', 'dangling']) await writeOutputFile(at(name), chunks(name));
+  t.strictSame(
+    [readlinkSync(at('link')), readFileSync(at('real/file'), 'utf8'), readFileSync(at('real/new'), 'utf8')],
+    ['real/file', 'chain', 'dangling'],
+  );
+});
+
+t.test('a descriptor or a device as the output file is appended to', async (t) => {
+  const file = join(t.testdir({ log: 'earlier ' }), 'log');
+  const descriptor = openSync(file, 'a');
+  t.teardown(() => closeSync(descriptor));
+  await writeOutputFile(`/dev/fd/${descriptor}`, chunks('later'));
+  await writeOutputFile('/dev/null', chunks('nothing'));
+  t.strictSame([readFileSync(file, 'utf8'), statSync('/dev/null').isCharacterDevice()], ['earlier later', true]);
 });

@@ -1,11 +1,10 @@
 /** `flotilla volume export` and `import`: between a claim and an archive on this machine, which may be compressed. */
-import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { createReadStream, createWriteStream, existsSync, lstatSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { createReadStream, existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { OperatingError, errorCodeOf, readTail, writeFileDurably } from '@flotilla/base';
+import { OperatingError, errorCodeOf, readTail, writeOutputFile } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { listClaimPods } from './claim-pods.ts';
 import type { ClaimName, VolumeContext } from './context.ts';
@@ -41,12 +40,7 @@ export async function exportClaim(
   const tar = withProgress(context, readClaim(context, claim, { node }));
   if (archive === '-') return pipeline(tar, process.stdout, { end: false });
   const compressor = compressors.find(({ suffix }) => suffix.test(archive));
-  const bytes = compressor ? filter([compressor.program, '-c'], tar) : tar;
-  // A link, a device or a pipe must not be replaced.
-  if (lstatSync(target, { throwIfNoEntry: false })?.isFile() === false)
-    return pipeline(bytes, createWriteStream(target, { mode: 0o600 }));
-  const temporary = join(dirname(target), `.export-${randomBytes(6).toString('hex')}`);
-  await writeFileDurably(target, bytes, { temporary });
+  await writeOutputFile(target, compressor ? filter([compressor.program, '-c'], tar) : tar);
 }
 
 /** @throws OperatingError `ARCHIVE_FAILED`; what `replaceClaim` throws */
