@@ -14,12 +14,15 @@ export interface PodExecution {
   /** Default: the pod's only container. */
   readonly container?: string;
   readonly command: readonly string[];
+  /** Runs the command as this `USER[:GROUP]`. It needs Flotilla's kubelet, and the right to create `nodes/proxy`. */
+  readonly as?: { readonly user: string; readonly node: string; readonly container: string } | undefined;
   readonly stdin?: Readable | undefined;
   /** Gives the command a terminal whose size follows this one. */
   readonly terminal?: WriteStream | undefined;
   /** Called when the node has accepted the command. */
   readonly onStart?: () => void;
-  readonly onOutput: (bytes: Buffer, stream: 'stdout' | 'stderr') => void;
+  /** If it returns a promise, no more output is read from the connection until that has settled. */
+  readonly onOutput: (bytes: Buffer, stream: 'stdout' | 'stderr') => unknown;
   readonly signal: AbortSignal;
 }
 
@@ -27,8 +30,8 @@ const channels = { stdin: 0, stdout: 1, stderr: 2, status: 3, size: 4, close: 25
 
 /**
  * @returns the command's exit code
- * @throws OperatingError `EXEC_FAILED` if the runtime could not run the command, and `EXEC_UNREACHABLE` if the container
- * was not reached, the connection was lost or the signal was aborted
+ * @throws OperatingError `EXEC_FAILED` if the runtime could not run the command, `EXEC_FORBIDDEN` if `as` is not
+ * allowed, and `EXEC_UNREACHABLE` if the container was not reached, the connection was lost or the signal was aborted
  */
 export async function execInPod(
   access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>,
@@ -44,7 +47,17 @@ export async function execInPod(
     write: (bytes: Buffer, _, done) => send(channels.stdin, bytes, done),
     final: (done) => send(channels.close, Uint8Array.of(channels.stdin), done),
   });
+  const deliver = (bytes: Buffer, stream: 'stdout' | 'stderr'): void => {
+    const delivery = onOutput(bytes, stream);
+    if (!(delivery instanceof Promise)) return;
+    socket.pause();
+    delivery.then(
+      () => socket.resume(),
+      (error: unknown) => socket.emit('error', error),
+    );
+  };
   let statusText = '';
+  let isForbidden = false;
   socket.on('open', () => {
     execution.onStart?.();
     stdin?.pipe(input);
@@ -53,11 +66,12 @@ export async function execInPod(
   });
   socket.on('message', (message: Buffer) => {
     const bytes = message.subarray(1);
-    if (message[0] !== channels.status) onOutput(bytes, message[0] === channels.stdout ? 'stdout' : 'stderr');
+    if (message[0] !== channels.status) deliver(bytes, message[0] === channels.stdout ? 'stdout' : 'stderr');
     else if (statusText.length + bytes.length <= errorStreamMaxBytes) statusText += bytes.toString();
     else socket.emit('error', new Error('the status of the command is too large'));
   });
   socket.on('unexpected-response', (_, response) => {
+    isForbidden = execution.as !== undefined && response.statusCode === 403;
     void readBytes(response, errorStreamMaxBytes).then(
       (body) => socket.emit('error', new Error(parseStatus(body.toString()).message)),
       () => socket.terminate(),
@@ -67,7 +81,7 @@ export async function execInPod(
   try {
     await unlessAborted(once(socket, 'close'), signal);
   } catch (error) {
-    throw failed('EXEC_UNREACHABLE', errorMessageOf(error));
+    throw failed(isForbidden ? 'EXEC_FORBIDDEN' : 'EXEC_UNREACHABLE', errorMessageOf(error));
   } finally {
     terminal?.off('resize', sendSize);
     stdin?.unpipe(input);
@@ -82,17 +96,9 @@ export async function execInPod(
 
 function connect(
   { server, tls, token }: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>,
-  { namespace, pod, container, command, stdin, terminal }: PodExecution,
+  execution: PodExecution,
 ): WebSocket {
-  const query = new URLSearchParams({
-    stdin: String(Boolean(stdin)),
-    stdout: 'true',
-    stderr: String(!terminal),
-    tty: String(Boolean(terminal)),
-    ...(container !== undefined && { container }),
-  });
-  for (const word of command) query.append('command', word);
-  const url = new URL(`/api/v1/namespaces/${namespace}/pods/${pod}/exec?${query.toString()}`, server);
+  const url = new URL(execPath(execution), server);
   const pem = (value: string | Uint8Array | undefined) => value && Buffer.from(value);
   return new WebSocket(url, 'v5.channel.k8s.io', {
     ca: pem(tls?.ca),
@@ -101,6 +107,25 @@ function connect(
     ...(tls?.serverName && { servername: tls.serverName }),
     headers: token === undefined ? {} : authorizationHeader(token),
   });
+}
+
+function execPath({ namespace, pod, container, as, command, stdin, terminal }: PodExecution): string {
+  // A kubelet has other names for the streams than the API server.
+  const [input, output, error] = as
+    ? (['input', 'output', 'error'] as const)
+    : (['stdin', 'stdout', 'stderr'] as const);
+  const query = new URLSearchParams({
+    [input]: String(Boolean(stdin)),
+    [output]: 'true',
+    [error]: String(!terminal),
+    tty: String(Boolean(terminal)),
+    ...(container !== undefined && { container }),
+  });
+  for (const word of command) query.append('command', word);
+  const path = as
+    ? `nodes/${as.node}/proxy/exec/${namespace}/${pod}/${as.container}/as/${encodeURIComponent(as.user)}`
+    : `namespaces/${namespace}/pods/${pod}/exec`;
+  return `/api/v1/${path}?${query.toString()}`;
 }
 
 function parseStatus(body: string): Partial<Status> {

@@ -385,6 +385,8 @@ export {
   type HealthcheckRequest,
   type Probes,
   dockerAnnotations,
+  kubeletCommands,
+  stopTimeoutSeconds,
   healthcheckProbes,
   missingImageVolumes,
   secondsToBecomeHealthy,

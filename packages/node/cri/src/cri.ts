@@ -182,6 +182,11 @@ export interface ContainerConfig {
   readonly stdin?: boolean;
   /** Closes stdin when the first attached client disconnects. */
   readonly stdin_once?: boolean;
+  /**
+   * Not in CRI: once the container runs, its program waits for a newline on stdin, or for Ctrl-D on a terminal, which it does not get.
+   * So a client can attach before the first output. The process runtime ignores it, and containerd needs `/bin/sh` in the image.
+   */
+  readonly start_gate?: boolean;
   /** Allocates a terminal. All output then goes to `stdout`. */
   readonly tty?: boolean;
   readonly linux?: {

@@ -28,19 +28,31 @@ export interface ConnectedProgram {
 export interface StreamingService {
   /**
    * Runs a command in the container, like `execSync`.
-   * @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_NOT_RUNNING`
+   * @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_NOT_RUNNING`; `INVALID_CONTAINER` for an unusable user
    */
   exec(request: {
     readonly container_id: string;
     readonly cmd: readonly string[];
     readonly tty: boolean;
     readonly stdin: boolean;
+    /** Not in CRI: `USER[:GROUP]`, each a name in the container or a number. Default: the container's user. */
+    readonly user?: string | undefined;
   }): Promise<ConnectedProgram>;
   /**
    * Attaches to the container's output from now on, and to its stdin if it has one.
    * @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_NOT_RUNNING`
    */
-  attach(request: { readonly container_id: string; readonly stdin: boolean }): Promise<ConnectedProgram>;
+  attach(request: {
+    readonly container_id: string;
+    readonly stdin: boolean;
+    /** If true, a slow reader slows the container down. Default: it may miss output instead. */
+    readonly lossless?: boolean;
+  }): Promise<ConnectedProgram>;
+  /**
+   * Not in CRI: sends a signal to the container's main process.
+   * @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_NOT_RUNNING`, `EXEC_FAILED`
+   */
+  signal(request: { readonly container_id: string; readonly signal: NodeJS.Signals | number }): Promise<void>;
   /** Connects to a port from inside the pod. Rejects with Node's own errors, e.g. `ECONNREFUSED`. */
   dialPod(request: { readonly pod_sandbox_id: string; readonly port: number }, options?: CallOptions): Promise<Duplex>;
 }

@@ -49,7 +49,15 @@ export {
 } from './process-table.ts';
 export { removeTree } from './remove-tree.ts';
 export { type ServiceOptions, outsideService } from './service-cgroup.ts';
-export { exitCodeOfSignal, killExiting, killMarked, parseSignal, sendSignal, signalGroup } from './signals.ts';
+export {
+  exitCodeOfSignal,
+  killExiting,
+  killMarked,
+  findSignal,
+  parseSignal,
+  sendSignal,
+  signalGroup,
+} from './signals.ts';
 export { createSocketFactory } from './socket-factory.ts';
 export { hasSystemd, systemctl, unitArgument, unitString } from './systemd.ts';
 export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';

@@ -32,10 +32,15 @@ export function exitCodeOfSignal(signal: NodeJS.Signals): number {
 
 /** Parses an image's STOPSIGNAL: `SIGQUIT`, `QUIT`, `3` or `SIGRTMIN+3`. Anything else is SIGTERM. */
 export function parseSignal(text: string): NodeJS.Signals | number {
+  return findSignal(text) ?? 'SIGTERM';
+}
+
+/** Like {@link parseSignal}, but returns undefined for a text that names no signal. */
+export function findSignal(text: string): NodeJS.Signals | number | undefined {
   const [, number, name = '', further] = /^(?:(\d+)|(?:SIG)?([A-Z0-9]+)(?:\+(\d+))?)$/.exec(text) ?? [];
   const numbered = name === 'RTMIN' ? firstRealTimeSignal + Number(further ?? 0) : Number(number);
   if (numbered >= 1 && numbered <= lastRealTimeSignal) return numbered;
-  return Object.keys(constants.signals).find((one): one is NodeJS.Signals => one === `SIG${name}`) ?? 'SIGTERM';
+  return Object.keys(constants.signals).find((one): one is NodeJS.Signals => one === `SIG${name}`);
 }
 
 /** SIGRTMIN as the C library defines it on Linux. */

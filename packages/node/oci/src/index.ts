@@ -17,3 +17,5 @@ export type { ArchiveSource } from './image-archive.ts';
 export { writeArchive } from './archive-writer.ts';
 export { parseSharedImages, type SharedImage, sharedImageKey, sharedImagesMap } from './format/shared-images.ts';
 export { serversWithout } from './registry/image-servers.ts';
+export { type Accounts, resolveUser } from './format/image-user.ts';
+export { readImageFile } from './layers/image-files.ts';

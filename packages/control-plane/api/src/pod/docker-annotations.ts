@@ -18,6 +18,10 @@ export const dockerAnnotations = {
   imageVolumes: 'flotilla.dev/image-volumes',
   /** On a pod: `SERVICE/KEY`. Its first container continues with the writable layer of an earlier one of this namespace, node and value. */
   keptLayer: 'flotilla.dev/kept-layer',
+  /** On a pod, with the value `true`: the program of its first container, which needs `stdin`, waits for `kubeletCommands.start`. */
+  startGate: 'flotilla.dev/start-gate',
+  /** On a pod: the seconds that replace its grace period if it is deleted without one. With 0 it is killed without a stop signal. */
+  stopTimeout: 'flotilla.dev/stop-timeout',
   /** On a Service: `KEY=COUNT`, with commas. Each node keeps up to COUNT writable layers of `SERVICE/KEY` while no pod uses them. */
   keptLayers: 'flotilla.dev/kept-layers',
   /** On a pod: names of networks, with commas. The pod resolves an alias on the first of them that has it. */
@@ -27,6 +31,20 @@ export const dockerAnnotations = {
   /** On a Service, with the value `true`: its cluster IP forwards every port and protocol to the endpoints of its first port. */
   allPorts: 'flotilla.dev/all-ports',
 } as const;
+
+/** Commands for `pods/exec` that the kubelet carries out itself. They need no program in the container. */
+export const kubeletCommands = {
+  /** Attaches to a container with `dockerAnnotations.startGate`, and lets its program start. The client gets all of the output. */
+  start: 'flotilla.dev/start',
+  /** Sends its argument, such as `SIGHUP` or `1`, to the container's main process. */
+  signal: 'flotilla.dev/signal',
+} as const;
+
+/** Returns the seconds of `dockerAnnotations.stopTimeout`, or undefined if the pod has no valid one. */
+export function stopTimeoutSeconds({ metadata }: Pod): number | undefined {
+  const text = metadata.annotations?.[dockerAnnotations.stopTimeout] ?? '';
+  return /^\d{1,9}$/.test(text) ? Number(text) : undefined;
+}
 
 const missingVolumesReason = 'ImageVolumesMissing';
 const missingVolumesPrefix = "waiting for volumes for the image's VOLUME directories:";

@@ -9,6 +9,7 @@ export const imageAnnotations: readonly string[] = [
   dockerAnnotations.healthcheck,
   dockerAnnotations.fillVolumes,
   dockerAnnotations.keptLayer,
+  dockerAnnotations.startGate,
 ];
 
 function listOf({ metadata }: Pod, annotation: string): readonly string[] {
@@ -71,6 +72,12 @@ export function withoutStaleImageVolumes(
   );
   const declared = volumeDirectories(image);
   return mounts.filter(({ container_path: path }) => !paths.includes(path) || declared.includes(path));
+}
+
+/** Whether the container's program waits until a client has attached. */
+export function hasStartGate(pod: Pod, container: Container): boolean {
+  const isAsked = pod.metadata.annotations?.[dockerAnnotations.startGate] === 'true';
+  return isAsked && container.stdin === true && isFirst(pod, container);
 }
 
 /** The other containers of a Compose service's pod were injected, or are there for debugging. */

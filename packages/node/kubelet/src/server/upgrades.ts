@@ -1,6 +1,9 @@
 /**
  * Serves the requests that upgrade to a stream: `/exec` and `/attach` for a container, `/portForward` for a pod. The
  * client chooses WebSocket or SPDY, and negotiates a subprotocol.
+ *
+ * `/exec/NAMESPACE/POD/CONTAINER/as/USER` runs the command as another user. No request to `pods/exec` leads to that path, because it
+ * would get a tenant past `runAsNonRoot`. It takes the right to create `nodes/proxy`.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -17,6 +20,7 @@ import { answerPings } from '@flotilla/wire';
 import { podNameLabel, podNamespaceLabel } from '../pod/pod-identity.ts';
 import { startedContainers, type PodTarget } from './containers.ts';
 import { HttpProblem } from './http-problem.ts';
+import { beginExec } from './streaming/begin-exec.ts';
 import { joinProgram, wantedStreams, type CommandChannels, type WantedStreams } from './streaming/command-channels.ts';
 import { forwardOverChannels, forwardOverSpdy, type DialPort } from './streaming/port-forward.ts';
 import { spdyChannels, spdyCommandProtocols } from './streaming/spdy-channels.ts';
@@ -43,11 +47,12 @@ const messageMaxBytes = 16 << 20;
 /** Resolves when the connection is over. @throws HttpProblem before anything is answered */
 export async function answerUpgrade(options: StreamingOptions, upgrade: Upgrade): Promise<void> {
   const url = new URL(upgrade.request.url ?? '/', 'https://kubelet');
-  const [action, namespace = '', pod = '', container = '', more] = url.pathname
+  const [action, namespace = '', pod = '', container = '', ...more] = url.pathname
     .slice(1)
     .split('/')
     .map(decodeURIComponent);
-  if (more === undefined && (action === 'exec' || action === 'attach')) {
+  const user = action === 'exec' && more.length === 2 && more[0] === 'as' ? more[1] : undefined;
+  if ((more.length === 0 || user !== undefined) && (action === 'exec' || action === 'attach')) {
     const [found] = await startedContainers(options.runtime, { namespace, pod, container });
     if (found?.state !== 'CONTAINER_RUNNING') throw new HttpProblem(404, `container not found ("${container}")`);
     const wanted = wantedStreams(url.searchParams);
@@ -55,7 +60,7 @@ export async function answerUpgrade(options: StreamingOptions, upgrade: Upgrade)
     const begin = (): Promise<ConnectedProgram> =>
       action === 'attach'
         ? options.streaming.attach(request)
-        : options.streaming.exec({ ...request, cmd: url.searchParams.getAll('command'), tty: wanted.tty });
+        : beginExec(options.streaming, { ...request, cmd: url.searchParams.getAll('command'), tty: wanted.tty, user });
     const channels = await commandChannels(options, upgrade, wanted);
     if (channels) await joinProgram(channels, begin(), options.clock);
     return;

@@ -8,7 +8,7 @@
  * pod may stay in the API server for days, so its removal is tracked separately, as the `DesiredState`.
  */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { isFinished, pods, type Container, type Pod, type PodStatus } from '@flotilla/api';
+import { isFinished, pods, stopTimeoutSeconds, type Container, type Pod, type PodStatus } from '@flotilla/api';
 import { isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
 import {
   type Clock,
@@ -389,6 +389,8 @@ export class PodWorker {
 
   #graceSeconds(): number {
     if (this.#desired === 'forget') return forceDeletedGraceSeconds;
+    // The API server turns a stop timeout of 0 into the shortest grace period that keeps the object.
+    if (this.#pod.metadata.deletionGracePeriodSeconds === 1 && stopTimeoutSeconds(this.#pod) === 0) return 0;
     const own = this.#pod.metadata.deletionGracePeriodSeconds ?? graceSecondsOf(this.#pod);
     return Math.min(own, this.#killRequest?.graceSeconds ?? own);
   }

@@ -109,7 +109,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
         return pod ? processesInCgroup(childCgroup(locatePodCgroup(cgroups, pod.metadata), cgroups.nameOf(id))) : [];
       },
     },
-    streaming: criStreaming(client, service),
+    streaming: criStreaming(client, service, options),
     // Only root can connect to containerd, so this process needs no other program to act as root.
     fileOwners: fileOwners(),
     isMachine: true,

@@ -10,6 +10,7 @@ import { type CriClient, failed, failure, isNotFound, unlessGone } from './cri-c
 import { fillVolumes } from './ctr.ts';
 import { containerFromWire, containerStatusFromWire, sandboxFromWire, sandboxStatusFromWire } from './from-wire.ts';
 import { type CgroupDriver, locatePodCgroup } from './pod-cgroups.ts';
+import { withStartGate } from './start-gate.ts';
 import { stopSandbox } from './stop-sandbox.ts';
 import type { SubPathPins } from './sub-path-pins.ts';
 import { containerConfigToWire, containerFilterToWire, sandboxConfigToWire, sandboxFilterToWire } from './to-wire.ts';
@@ -165,11 +166,12 @@ function createContainerLifecycle(context: Context): ContainerLifecycle {
       }
       mkdirSync(dirname(join(sandbox_config.log_directory, config.log_path)), { recursive: true });
       const place = { sandbox: sandbox_config, seccompDirectory, userFrom: await imageForUser(config) };
+      const gated = await withStartGate(config, context);
       const id = await pins.createWith(config.mounts, async (mounts) => {
         await fillVolumes(endpoint, { ...config, mounts });
         const request = {
           pod_sandbox_id,
-          config: containerConfigToWire({ ...config, mounts }, place),
+          config: containerConfigToWire({ ...gated, mounts }, place),
           sandbox_config: sandboxConfigToWire(sandbox_config, cgroups),
         };
         return (await failed(runtime.CreateContainer(request), 'INVALID_CONTAINER')).container_id;

@@ -13,11 +13,13 @@ import {
   errorStreamMaxBytes,
 } from '@flotilla/cri';
 import { failed, type CriClient } from './cri-client.ts';
+import { type CtrOptions, execAsUser, signalTask } from './ctr-tasks.ts';
 import { terminalAnnotation } from './to-wire.ts';
 
-export function criStreaming({ runtime }: CriClient, containers: RuntimeService): StreamingService {
+export function criStreaming({ runtime }: CriClient, containers: RuntimeService, ctr: CtrOptions): StreamingService {
   return {
-    async exec({ container_id, cmd, tty, stdin }) {
+    async exec({ container_id, cmd, tty, stdin, user }) {
+      if (user !== undefined) return execAsUser(ctr, { container_id, cmd, tty, stdin, user });
       const streams = { tty, stdin, stdout: true, stderr: !tty };
       const answer = runtime.Exec({ container_id, cmd: [...cmd], ...streams });
       const { url } = await failed(answer, 'EXEC_FAILED', 'CONTAINER_NOT_FOUND');
@@ -29,6 +31,7 @@ export function criStreaming({ runtime }: CriClient, containers: RuntimeService)
       const { url } = await failed(answer, 'EXEC_FAILED', 'CONTAINER_NOT_FOUND');
       return connectProgram(await connect(url, 'v4.channel.k8s.io'), { tty, stdin });
     },
+    signal: (request) => signalTask(ctr, request),
     async dialPod({ pod_sandbox_id, port }) {
       const answer = runtime.PortForward({ pod_sandbox_id, port: [port] });
       const { url } = await failed(answer, 'EXEC_FAILED', 'SANDBOX_NOT_FOUND');

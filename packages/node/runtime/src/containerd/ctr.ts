@@ -1,6 +1,6 @@
 /**
- * Reads from an image what CRI does not tell, with containerd's own command `ctr`. Only pods that ask for Docker's treatment of their image
- * need it.
+ * Does what CRI has no call for, with containerd's own command `ctr`. Only pods that ask for Docker's treatment of their image, and the
+ * commands of `flotilla compose`, need it.
  */
 import { readdirSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +13,12 @@ import { type Step, initArguments } from '../sandbox/init/init.ts';
 
 const withImageScript = readScript(new URL('./with-image.sh', import.meta.url));
 
+/** The code of the error, and the action for its message: "failed to …". */
+interface Failure {
+  readonly code: string;
+  readonly what: string;
+}
+
 export function ctrEnvironment(endpoint: string): NodeJS.ProcessEnv {
   return {
     ...toolEnvironment(),
@@ -21,16 +27,28 @@ export function ctrEnvironment(endpoint: string): NodeJS.ProcessEnv {
   };
 }
 
-/** An image's ID is the digest of its config. @throws OperatingError `IMAGE_PULL_FAILED` */
+/** @throws OperatingError `IMAGE_PULL_FAILED` */
 export async function readDockerSettings(
   endpoint: string,
-  { id }: Image,
+  image: Image,
 ): Promise<Pick<Image, 'healthcheck' | 'volumes'>> {
   const failure = { code: 'IMAGE_PULL_FAILED', what: "read the image's HEALTHCHECK and VOLUME" };
-  const { healthcheck, volumes } = parseImageConfig(
-    Buffer.from(await run(endpoint, ['ctr', 'content', 'get', id], failure)),
-  );
+  const { healthcheck, volumes } = await readImageConfig(endpoint, image, failure);
   return { healthcheck, volumes };
+}
+
+/** An image's ID is the digest of its config. */
+export async function readImageConfig(
+  endpoint: string,
+  { id }: Pick<Image, 'id'>,
+  failure: Failure,
+): Promise<ReturnType<typeof parseImageConfig>> {
+  return parseImageConfig(Buffer.from(await runCtr(endpoint, ['content', 'get', id], failure)));
+}
+
+/** Returns the output of `ctr`. @throws OperatingError with the code of `failure` */
+export function runCtr(endpoint: string, args: readonly string[], failure: Failure): Promise<string> {
+  return run(endpoint, ['ctr', ...args], failure);
 }
 
 /**
@@ -55,11 +73,7 @@ function mayBeEmpty(path: string): boolean {
   return names.includes('.flotilla-filling') || names.every((name) => name === 'lost+found');
 }
 
-async function run(
-  endpoint: string,
-  argv: readonly string[],
-  { code, what }: { readonly code: string; readonly what: string },
-): Promise<string> {
+async function run(endpoint: string, argv: readonly string[], { code, what }: Failure): Promise<string> {
   const result = await runProgram(argv, { env: ctrEnvironment(endpoint) }).catch(errorMessageOf);
   if (typeof result !== 'string' && result.code === 0) return result.stdout;
   const reason = typeof result === 'string' ? result : result.stderr.trim();

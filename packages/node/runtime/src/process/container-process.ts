@@ -130,6 +130,11 @@ export class ContainerProcess {
     );
   }
 
+  /** Sends a signal to the container's main process. @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  signal(signal: NodeJS.Signals | number): void {
+    this.#dependencies.isolation.signal(this.leader, signal, this.pod);
+  }
+
   /** The container's waiter. @throws OperatingError `CONTAINER_NOT_RUNNING` */
   get leader(): ProcessIdentity {
     const { id, phase } = this.#record;

@@ -91,6 +91,8 @@ export interface Command {
   readonly argv: readonly string[];
   /** Allocates a terminal. */
   readonly tty: boolean;
+  /** `USER[:GROUP]`. Default: the container's user. */
+  readonly user?: string | undefined;
 }
 
 /** A program to spawn. */

@@ -58,7 +58,10 @@ export function openMachine({ addresses, hostAddress }: MachineOptions): Isolati
       const score = linux?.resources?.oom_score_adj;
       if (score !== undefined) adjustOomScore(pid, score);
     },
-    programForExec: (context, command) => spawned(command, launchOf(context)),
+    programForExec(context, command) {
+      if (command.user === undefined) return spawned(command, launchOf(context));
+      throw new OperatingError('INVALID_CONTAINER', "the process runtime can't run a command as another user");
+    },
     signal(leader, signal) {
       // Programs such as `timeout` and `tini` start a process group of their own.
       const [program] = isRunning(leader) ? listDescendants(leader.pid) : [];

@@ -1,9 +1,11 @@
 /** Exec, attach and port forwarding for containers that are host processes. */
+import { once } from 'node:events';
 import { PassThrough, type Readable } from 'node:stream';
 import type { Socket } from 'node:net';
-import { type Clock, type Timer, markHandled } from '@flotilla/base';
+import { type Clock, OperatingError, type Timer, markHandled } from '@flotilla/base';
 import type { ConnectedProgram, StreamingService } from '@flotilla/cri';
 import { listDescendants, sendSignal } from '@flotilla/linux';
+import type { OutputFollower } from '../stdio/log-client.ts';
 import type { PipedCommand } from '../stdio/piped-command.ts';
 import type { ContainerProcess } from './container-process.ts';
 import type { ProcessContainers } from './process-containers.ts';
@@ -17,11 +19,14 @@ export interface ProcessStreamingOptions {
 
 export function processStreaming({ containers, clock, dialPod }: ProcessStreamingOptions): StreamingService {
   return {
-    async exec({ container_id: id, cmd, tty, stdin }) {
-      const command = await containers.find(id).exec({ argv: cmd, tty }, { hasStdin: stdin || tty });
+    async exec({ container_id: id, cmd, tty, stdin, user }) {
+      const command = await containers.find(id).exec({ argv: cmd, tty, user }, { hasStdin: stdin || tty });
       return connectCommand(command, { tty, stdin, clock });
     },
-    attach: async ({ container_id: id, stdin }) => await connectContainer(containers.find(id), { stdin, clock }),
+    attach: async ({ container_id: id, stdin, lossless = false }) =>
+      await connectContainer(containers.find(id), { stdin, lossless, clock }),
+    // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
+    signal: async ({ container_id: id, signal }) => containers.find(id).signal(signal),
     dialPod,
   };
 }
@@ -34,15 +39,25 @@ interface Visit {
 /** The most output that is buffered for a slow client, in bytes. The rest is dropped. */
 const unreadMaxBytes = 4 << 20;
 
-async function connectContainer(container: ContainerProcess, { stdin, clock }: Visit): Promise<ConnectedProgram> {
+async function connectContainer(
+  container: ContainerProcess,
+  { stdin, lossless, clock }: Visit & { readonly lossless: boolean },
+): Promise<ConnectedProgram> {
   const { leader, stdio } = container;
   const { tty = false, stdin_once: isOnce = false } = container.record.config;
   const outputs = { stdout: new PassThrough(), stderr: new PassThrough() };
   const over = new AbortController();
-  const unfollow = await stdio.follow((stream, bytes) => {
+  let hasDropped = false;
+  const receive: OutputFollower = (stream, bytes) => {
     const output = outputs[tty ? 'stdout' : stream];
-    if (output.writableLength < unreadMaxBytes && !output.writableEnded) output.write(bytes);
-  });
+    if (output.writableLength >= unreadMaxBytes) hasDropped = true;
+    else if (!output.writableEnded) output.write(bytes);
+  };
+  const awaitCapacity = (): Promise<unknown> => {
+    const full = Object.values(outputs).filter((output) => output.writableNeedDrain);
+    return Promise.all(full.map((output) => once(output, 'drain', { signal: over.signal })));
+  };
+  const unfollow = await stdio.follow(receive, lossless ? awaitCapacity : undefined);
   const input = stdin ? stdio.write() : undefined;
   // With `stdinOnce`, the end of the client's input also ends that of the container.
   if (isOnce) input?.once('close', () => markHandled(stdio.closeStdin()));
@@ -60,6 +75,9 @@ async function connectContainer(container: ContainerProcess, { stdin, clock }: V
     // An attached client learns that the container has ended, but not its exit code, which is in the pod's status.
     ended: Promise.race([container.ended, aborted(over.signal)]).then(() => {
       end();
+      // The log process of an earlier version does not wait for a slow reader.
+      if (lossless && hasDropped)
+        throw new OperatingError('EXEC_FAILED', "some output was lost: restart the node's pods to finish its upgrade");
       return 0;
     }),
     leave() {
@@ -76,7 +94,8 @@ function aborted(signal: AbortSignal): Promise<void> {
 /** After a command exits, its children's output is read until they have been silent for this long. */
 const silenceMs = 1000;
 
-function connectCommand(
+/** Connects a client to a command that was spawned on this machine. */
+export function connectCommand(
   command: PipedCommand,
   { tty, stdin, clock }: Visit & { readonly tty: boolean },
 ): ConnectedProgram {

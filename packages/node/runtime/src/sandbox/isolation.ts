@@ -24,6 +24,7 @@ import type { ContainerContext, Isolation } from '../process/isolation.ts';
 import { writeCgroupFiles } from './container/cgroup-files.ts';
 import { firstProgram, programForExec } from './container/container-program.ts';
 import { withDeviceMounts } from './container/devices.ts';
+import { readAccounts, withExecUser } from './container/exec-user.ts';
 import { keepImage } from './container/image-root.ts';
 import { prepareImageVolumes } from './container/image-volumes.ts';
 import { pathsToCover } from './container/machine-files.ts';
@@ -174,7 +175,15 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
           `the container ${context.config.metadata.name} is not running`,
         );
       }
-      return programForExec(context, command, { cluster: namespaces.identity, first, hasOtherUsers });
+      const entry = { cluster: namespaces.identity, first, hasOtherUsers };
+      if (command.user === undefined) return programForExec(context, command, entry);
+      const config = withExecUser(context.config, command.user, {
+        accounts: readAccounts(context, first),
+        hasOtherUsers,
+      });
+      const { uid, groups } = containerUserOf(config);
+      if (hasOtherUsers) options.users.checkIds([uid, ...groups]);
+      return programForExec({ ...context, config }, command, entry);
     },
     resized: writeCgroupFiles,
     cgroupOf: ({ id, sandboxId }, pod) =>

@@ -12,7 +12,7 @@ import type { Writable } from 'node:stream';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { LogLimits } from '@flotilla/cri';
-import type { LogClient, OutputFollower } from './log-client.ts';
+import type { AwaitCapacity, LogClient, OutputFollower } from './log-client.ts';
 import { type PipePool, openReader, openWriter, pathOfPipe, writeToPipe } from './pipes.ts';
 
 /** The parts of a runtime that all its containers share. */
@@ -97,8 +97,8 @@ export class ContainerStdio {
    * Streams the container's output, from the moment that the promise resolves.
    * @returns a function that unsubscribes
    */
-  follow(receive: OutputFollower): Promise<() => void> {
-    return this.#options.logs.follow(this.#options.id, receive);
+  follow(receive: OutputFollower, awaitCapacity?: AwaitCapacity): Promise<() => void> {
+    return this.#options.logs.follow(this.#options.id, receive, awaitCapacity);
   }
 
   /** Undefined if the container has no stdin, or if it was closed. */

@@ -15,6 +15,9 @@ import type { LogReply, LogRequest, OpenLog } from './log-protocol.ts';
 /** Receives a container's output as it comes, partial lines included. */
 export type OutputFollower = (stream: LogStream, bytes: Buffer) => void;
 
+/** Resolves when a follower can take more output. Until then the container's pipes are not read. */
+export type AwaitCapacity = () => Promise<unknown>;
+
 export interface LogClientOptions extends ServiceOptions {
   /** The runtime's state directory, which holds the socket. */
   readonly directory: string;
@@ -24,7 +27,7 @@ export interface LogClientOptions extends ServiceOptions {
 
 interface Log {
   request: OpenLog;
-  readonly followers: Set<OutputFollower>;
+  readonly followers: Map<OutputFollower, AwaitCapacity | undefined>;
 }
 
 /** The bundle has this file beside its scripts too. */
@@ -51,7 +54,7 @@ export class LogClient {
 
   /** The pipes must stay open at their paths until `finish` or `close` has resolved. */
   open(request: OpenLog): void {
-    this.#logs.set(request.id, { request, followers: new Set() });
+    this.#logs.set(request.id, { request, followers: new Map() });
     this.#send({ type: 'open', ...request });
   }
 
@@ -72,14 +75,17 @@ export class LogClient {
 
   /**
    * Streams a container's output, from the moment that the promise resolves.
+   * @param awaitCapacity without it, output is dropped if this process does not keep up
    * @returns a function that unsubscribes
    */
-  async follow(id: string, receive: OutputFollower): Promise<() => void> {
+  async follow(id: string, receive: OutputFollower, awaitCapacity?: AwaitCapacity): Promise<() => void> {
     const followers = this.#logs.get(id)?.followers;
-    followers?.add(receive);
-    await this.#call({ type: 'follow', id });
+    followers?.set(receive, awaitCapacity);
+    await this.#call(this.#followRequest(id));
     return () => {
-      if (followers?.delete(receive) === true && followers.size === 0) this.#send({ type: 'unfollow', id });
+      if (followers?.delete(receive) !== true) return;
+      if (followers.size === 0) this.#send({ type: 'unfollow', id });
+      else if (awaitCapacity) this.#send(this.#followRequest(id));
     };
   }
 
@@ -90,6 +96,14 @@ export class LogClient {
     if (this.#running) await this.#within(this.#running);
     this.#socket?.destroy();
     for (const { answered } of this.#unanswered.values()) answered();
+  }
+
+  #pacersOf(id: string): readonly AwaitCapacity[] {
+    return [...(this.#logs.get(id)?.followers.values() ?? [])].filter((one) => one !== undefined);
+  }
+
+  #followRequest(id: string): LogRequest {
+    return { type: 'follow', id, ...(this.#pacersOf(id).length > 0 && { isPaced: true }) };
   }
 
   async #call(request: LogRequest): Promise<void> {
@@ -136,7 +150,7 @@ export class LogClient {
     this.#socket = socket.unref();
     for (const [id, { request, followers }] of this.#logs) {
       this.#send({ type: 'open', ...request });
-      if (followers.size > 0) this.#send({ type: 'follow', id });
+      if (followers.size > 0) this.#send(this.#followRequest(id));
     }
     for (const [sequence, { request }] of this.#unanswered) {
       this.#send(request);
@@ -158,7 +172,9 @@ export class LogClient {
       return this.#options.logger.warn('failed to write a container log', { log: reply.logPath, reason: reply.reason });
     }
     const bytes = Buffer.from(reply.base64, 'base64');
-    for (const receive of this.#logs.get(reply.id)?.followers ?? []) receive(reply.stream, bytes);
+    for (const receive of this.#logs.get(reply.id)?.followers.keys() ?? []) receive(reply.stream, bytes);
+    const waits = this.#pacersOf(reply.id).map((awaitCapacity) => awaitCapacity());
+    if (waits.length > 0) void Promise.allSettled(waits).then(() => this.#send({ type: 'resume', id: reply.id }));
   }
 }
 

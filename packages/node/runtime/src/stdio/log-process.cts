@@ -96,7 +96,9 @@ interface Output {
 }
 
 class ContainerLog {
-  readonly followers = new Set<Socket>();
+  readonly #followers = new Set<Socket>();
+  /** The follower that gets all output, and for which the pipes wait. */
+  #pacer: Socket | undefined;
   readonly #id: string;
   readonly #file: LogFile;
   readonly #outputs: Output[] = [];
@@ -118,6 +120,23 @@ class ContainerLog {
       reportFailure(request, error);
       if (this.#outputs.length === 0) this.finish();
     }
+  }
+
+  follow(runtime: Socket, { isPaced }: { readonly isPaced?: boolean }): void {
+    this.unfollow(runtime);
+    this.#followers.add(runtime);
+    if (isPaced) this.#pacer = runtime;
+  }
+
+  unfollow(runtime: Socket): void {
+    this.#followers.delete(runtime);
+    if (this.#pacer !== runtime) return;
+    this.#pacer = undefined;
+    this.resume();
+  }
+
+  resume(): void {
+    for (const { socket } of this.#outputs) socket.resume();
   }
 
   closeStdin(): void {
@@ -142,7 +161,8 @@ class ContainerLog {
   }
 
   #drain(stream: LogStream, fd: number): Output {
-    const callback = (length: number): boolean => (this.#log(output, length), true);
+    // Returning false pauses the socket.
+    const callback = (length: number): boolean => (this.#log(output, length), this.#pacer === undefined);
     const options = { fd, readable: true, writable: false, onread: { buffer, callback } };
     const output: Output = { stream, fd, socket: new net.Socket(options), rest: '' };
     output.socket.on('error', () => output.socket.destroy());
@@ -168,8 +188,8 @@ class ContainerLog {
       else output.rest = line;
     }
     if (entries !== '') this.#file.append(entries);
-    for (const runtime of this.followers) {
-      if (runtime.writableLength > unsentMaxBytes) continue;
+    for (const runtime of this.#followers) {
+      if (runtime !== this.#pacer && runtime.writableLength > unsentMaxBytes) continue;
       send(runtime, { type: 'output', id: this.#id, stream, base64: buffer.toString('base64', 0, length) });
     }
   }
@@ -204,8 +224,9 @@ function handle(request: LogRequest, runtime: Socket): void {
   if (request.type === 'open' && !log) void new ContainerLog(request);
   if (request.type === 'finish') log?.finish();
   if (request.type === 'close-stdin') log?.closeStdin();
-  if (request.type === 'follow') log?.followers.add(runtime);
-  if (request.type === 'unfollow') log?.followers.delete(runtime);
+  if (request.type === 'follow') log?.follow(runtime, request);
+  if (request.type === 'resume') log?.resume();
+  if (request.type === 'unfollow') log?.unfollow(runtime);
 }
 
 function serve(runtime: Socket): void {
@@ -218,7 +239,7 @@ function serve(runtime: Socket): void {
   });
   const leave = (): void => {
     runtimes.delete(runtime);
-    for (const { followers } of logs.values()) followers.delete(runtime);
+    for (const log of logs.values()) log.unfollow(runtime);
     // This comes first, so that the runtime sees the connection close only when this process is gone.
     exitIfIdle();
     runtime.destroy();

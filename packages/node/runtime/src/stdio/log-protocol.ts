@@ -18,8 +18,9 @@ export type LogRequest =
   /** Logs what is left in the pipes, and closes them. */
   | { readonly type: 'finish'; readonly id: string }
   | { readonly type: 'close-stdin'; readonly id: string }
-  /** Starts or stops the `output` replies for a container. */
-  | { readonly type: 'follow' | 'unfollow'; readonly id: string }
+  /** Starts the `output` replies for a container. With `isPaced` none is dropped, and after each its pipe waits for `resume`. */
+  | { readonly type: 'follow'; readonly id: string; readonly isPaced?: true }
+  | { readonly type: 'resume' | 'unfollow'; readonly id: string }
   /** Answered by `synced` when all earlier requests are done. */
   | { readonly type: 'sync'; readonly sequence: number };
 

@@ -25,12 +25,7 @@ export async function spawnPiped(
   { pipes, hasStdin }: { readonly pipes: PipePool; readonly hasStdin: boolean },
 ): Promise<PipedCommand> {
   // Elsewhere, opening /dev/stdout duplicates the descriptor, so Node's sockets will do.
-  if (process.platform !== 'linux') {
-    const child = spawn([hasStdin ? 'pipe' : 'ignore', 'pipe', 'pipe']);
-    const { stdin, stdout, stderr } = child;
-    assert(stdout !== null && stderr !== null, 'stdout and stderr are pipes');
-    return watch({ child, stdin: stdin?.on('error', () => stdin.destroy()), stdout, stderr });
-  }
+  if (process.platform !== 'linux') return spawnWithSockets(spawn, { hasStdin });
   const [out = -1, err = -1, input] = await pipes.take(hasStdin ? 3 : 2);
   const [stdout, stderr] = [readFrom(out), readFrom(err)];
   const passed = input === undefined ? [] : [input];
@@ -45,6 +40,17 @@ export async function spawnPiped(
   } finally {
     for (const fd of passed) closeSync(fd);
   }
+}
+
+/** Spawns a command that does not open its streams again. */
+export function spawnWithSockets(
+  spawn: (stdio: StdioOptions) => ChildProcess,
+  { hasStdin }: { readonly hasStdin: boolean },
+): PipedCommand {
+  const child = spawn([hasStdin ? 'pipe' : 'ignore', 'pipe', 'pipe']);
+  const { stdin, stdout, stderr } = child;
+  assert(stdout !== null && stderr !== null, 'stdout and stderr are pipes');
+  return watch({ child, stdin: stdin?.on('error', () => stdin.destroy()), stdout, stderr });
 }
 
 function readFrom(fd: number): Readable {

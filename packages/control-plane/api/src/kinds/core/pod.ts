@@ -18,6 +18,7 @@ import { resizePart } from './resize-part.ts';
 import type { Part, Subresource } from '../../resource.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { fixedAnnotationErrors, validatePodAnnotations } from '../../pod/annotations.ts';
+import { stopTimeoutSeconds } from '../../pod/docker-annotations.ts';
 import { copiedAppArmorWarnings, profileMismatchErrors, withAppArmorFields } from '../../pod/profile-annotations.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { hostNameWarnings } from '../../validation/warnings.ts';
@@ -28,6 +29,9 @@ function gracePeriodSeconds(pod: Pod, requestedSeconds: number | undefined): num
   const { spec } = pod;
   const runs = (spec.nodeName ?? '') !== '' && !isFinished(pod);
   if (!runs) return 0;
+  const timeout = stopTimeoutSeconds(pod);
+  // With 0 the object would be gone before its containers are.
+  if (requestedSeconds === undefined && timeout !== undefined) return Math.max(1, timeout);
   const seconds = requestedSeconds ?? spec.terminationGracePeriodSeconds ?? 0;
   return seconds < 0 ? 1 : seconds;
 }

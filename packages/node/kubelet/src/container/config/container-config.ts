@@ -10,6 +10,7 @@ import {
   type PortMapping,
   sharedLimitsAnnotation,
 } from '@flotilla/cri';
+import { hasStartGate } from '../../pod/docker-annotations.ts';
 import { sharedLimits } from '../../pod/pod-limits.ts';
 import { allContainers, expand } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
@@ -105,6 +106,7 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     log_path: join(container.name, `${attempt}.log`),
     stdin: container.stdin === true,
     stdin_once: container.stdinOnce === true,
+    ...(hasStartGate(pod, container) && { start_gate: true }),
     tty: container.tty === true,
     linux: {
       security_context: {

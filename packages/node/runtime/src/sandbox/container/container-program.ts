@@ -63,6 +63,7 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ...(hasOwnUserNamespace(config, options) ? [['map_user', uid, gid] as const] : []),
     ...(options.isBuildStep === true && !options.hasOtherUsers ? pretendOtherUsers() : []),
     ...dropPrivileges(config, options),
+    ...(config.start_gate === true ? [['use_start_gate'] as const] : []),
     execute(context, [...config.command, ...config.args]),
   ];
   // Only the init process of a new PID namespace needs a parent that waits for it.

@@ -2,7 +2,7 @@
 # Arguments: for each step its name, the number of its arguments, and these.
 #
 # No module is loaded, and Perl's own libraries are mapped before the first step. So nothing is read from the image until execve.
-my (%constant, $report);
+my (%constant, $report, $has_start_gate);
 
 sub define_constants { %constant = @_ }
 sub constant { $constant{ $_[0] } + 0 }
@@ -128,6 +128,9 @@ sub close_descriptors {
   try_call('close', $_) for $first .. 1023;
 }
 
+# Makes `execute` read one byte of stdin after it has reported the start. On a terminal, Ctrl-D ends that read.
+sub use_start_gate { $has_start_gate = 1 }
+
 # The directory is entered only now: with more privileges, /proc/1/root could lead out of the container.
 sub execute {
   my ($directory, $search_path, @argv) = @_;
@@ -142,6 +145,7 @@ sub execute {
   # Perl ignores SIGFPE, and the program would inherit that.
   $SIG{FPE} = 'DEFAULT';
   syswrite $report, "\0" if $report;
+  sysread STDIN, my $byte, 1 if $has_start_gate;
   try_call('execve', $program, pack('p*', @argv, undef), pack('p*', @environment, undef));
   print STDERR "exec $program: \l$!\n";
   exit 1;

@@ -1,0 +1,48 @@
+/** Begins what an exec request asks for: a program in the container, or one of the `kubeletCommands`. */
+import { Readable } from 'node:stream';
+import { kubeletCommands } from '@flotilla/api';
+import { OperatingError } from '@flotilla/base';
+import type { ConnectedProgram, StreamingService } from '@flotilla/cri';
+import { findSignal } from '@flotilla/linux';
+
+type ExecRequest = Parameters<StreamingService['exec']>[0];
+
+/** @throws OperatingError `EXEC_FAILED`, and the errors of the runtime */
+export function beginExec(streaming: StreamingService, request: ExecRequest): Promise<ConnectedProgram> {
+  switch (request.cmd[0]) {
+    case kubeletCommands.start:
+      return attachAndStart(streaming, request);
+    case kubeletCommands.signal:
+      return signalContainer(streaming, request);
+    default:
+      return streaming.exec(request);
+  }
+}
+
+async function attachAndStart(
+  streaming: StreamingService,
+  { container_id, tty, stdin }: ExecRequest,
+): Promise<ConnectedProgram> {
+  const program = await streaming.attach({ container_id, stdin: true, lossless: true });
+  // A terminal would echo a newline, but does not echo Ctrl-D.
+  program.stdin?.write(tty ? '\x04' : '\n');
+  if (!stdin && !tty) program.stdin?.end();
+  return program;
+}
+
+async function signalContainer(
+  streaming: StreamingService,
+  { container_id, cmd: [, name = ''] }: ExecRequest,
+): Promise<ConnectedProgram> {
+  const signal = findSignal(name.toUpperCase());
+  if (signal === undefined) throw new OperatingError('EXEC_FAILED', `"${name}" is not a signal`);
+  await streaming.signal({ container_id, signal });
+  return {
+    stdin: undefined,
+    stdout: Readable.from([]),
+    stderr: undefined,
+    ended: Promise.resolve(0),
+    resize: () => undefined,
+    leave: () => undefined,
+  };
+}

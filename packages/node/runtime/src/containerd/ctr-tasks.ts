@@ -1,0 +1,58 @@
+/** Runs a command as another user, and sends signals. CRI has no calls for these, so `ctr tasks` does them. */
+import { randomUUID } from 'node:crypto';
+import { Transform } from 'node:stream';
+import { type Clock, sleep } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
+import type { ConnectedProgram, StreamingService } from '@flotilla/cri';
+import { connectCommand } from '../process/process-streaming.ts';
+import { onTerminal } from '../process/terminal.ts';
+import { spawnWithSockets } from '../stdio/piped-command.ts';
+import { ctrEnvironment, runCtr } from './ctr.ts';
+
+export interface CtrOptions {
+  /** The address of containerd's socket. */
+  readonly endpoint: string;
+  readonly clock: Clock;
+}
+
+type ExecRequest = Parameters<StreamingService['exec']>[0] & { readonly user: string };
+
+const processPollMs = 50;
+
+export function execAsUser(
+  { endpoint, clock }: CtrOptions,
+  { container_id: id, cmd, tty, stdin, user }: ExecRequest,
+): ConnectedProgram {
+  const execId = randomUUID();
+  const ctr = ['ctr', 'tasks', 'exec', `--exec-id=${execId}`, `--user=${user}`, ...(tty ? ['--tty'] : []), id, ...cmd];
+  const [file = '', ...args] = tty ? onTerminal(ctr) : ctr;
+  const env = ctrEnvironment(endpoint);
+  const command = spawnWithSockets((stdio) => spawn(file, args, { env, detached: true, stdio }), { hasStdin: true });
+  if (tty) return connectCommand(command, { tty, stdin, clock });
+
+  const { child } = command;
+  async function awaitProcess(): Promise<void> {
+    const failure = { code: 'EXEC_FAILED', what: "list the container's processes" };
+    while (child.exitCode === null && child.signalCode === null) {
+      if ((await runCtr(endpoint, ['tasks', 'ps', id], failure)).includes(execId)) return;
+      await sleep(clock, processPollMs);
+    }
+  }
+  // `ctr` forgets an end of its input that comes before the process exists, and the process would wait for ever.
+  const input = new Transform({
+    transform: (chunk, _encoding, done) => done(null, chunk),
+    flush: (done) => void awaitProcess().then(() => done(), done),
+  });
+  input.on('error', () => command.stdin?.end());
+  if (command.stdin) input.pipe(command.stdin);
+  if (!stdin) input.end();
+  return connectCommand({ ...command, stdin: input }, { tty, stdin, clock });
+}
+
+/** @throws OperatingError `EXEC_FAILED` */
+export async function signalTask(
+  { endpoint }: CtrOptions,
+  { container_id: id, signal }: Parameters<StreamingService['signal']>[0],
+): Promise<void> {
+  await runCtr(endpoint, ['tasks', 'kill', `--signal=${signal}`, id], { code: 'EXEC_FAILED', what: 'send a signal' });
+}
