@@ -22,9 +22,9 @@ const claims = ['', 'persistentvolumeclaims'] as const;
 
 const reads = ['get', 'list', 'watch'];
 
-/** The controller's ClusterRole. It can't read Secrets, and can't change a StackService's spec. */
+/** The controller's ClusterRole. It can't read Secrets, and can't change a StackService's spec. It deletes those of `run --rm`. */
 export const controllerRules: readonly rbacV1.PolicyRule[] = [
-  { verbs: ['list', 'watch'], apiGroups: [group], resources: [plural] },
+  { verbs: ['list', 'watch', 'delete'], apiGroups: [group], resources: [plural] },
   { verbs: ['update'], apiGroups: [group], resources: [`${plural}/status`] },
   { verbs: ['list', 'watch'], apiGroups: [''], resources: ['events', 'nodes', 'pods'] },
   { verbs: ['get', 'create'], apiGroups: [claims[0]], resources: [claims[1]] },

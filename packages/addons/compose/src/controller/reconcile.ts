@@ -3,6 +3,7 @@
  *
  * - A step of the rollout is stored before anything follows from it, and each write is awaited in its cache. So no decision is made
  *   twice from a stale view, and a rolled-back spec never comes back.
+ * - The only StackServices that it deletes are one-off containers that ask for it.
  * - It writes only in the StackService's namespace, and only objects that it has created for this StackService.
  */
 import {
@@ -26,6 +27,7 @@ import {
   unlessNotFound,
 } from '@flotilla/api-client';
 import { type Clock, isRecord, errorMessageOf } from '@flotilla/base';
+import { findRemovalMs } from '../plan/one-off.ts';
 import { type Plan, planStackService } from '../plan/plan.ts';
 import { advance, readRolloutState } from '../plan/rollout.ts';
 import type { LocalHost } from '../plan/subject.ts';
@@ -57,6 +59,12 @@ export function reconciler(options: ReconcilerOptions): Reconcile {
     const cached = caches.stackServices.get(key);
     if (!cached || isTerminating(cached)) return undefined;
     const view = (service: StackService) => observe(caches, service, { host, nowMs: clock.wallMs() });
+    const removalMs = findRemovalMs(cached, view(cached).pods);
+    if (removalMs <= clock.wallMs()) {
+      const how = { propagationPolicy: 'Background', preconditions: { uid: cached.metadata.uid } };
+      await unlessNotFound(options.client.resource(stackServices).delete(cached.metadata, how, { signal }));
+      return undefined;
+    }
     const service = await writeStatus(
       { ...options, service: cached, signal },
       { ...cached.status, ...advance(view(cached)) },
@@ -68,7 +76,10 @@ export function reconciler(options: ReconcilerOptions): Reconcile {
     // After another step, the status describes what is no longer current. The write brings the key back.
     const next = advance(input);
     await writeStatus(writer, deepEqual(next, readRolloutState(service)) ? status : { ...service.status, ...next });
-    const waitMs = Math.min(expiresAtMs - clock.wallMs(), writeFailure === undefined ? Infinity : retryMs);
+    const waitMs = Math.min(
+      Math.min(expiresAtMs, removalMs) - clock.wallMs(),
+      writeFailure === undefined ? Infinity : retryMs,
+    );
     return Number.isFinite(waitMs) ? { requeueAfterMs: Math.max(0, waitMs) } : undefined;
   };
 }

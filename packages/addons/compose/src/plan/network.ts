@@ -93,9 +93,11 @@ function hasVirtualIp({ spec, cluster }: Subject): boolean {
   return cluster.hasVirtualIps && spec.endpointMode !== 'dnsrr' && networkAttachmentsOf(spec.task).length > 0;
 }
 
-function aliasesOf({ name, spec: { task } }: Subject): readonly { alias: string; network: string }[] {
+function aliasesOf({ name, spec: { task, oneOff } }: Subject): readonly { alias: string; network: string }[] {
+  // A one-off container must not answer for its service.
+  const hostnames = oneOff ? [] : (task.hostname ?? []);
   return networkAttachmentsOf(task).flatMap(({ name: network, aliases = [] }) =>
-    [name, task.hostname ?? [], aliases].flat().map((alias) => ({ alias: alias.toLowerCase(), network })),
+    [name, hostnames, aliases].flat().map((alias) => ({ alias: alias.toLowerCase(), network })),
   );
 }
 

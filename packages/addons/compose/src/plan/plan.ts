@@ -2,6 +2,7 @@
 import { type KubeObject, type PersistentVolumeClaim, type Service, isTerminating } from '@flotilla/api';
 import type { StackServiceStatus } from '../stack-service/stack-service.ts';
 import { networkObjects, publishedPorts, publishedSuffix } from './network.ts';
+import { withoutPortsOfEndedOneOff } from './one-off.ts';
 import { hashReplicaRevision } from './pod-template.ts';
 import { planReplacement } from './replacement.ts';
 import { type Census, countReplicas } from './replicas.ts';
@@ -73,6 +74,7 @@ export function planStackService(input: PlanInput): Plan {
   const census = countReplicas(subject, input);
   const pace = decideRolloutPace(census, rollout);
   const { wanted, kept } = planReplacement(subject, { census, pace }, input);
+  const published = withoutPortsOfEndedOneOff(subject, census);
   const replicas = {
     desired: census.desired ?? 0,
     running,
@@ -83,7 +85,7 @@ export function planStackService(input: PlanInput): Plan {
     .map(({ state, atMs }) => atMs + (state === 'ready' ? (pace.policy.delaySeconds ?? 0) * 1000 : 0))
     .filter((atMs) => atMs > nowMs);
   return {
-    objects: [...networkObjects(subject, keptLayers), ...wanted],
+    objects: [...networkObjects(published, keptLayers), ...wanted],
     kept,
     claims: anonymousClaims(subject),
     status: {
@@ -91,7 +93,7 @@ export function planStackService(input: PlanInput): Plan {
       ...(obstacle ?? phaseOf(subject, census, input)),
       revision: hashReplicaRevision(subject),
       replicas,
-      ports: publishedPorts(subject, input.services),
+      ports: publishedPorts(published, input.services),
     },
     expiresAtMs: Math.min(
       completionMs(census, rollout),

@@ -99,6 +99,7 @@ function containerOf(subject: Subject): Container {
     workingDir: task.workingDir,
     tty: task.tty,
     stdin: task.stdin,
+    ...(subject.spec.oneOff?.attaches && { stdinOnce: true }),
     ports: findHostPorts(subject).map(({ target, published, protocol, hostIP }) => ({
       containerPort: target,
       hostPort: published,
@@ -160,6 +161,7 @@ function annotationsOf(subject: Subject): StringMap {
     ...Object.fromEntries(labels),
     ...(hasNamedUser(task) && { [dockerAnnotations.user]: task.user ?? '' }),
     ...(usesImageHealthcheck(task) && { [dockerAnnotations.healthcheck]: JSON.stringify(check) }),
+    ...(subject.spec.oneOff?.attaches && { [dockerAnnotations.startGate]: 'true' }),
     ...(filled.length > 0 && { [dockerAnnotations.fillVolumes]: [...new Set(filled)].join() }),
     ...(networks.length > 0 && { [dockerAnnotations.networks]: networks.join() }),
   };

@@ -124,7 +124,9 @@ export function describeReplica(pod: Pod, task: Task, nowMs: number): Replica {
       return replica('starting', crash ?? `${waiting.reason}: ${waiting.message ?? ''}`);
     }
     const unscheduled = conditions.find(({ type, status }) => type === 'PodScheduled' && status === 'False');
-    return { ...replica('starting', unscheduled?.message), failure: crash };
+    // A kubelet says why it can't mount a volume, and goes on trying.
+    const unmounted = waiting?.reason === 'ContainerCreating' ? waiting.message || undefined : undefined;
+    return { ...replica('starting', unscheduled?.message ?? unmounted), failure: crash };
   }
   const startedMs = Date.parse(running.startedAt ?? '');
   const ready = findCondition(pod, 'Ready');

@@ -30,9 +30,9 @@ import { type Subject, type VolumeRecord, isGlobal, isJob } from './subject.ts';
 /** The replicas of a global service share one claim, which is another directory on each node. */
 const everyNodeSlot = 'node';
 
-/** Jobs are Swarm's, where each task starts afresh. */
+/** Jobs are Swarm's, where each task starts afresh. With `run --rm`, Docker too removes the anonymous volumes. */
 export function decideRetention(spec: StackServiceSpec): Retention | undefined {
-  return isJob(spec) ? undefined : spec.task.retention;
+  return isJob(spec) || spec.oneOff?.removeAfterSeconds !== undefined ? undefined : spec.task.retention;
 }
 
 type VolumeSubject = Pick<Subject, 'spec' | 'volumes'>;

@@ -114,6 +114,7 @@ function retriesOf({ spec }: Subject, template: Job['spec']['template']): Job['s
   if (condition !== 'none' && maxAttempts === 0) return { backoffLimit: unlimited, template: withPolicy('OnFailure') };
   // Each attempt has a pod of its own, so that the last one's log stays.
   if (condition !== 'none') return { backoffLimit: maxAttempts, template: withPolicy('Never') };
+  if (spec.oneOff) return { backoffLimit: 0, template: withPolicy('Never') };
   // A replica that was evicted has not failed: it moves.
   const rules = [{ action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget', status: 'True' }] }];
   return { backoffLimit: 0, podFailurePolicy: { rules }, template: withPolicy('Never') };

@@ -1,5 +1,6 @@
 /** The client's side of the add-on: it loads compose files, translates them to objects, and writes those to a cluster. */
 export { applyProject, pruneFiles } from './cluster/apply.ts';
+export { buildFilesPod, isAtRest, releaseFiles } from './cluster/file-access.ts';
 export { hasExited, removeServices, restartServices, stopServices } from './cluster/lifecycle.ts';
 export { type Goal, findFinalExitCode, assessServiceProgress } from './cluster/progress.ts';
 export {
@@ -10,6 +11,8 @@ export {
   followState,
   readState,
 } from './cluster/project-state.ts';
+export { findNewerImageId, pullOnNodes } from './cluster/pulled-images.ts';
+export { listProjects, storedProject } from './cluster/stored-project.ts';
 export {
   type ProjectVolume,
   attachedAnonymousClaims,
@@ -31,4 +34,5 @@ export {
 } from './loader/project.ts';
 export type { WatchRule } from './loader/schema.ts';
 export { projectNamespace } from './translation/context.ts';
+export { type ServiceOverrides, oneOffKey, oneOffNameOf, overrideService, toOneOff } from './translation/one-off.ts';
 export { buildWarnings, translate } from './translation/translate.ts';

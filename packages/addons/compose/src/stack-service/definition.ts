@@ -151,6 +151,7 @@ const spec = objectOf<StackServiceSpec>(
     dependsOn: listOf(dependency),
     update: updatePolicy,
     rollback: updatePolicy,
+    oneOff: objectOf<types.OneOff>({ service: text, attaches: flag, removeAfterSeconds: count }, 'service'),
     source: text,
   },
   'task',

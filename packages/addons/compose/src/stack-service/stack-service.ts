@@ -41,8 +41,19 @@ export interface StackServiceSpec {
   readonly update?: UpdatePolicy | undefined;
   /** How the previous task is brought back after a failed update. */
   readonly rollback?: UpdatePolicy | undefined;
+  /** Marks a container of `compose run`. It runs only once, and gives up its published ports when it has ended. */
+  readonly oneOff?: OneOff | undefined;
   /** The writer's own record of this spec, which is rolled back with it. The controller does not read it. */
   readonly source?: string | undefined;
+}
+
+export interface OneOff {
+  /** The service that it was made from, by its name in the compose file. */
+  readonly service: string;
+  /** Whether its program waits for a client to attach, and reads the end of that client's input. It needs `task.stdin`. */
+  readonly attaches?: boolean | undefined;
+  /** The controller deletes the StackService this long after its container has ended. `task.retention` then does not apply. Default: never. */
+  readonly removeAfterSeconds?: number | undefined;
 }
 
 export interface Task {

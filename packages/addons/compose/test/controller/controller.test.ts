@@ -117,7 +117,7 @@ async function startCell(t: Test, options: Pick<ComposeControllerOptions, 'host'
 await t.test("the controller's role can't read Secrets, change a spec or delete a claim", async (t) => {
   const owned = ['deployments.apps', 'daemonsets.apps', 'jobs.batch', 'services', 'networkpolicies.networking.k8s.io'];
   t.strictSame(Object.fromEntries(grants.map(({ resource, verbs }) => [resource, verbs.join(' ')])), {
-    'stackservices.compose.flotilla.dev': 'list watch',
+    'stackservices.compose.flotilla.dev': 'list watch delete',
     'stackservices/status.compose.flotilla.dev': 'update',
     events: 'list watch',
     nodes: 'list watch',
@@ -393,3 +393,21 @@ await t.test('a global job follows the nodes, their roles and their taints', asy
   await cell.pass();
   t.equal(await count(), 0);
 });
+
+await t.test(
+  'a one-off container that asks for it is deleted after it has ended, and no other service is',
+  async (t) => {
+    const cell = await startCell(t);
+    await cell.write(spec(once, { oneOff: { service: 'web', removeAfterSeconds: 5 } }));
+    await cell.write(spec(once), 'other');
+    await cell.pass(1000);
+    for (const { metadata } of await cell.list(jobs))
+      await cell.patch(jobs, metadata.name, { status: { succeeded: 1 } }, 'status');
+    t.strictSame([await cell.verdict(), await cell.verdict('other')], ['Completed', 'Completed']);
+    await cell.pass(5000);
+    t.strictSame(
+      (await cell.list(stackServices)).map(({ metadata }) => metadata.name),
+      ['other'],
+    );
+  },
+);

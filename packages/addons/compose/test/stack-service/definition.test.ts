@@ -66,6 +66,7 @@ const full: Required<StackServiceSpec> = {
     { target: 1, protocol: 'SCTP' },
   ],
   endpointMode: 'vip',
+  oneOff: { service: 'web', attaches: true, removeAfterSeconds: 0 },
   dependsOn: (['started', 'healthy', 'completed'] as const).map((condition) => ({
     service: 'db',
     condition,

@@ -8,8 +8,10 @@ import type { Project } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
 import { contentKey } from '../translation/storage.ts';
 import type { Translation } from '../translation/translate.ts';
+import { isAtRest, releaseFiles } from './file-access.ts';
 import { type ProjectState, type Site, readState } from './project-state.ts';
 import { checkDataOutlivesPods, replacesReplicas, specAfterUp } from './recreation.ts';
+import { projectRecord } from './stored-project.ts';
 
 const types: Readonly<Record<External['kind'], ResourceType>> = {
   PersistentVolumeClaim: persistentVolumeClaims,
@@ -17,7 +19,7 @@ const types: Readonly<Record<External['kind'], ResourceType>> = {
   ConfigMap: configMaps,
 };
 
-/** On the pods of a service that is built, so that a new image replaces them. */
+/** On the pods of a service whose image was built or pulled anew, so that a new image replaces them. */
 const imageIdAnnotation = 'compose.flotilla.dev/image-id';
 
 const pollMs = 200;
@@ -25,7 +27,7 @@ const terminationPolls = 150;
 
 export interface ApplyOptions {
   readonly project: Project;
-  /** Keyed by service. */
+  /** Keyed by service. One that is absent keeps the ID that it has. */
   readonly imageIds: ReadonlyMap<string, string>;
   /** Whether services whose definition or image has changed are recreated. */
   readonly recreates: boolean;
@@ -44,7 +46,8 @@ export async function applyProject(
   options: ApplyOptions,
 ): Promise<ReadonlyMap<string, StackService>> {
   const { api, namespace } = site;
-  const services = nextServices(translation, await readState(site), options);
+  const state = await readState(site);
+  const services = nextServices(translation, state, options);
   const createIfAbsent = async (type: ResourceType, object: KubeObject): Promise<void> => {
     const resource = api.resource(type);
     let found = await unlessNotFound(resource.get(object.metadata));
@@ -68,6 +71,8 @@ export async function applyProject(
   for (const directory of translation.directories) mkdirSync(directory, { recursive: true });
   for (const object of translation.objects) await createIfAbsent(types[object.kind as External['kind']], object);
 
+  for (const [name, present] of state)
+    if (services.has(name) && isAtRest(present)) await releaseFiles(site, present.object);
   const stored = new Map<string, StackService>();
   for (const [name, service] of services) stored.set(name, await writeService(site, service));
   return stored;
@@ -84,7 +89,7 @@ function nextServices(
   const replaced = new Set<string>();
   for (const [name, wanted] of translation.services) {
     const present = state.get(name);
-    const imageId = imageIds.get(name);
+    const imageId = imageIds.get(name) ?? present?.object.spec.task.labels?.[imageIdAnnotation];
     const task: Task = {
       ...wanted.spec.task,
       ...(imageId && { labels: { ...wanted.spec.task.labels, [imageIdAnnotation]: imageId } }),
@@ -99,7 +104,8 @@ function nextServices(
       if (!(renewsVolumes && forced.includes(name))) checkDataOutlivesPods(name, present);
       replaced.add(name);
     }
-    services.set(name, { ...wanted, spec });
+    const annotations = { ...wanted.metadata.annotations, ...projectRecord(project, name) };
+    services.set(name, { ...wanted, metadata: { ...wanted.metadata, annotations }, spec });
   }
   return services;
 }

@@ -3,11 +3,15 @@ import { isFinished } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { type StackService, type StackServiceSpec, stackServices } from '../../stack-service/stack-service.ts';
 import { writeService } from './apply.ts';
+import { isAtRest, releaseFiles } from './file-access.ts';
 import type { FollowedState, ServiceState, Site } from './project-state.ts';
 import { checkDataOutlivesPods, restartedSpec, runningSpec, stoppedSpec } from './recreation.ts';
+import { withStopTimeout } from './stop-timeout.ts';
 
 export interface EndOptions {
   readonly followed: FollowedState;
+  /** The time between the stop signal and SIGKILL. Default: each service's own. */
+  readonly timeoutSeconds?: number | undefined;
   /** Called with a service's name in the file, and a word such as `Stopped`. */
   readonly onProgress: (name: string, text: string) => void;
 }
@@ -27,11 +31,15 @@ function writeSpec(site: Site, service: StackService, spec: StackServiceSpec): P
 export async function restartServices(
   site: Site,
   services: ReadonlyMap<string, ServiceState>,
+  { timeoutSeconds: seconds }: Pick<EndOptions, 'timeoutSeconds'> = {},
 ): Promise<ReadonlyMap<string, StackService>> {
   for (const [name, service] of services) checkDataOutlivesPods(name, service);
   const stored = new Map<string, StackService>();
-  for (const [name, service] of services)
-    stored.set(name, await writeSpec(site, service.object, restartedSpec(runningSpec(service.object), service)));
+  for (const [name, service] of services) {
+    if (isAtRest(service)) await releaseFiles(site, service.object);
+    const spec = restartedSpec(runningSpec(service.object), service);
+    stored.set(name, await withStopTimeout(site, { service, seconds }, () => writeSpec(site, service.object, spec)));
+  }
   return stored;
 }
 
@@ -45,12 +53,14 @@ export function hasExited({ object: { status }, pods }: ServiceState): boolean {
  * @throws OperatingError `COMPOSE_DATA_AT_RISK`, before anything is changed
  */
 export async function stopServices(site: Site, names: readonly string[], options: EndOptions): Promise<void> {
-  const { followed, onProgress } = options;
+  const { followed, onProgress, timeoutSeconds: seconds } = options;
   const running = [...followed.current()].filter(([name, service]) => names.includes(name) && !hasExited(service));
   for (const [name, service] of running) checkDataOutlivesPods(name, service);
   await dependentsFirst(running, async (name, service) => {
     onProgress(name, 'Stopping');
-    const { metadata } = await writeSpec(site, service.object, stoppedSpec(service));
+    const { metadata } = await withStopTimeout(site, { service, seconds }, () =>
+      writeSpec(site, service.object, stoppedSpec(service)),
+    );
     await followed.until((state) => {
       const now = state.get(name);
       if (now?.object.metadata.uid !== metadata.uid) return true;
@@ -63,11 +73,14 @@ export async function stopServices(site: Site, names: readonly string[], options
 }
 
 /** Removes services, each after those that depend on it, and waits until their pods are gone. */
-export async function removeServices({ api }: Site, names: readonly string[], options: EndOptions): Promise<void> {
-  const { followed, onProgress } = options;
+export async function removeServices(site: Site, names: readonly string[], options: EndOptions): Promise<void> {
+  const { followed, onProgress, timeoutSeconds: seconds } = options;
   const present = [...followed.current()].filter(([name]) => names.includes(name));
-  await dependentsFirst(present, async (name, { object: { metadata } }) => {
-    await unlessNotFound(api.resource(stackServices).delete(metadata, { propagationPolicy: 'Background' }));
+  await dependentsFirst(present, async (name, service) => {
+    const { metadata } = service.object;
+    await withStopTimeout(site, { service, seconds }, () =>
+      unlessNotFound(site.api.resource(stackServices).delete(metadata, { propagationPolicy: 'Background' })),
+    );
     await followed.until((state) => !state.has(name) && !followed.hasPods(metadata.name));
     onProgress(name, 'Removed');
   });

@@ -14,7 +14,7 @@ export interface ServiceState {
   readonly pods: readonly Pod[];
 }
 
-/** Keyed by the services' names in the compose file. */
+/** Keyed by the services' names in the compose file, and for one-off containers by `oneOffKey`. */
 export type ProjectState = ReadonlyMap<string, ServiceState>;
 
 /** A project's place in a cluster. */
@@ -23,7 +23,7 @@ export interface Site {
   readonly namespace: string;
 }
 
-function stateOf(objects: readonly StackService[], allPods: readonly Pod[]): ProjectState {
+export function stateOf(objects: readonly StackService[], allPods: readonly Pod[]): ProjectState {
   const rank = ({ metadata }: Pod): string =>
     `${metadata.labels?.[slotLabel]?.padStart(6)} ${metadata.creationTimestamp} ${metadata.name}`;
   const sorted = allPods.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1));

@@ -80,6 +80,7 @@ export function loadProject(options: LoadOptions): Project {
   const project: Project = {
     name,
     directory,
+    files,
     environment,
     services: mapValues(servicesThat(true), (service, key) => withFilesRead(service, contextOf(key))),
     disabledServices: servicesThat(false),

@@ -11,6 +11,8 @@ export type ResourceKind = (typeof resourceKinds)[number];
 
 export interface Project extends Required<Pick<Model, 'name' | 'services' | ResourceKind>> {
   readonly directory: string;
+  /** The compose files that were named or found. Empty for a project that was read back from a cluster. */
+  readonly files: readonly string[];
   /** The shell's variables over those of `.env`. */
   readonly environment: ReadonlyMap<string, string>;
   /** The services that no active profile enables, or that were not selected. */

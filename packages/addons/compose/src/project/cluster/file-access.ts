@@ -1,0 +1,94 @@
+/**
+ * The files of a replica that does not run. A temporary pod gets the replica's image, volumes and writable layer, and only waits.
+ * A layer serves one pod at a time, so whatever starts the service must end that pod first.
+ */
+import { type Pod, controllerReference, dockerAnnotations, isFinished, pods } from '@flotilla/api';
+import { unlessNotFound } from '@flotilla/api-client';
+import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { buildPodTemplate } from '../../plan/pod-template.ts';
+import { isGlobal } from '../../plan/subject.ts';
+import { hasWorkloadPerReplica } from '../../plan/workloads.ts';
+import { slotLabel } from '../../stack-service/names.ts';
+import type { StackService } from '../../stack-service/stack-service.ts';
+import type { ServiceState, Site } from './project-state.ts';
+
+/** On such a pod: the name of its StackService. */
+const filesOfLabel = 'compose.flotilla.dev/files-of';
+/** The pod of a command that was killed ends by itself after this long. */
+const lifetimeSeconds = 6 * 3600;
+const pollMs = 100;
+
+/**
+ * Returns the pod that has the files of a replica.
+ * @param index the replica, counted from 1
+ * @throws OperatingError `COMPOSE_NOT_UP` if the cluster does not know where that replica's files are
+ */
+export function buildFilesPod({ object, pods: ended }: ServiceState, index: number): Pod {
+  const { metadata, status } = object;
+  const spec = status?.currentSpec;
+  const last = ended[index - 1];
+  const cluster = { nodes: [], hasManagers: false, hasVirtualIps: false };
+  const subject = spec && { namespace: metadata.namespace, name: metadata.name, spec, cluster, volumes: status };
+  const isKnown = subject && !isGlobal(spec) && (hasWorkloadPerReplica(subject) || (spec.replicas ?? 1) === 1);
+  if (!isKnown || index > (spec.replicas ?? 1))
+    throw new OperatingError('COMPOSE_NOT_UP', `replica ${index} of ${metadata.name} must run for this: start it`);
+  const slot = hasWorkloadPerReplica(subject) ? (last?.metadata.labels?.[slotLabel] ?? String(index)) : undefined;
+  const template = buildPodTemplate(subject, slot);
+  const { volumes, affinity, securityContext, imagePullSecrets } = template.spec ?? {};
+  const own = template.spec?.containers[0];
+  const kept: readonly string[] = [dockerAnnotations.keptLayer, dockerAnnotations.user, dockerAnnotations.fillVolumes];
+  const annotations = Object.entries(template.metadata?.annotations ?? {}).filter(([key]) => kept.includes(key));
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: {
+      namespace: metadata.namespace,
+      name: '',
+      generateName: `${metadata.name}-files-`,
+      labels: { [filesOfLabel]: metadata.name },
+      annotations: { ...Object.fromEntries(annotations), [dockerAnnotations.stopTimeout]: '0' },
+      ownerReferences: [{ ...controllerReference(object), blockOwnerDeletion: undefined }],
+    },
+    spec: {
+      containers: [
+        {
+          name: 'files',
+          // A writable layer fits only the image that it was made on, which the tag may no longer name.
+          image: last?.status?.containerStatuses?.[0]?.imageID || own?.image,
+          imagePullPolicy: 'IfNotPresent',
+          command: ['sh', '-c', 'read line'],
+          stdin: true,
+          // PUID and the like decide how the runtime maps the owners of files.
+          env: own?.env,
+          volumeMounts: own?.volumeMounts,
+          securityContext: own?.securityContext,
+        },
+      ],
+      volumes,
+      securityContext,
+      imagePullSecrets,
+      nodeName: last?.spec.nodeName,
+      affinity: affinity?.nodeAffinity && { nodeAffinity: affinity.nodeAffinity },
+      restartPolicy: 'Never',
+      activeDeadlineSeconds: lifetimeSeconds,
+      enableServiceLinks: false,
+      automountServiceAccountToken: false,
+    },
+  };
+}
+
+/** Whether a pod of `buildFilesPod` may exist for the service. */
+export function isAtRest({ object, pods: own }: ServiceState): boolean {
+  return object.spec.stopped === true || (own.length > 0 && own.every(isFinished));
+}
+
+/** Deletes the pods that have the files of a service, and waits until they are gone. */
+export async function releaseFiles({ api, namespace }: Site, { metadata }: StackService): Promise<void> {
+  const resource = api.resource(pods);
+  const list = async () =>
+    (await resource.list({ namespace, labelSelector: `${filesOfLabel}=${metadata.name}` })).items;
+  for (let left = await list(); left.length > 0; left = await list()) {
+    for (const pod of left) if (!pod.metadata.deletionTimestamp) await unlessNotFound(resource.delete(pod.metadata));
+    await sleep(systemClock, pollMs);
+  }
+}

@@ -1,0 +1,176 @@
+/** The container of `compose run`: what the flags change, and what the plan makes of it. */
+import t from 'tap';
+import {
+  type ServiceOverrides,
+  findNewerImageId,
+  overrideService,
+  toOneOff,
+  translate,
+} from '@flotilla/compose/project';
+import type { StackService } from '@flotilla/compose';
+import { findRemovalMs } from '../../../dist/plan/one-off.js';
+import { planStackService } from '../../../dist/plan/plan.js';
+import { buildPodTemplate } from '../../../dist/plan/pod-template.js';
+import {
+  container,
+  nowMs,
+  observed,
+  pod,
+  podStatus,
+  retention,
+  secondsAgo,
+  spec,
+  stackService,
+  storedWorkloads,
+  subject,
+} from '../../support/objects.ts';
+import { clusters, describeRefusal, load } from '../../support/projects.ts';
+
+const { project } = load(
+  `services:
+  web:
+    image: i
+    command: serve
+    restart: always
+    hostname: site
+    deploy: {replicas: 3}
+    environment: {A: file, B: file}
+    ports: ["8000:80"]
+    volumes: ["data:/data"]
+    cap_drop: [NET_RAW]
+volumes: {data: }`,
+  { env: { SHELL_ONLY: 'shell' }, tree: { vars: 'A=vars\nC=vars', 'sub/x': '' } },
+);
+const shell = { directory: `${project.directory}/sub`, home: '/', warn: () => undefined };
+const attached = { name: 'job', tty: false, isDetached: false, isRemoved: false, usesAliases: false };
+
+function oneOff(flags: Partial<ServiceOverrides>, options: Partial<typeof attached> = {}): StackService {
+  const changed = overrideService(project, 'web', { command: [], ...flags }, shell);
+  return toOneOff(translate(changed, clusters.local).services.get('web') as StackService, { ...attached, ...options });
+}
+
+void t.test('the flags change the service as in Docker Compose', async (t) => {
+  const program = (flags: Partial<ServiceOverrides>) => [
+    oneOff(flags).spec.task.entrypoint,
+    oneOff(flags).spec.task.command,
+  ];
+  t.strictSame(program({}), [undefined, ['serve']]);
+  t.strictSame(program({ command: ['ls', '-l'] }), [undefined, ['ls', '-l']]);
+  t.strictSame(program({ entrypoint: "sh -c 'a b'" }), [['sh', '-c', 'a b'], undefined]);
+  t.strictSame(program({ entrypoint: '', command: ['ls'] }), [[], ['ls']]);
+  const variables = { env: ['A=x=y', 'B=', 'SHELL_ONLY', 'UNSET'], envFromFile: [`${project.directory}/vars`] };
+  t.strictSame(oneOff(variables).spec.task.environment, { A: 'x=y', B: '', C: 'vars', SHELL_ONLY: 'shell' });
+  t.hasStrict(oneOff({ user: 'a:b', workdir: '/w', label: ['k=v'], capAdd: ['NET_RAW'] }).spec.task, {
+    user: 'a:b',
+    workingDir: '/w',
+    labels: { k: 'v' },
+    capAdd: ['NET_RAW'],
+    capDrop: undefined,
+  });
+  const mounts = (...volume: string[]) =>
+    oneOff({ volume }).spec.task.mounts?.map(({ source, target }) => `${source}:${target}`);
+  t.strictSame(mounts('./x:/data:ro', 'data:/again'), [`${shell.directory}/x:/data`, 'data:/again']);
+  t.match(mounts('other:/other'), ['data:/data', /^other\S*:\/other$/]);
+  const ports = (flags: Partial<ServiceOverrides>) => oneOff(flags).spec.ports?.map(({ published }) => published);
+  t.strictSame(
+    [ports({}), ports({ servicePorts: true }), ports({ publish: ['9000:80'] })],
+    [undefined, [8000], [9000]],
+  );
+});
+
+void t.test('a flag that cannot be parsed is named', async (t) => {
+  const cases = [
+    [{ publish: ['x'] }, /^INVALID_OPTIONS --publish: invalid port/],
+    [{ volume: ['a::b'] }, /^INVALID_OPTIONS --volume: invalid volume/],
+    [{ entrypoint: '"' }, /^INVALID_OPTIONS --entrypoint: unbalanced/],
+    [{ label: ['k'] }, /--label takes NAME=VALUE/],
+    [{ env: ['=v'] }, /--env takes NAME/],
+  ] as const;
+  for (const [flags, message] of cases)
+    t.match(
+      describeRefusal(() => oneOff(flags)),
+      message,
+    );
+});
+
+void t.test("a one-off container runs once, and answers to its service's names only if asked", async (t) => {
+  const planOf = ({ spec: of }: StackService) =>
+    planStackService(observed(stackService(of, { currentSpec: of, acceptedGeneration: 2 }, 'run-job'))).objects;
+  const objects = planOf(oneOff({}));
+  const jobs = objects.filter(({ kind }) => kind === 'Job');
+  t.equal(jobs.length, 1);
+  t.hasStrict(jobs[0], { spec: { backoffLimit: 0, podFailurePolicy: undefined } });
+  const aliases = (all: typeof objects): string =>
+    all.map(({ metadata }) => metadata.annotations?.['flotilla.dev/aliases']).join();
+  t.match(aliases(objects), 'job.default');
+  t.notMatch(aliases(objects), /web|site/);
+  t.match(aliases(planOf(oneOff({}, { usesAliases: true }))), /web\.default.*site\.default/);
+});
+
+void t.test(
+  'only an attached container waits for its client, and --rm keeps neither layer nor anonymous volumes',
+  async (t) => {
+    const traits = (options: Partial<typeof attached>) => {
+      const { spec: of } = oneOff({}, options);
+      const template = buildPodTemplate(subject({ ...of, task: { ...of.task, retention } }), '1');
+      const { annotations = {} } = template.metadata ?? {};
+      return [
+        template.spec?.containers[0]?.stdinOnce,
+        'flotilla.dev/start-gate' in annotations,
+        'flotilla.dev/kept-layer' in annotations,
+      ];
+    };
+    t.strictSame(traits({}), [true, true, true]);
+    t.strictSame(traits({ isDetached: true, isRemoved: true }), [undefined, false, false]);
+  },
+);
+
+void t.test(
+  'a one-off container gives up its ports when it has ended, and with --rm it is removed after a delay',
+  async (t) => {
+    const fields = { ports: [{ target: 80, published: 80 }], oneOff: { service: 'web', removeAfterSeconds: 5 } };
+    const of = spec({ restart: { condition: 'none' } }, fields);
+    const portsAfter = (job: object) =>
+      planStackService(
+        observed(stackService(of, { currentSpec: of, acceptedGeneration: 2 }), {
+          workloads: storedWorkloads(subject(of), job),
+        }),
+      ).status.ports?.length;
+    const failed = { conditions: [{ type: 'Failed', status: 'True' }] };
+    t.strictSame([{}, { succeeded: 1 }, failed].map(portsAfter), [1, 0, 0]);
+
+    const ended = pod({
+      phase: 'Succeeded',
+      ...container({ state: { terminated: { exitCode: 0, finishedAt: secondsAgo(2) } } }),
+    });
+    t.equal(findRemovalMs(stackService(of, { phase: 'Completed' }), [ended]), nowMs + 3000);
+    t.equal(findRemovalMs(stackService(of, { phase: 'Failed' }), [pod(podStatus.ready())]), Infinity, 'it still runs');
+    t.equal(findRemovalMs(stackService(of, { phase: 'Waiting' }), []), Infinity);
+    t.equal(
+      findRemovalMs(stackService(spec(), { phase: 'Completed' }), [ended]),
+      Infinity,
+      'a service is never removed',
+    );
+  },
+);
+
+void t.test('an image is newer only if a replica is known to run another', async (t) => {
+  const newer = (running: string, stored: string | undefined, pulled?: string) => {
+    const object = stackService(spec());
+    const annotations = pulled === undefined ? {} : { 'compose.flotilla.dev/pulled-image-id': pulled };
+    const pods = [pod(container({ imageID: running }))];
+    return findNewerImageId({ object: { ...object, metadata: { ...object.metadata, annotations } }, pods }, stored);
+  };
+  t.strictSame(
+    [newer('a', 'b'), newer('a', undefined, 'c'), newer('a', 'a', 'c'), newer('', 'b'), newer('a', undefined)],
+    ['b', 'c', undefined, undefined, undefined],
+  );
+});
+
+void t.test('a replica that waits for a volume says why, and has not failed', async (t) => {
+  const of = spec();
+  const waiting = { reason: 'ContainerCreating', message: 'the claim has lost its data' };
+  const pods = [pod({ phase: 'Pending', ...container({ state: { waiting } }) }, { of })];
+  const { status } = planStackService(observed(stackService(of, { currentSpec: of, acceptedGeneration: 2 }), { pods }));
+  t.hasStrict(status, { phase: 'Starting', message: waiting.message });
+});
