@@ -69,6 +69,10 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'e2e/compose/compose.long.test.ts': [
         'scaling, orphans, rebuilds, restarts and a rollback',
         'a restart by watch keeps what was synced',
+        'run with large outputs, terminals, signals and ports',
+        'cp, kill and a new image',
+        'up says why it waits for a missing volume',
+        'push and pull',
         'the example: nginx, Node, PostgreSQL, Redis and a migration',
         'a user without subordinate ids',
       ],

@@ -10,9 +10,12 @@ export const requestCommands = 'addons apply clusters delete get simulate status
 const interruptibleCommands = 'backup compose image init join node recover restore snapshot up volume'.split(' ');
 
 /** These subcommands run until they are stopped, or wait for nothing. */
-const exceptions = /^(clusters agent|compose (config|convert|exec|logs|pull|push|run|watch)|snapshot list)$/;
+const exceptions = /^(clusters agent|compose (config|convert|exec|logs|run|watch)|snapshot list)$/;
 
-/** `down`, `destroy`, `node stop` and `stop-pods` have a `--timeout` of their own, after which they kill pods. So has `leave`. */
+/**
+ * `down`, `destroy`, `node stop` and `stop-pods` have a `--timeout` of their own, after which they kill pods. So have `leave`,
+ * and `down`, `stop` and `restart` of `compose`.
+ */
 export function addTimeoutFlags(program: Command, startTimeout: CommandWaits['startTimeout'] | undefined): void {
   const visit = (command: Command, path: string): void => {
     for (const child of command.commands) visit(child, `${path} ${child.name()}`);
@@ -22,7 +25,7 @@ export function addTimeoutFlags(program: Command, startTimeout: CommandWaits['st
       .option(
         '--timeout <duration>',
         'give up after this time, such as 90s or 10m (default: wait as long as there is progress)',
-        parseLimit,
+        path === 'compose up' ? parseLimitWithUnit : parseLimit,
       )
       .hook('preAction', () => {
         const { timeout } = command.opts<TimeoutFlag>();
@@ -31,6 +34,14 @@ export function addTimeoutFlags(program: Command, startTimeout: CommandWaits['st
   };
   for (const command of program.commands)
     if ([...requestCommands, ...interruptibleCommands].includes(command.name())) visit(command, command.name());
+}
+
+/** In a script for Docker Compose, `up --timeout 5` is the time that containers get to stop. */
+function parseLimitWithUnit(text: string): number {
+  if (!/^\d+$/.test(text)) return parseLimit(text);
+  throw new InvalidArgumentError(
+    "Docker Compose's shutdown timeout is not supported here: set stop_grace_period, or run `compose stop --timeout` first. To limit how long `up` waits, give a unit, such as 90s.",
+  );
 }
 
 function parseLimit(text: string): number {

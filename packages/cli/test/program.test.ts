@@ -19,7 +19,7 @@ function commandsBelow(parent: Command, path = ''): readonly (readonly [string, 
 }
 const program = createProgram({ screen: {}, env: {} } as never);
 const commands = new Map(commandsBelow(program));
-const hidden = ['compose run', 'compose pull', 'compose push', '__complete'];
+const hidden = ['__complete'];
 
 /** The commands under each heading of a help text. */
 function sectionsIn(help: string): Record<string, string> {
@@ -53,7 +53,7 @@ void t.test('each family has its documented commands, with their arguments and a
     addons: 'list, enable <addons...>, disable <addons...>',
     backup: 'schedule, now, list, file [file]',
     compose:
-      'up [services...], down [services...], stop [services...], start [services...], restart [services...], watch [services...], ps [services...], volumes, logs [services...], exec <service> <command...>, build [services...], config [services...], convert [services...]',
+      'up [services...], watch [services...], down [services...], stop [services...], start [services...], restart [services...], kill [services...], rm [services...], run <service> [command...], exec <service> <command...>, cp <source> <destination>, ls, ps [services...], volumes, logs [services...], build [services...], pull [services...], push [services...], config [services...], convert [services...]',
     image:
       'build <directory>, load <file>, save <images...>, pull <image>, push <image>, tag <image> <name>, ls, rm <images...>, prune',
     node: 'add [name], stop <name>, start <name>, remove|delete <name>',
@@ -171,7 +171,7 @@ void t.test('the version, the example and the directory for envtest are printed'
   t.match(await output('envtest'), /^\/.*envtest\/?\n$/);
 });
 
-void t.test('the commands of minikube and of Docker Compose that are missing lead to ours', async (t) => {
+void t.test('the commands of minikube that are missing lead to ours, and what Compose lacks is refused', async (t) => {
   const advice = {
     start: 'start; use `flotilla up --detach`',
     stop: 'stop; use `flotilla down`',
@@ -179,9 +179,11 @@ void t.test('the commands of minikube and of Docker Compose that are missing lea
     tunnel: 'tunnel; use `flotilla url NAME`',
     profile: 'profile; use `flotilla list`',
     load: 'load; use `flotilla image load`',
-    'compose run --rm web': 'no compose run: use `exec`',
-    'compose pull': '`up --pull always`',
-    'compose push': '`flotilla image push`',
+    'compose run --dry-run web': "does not support the flag '--dry-run' here; nothing was done",
+    'compose down --rmi all': "does not support the flag '--rmi'",
+    'compose exec -d web ls': "does not support the flag '-d'",
+    'compose pause web': "does not support the command 'pause'",
+    'compose up --timeout 5': "Docker Compose's shutdown timeout is not supported",
   };
   for (const [line, expected] of Object.entries(advice)) t.match(await failure(line), expected);
 });
@@ -239,7 +241,7 @@ void t.test('commands, flags, their choices and the names of clusters are comple
     'get --selector=': '',
     'get --what=': '',
     'get -A -o n': 'name',
-    'compose -f up p': 'ps',
+    'compose -f up p': 'ps pull push',
     'compose what ': '',
     'completion ': 'bash zsh fish',
     'completion bash ': '',

@@ -1,6 +1,7 @@
 /** `flotilla compose` as an ordinary user, on the cluster that `flotilla up` starts without a config. */
 import t from 'tap';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { withImageTools } from '@flotilla/oci/test/support/image-bench';
 import { plainUid } from '@flotilla/runtime/test/support/other-users';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { skipWithout } from '../../tools/programs.ts';
@@ -18,6 +19,7 @@ import {
 } from './commands.ts';
 import { dataToolsMissing, testData } from './data.ts';
 import { testGuestbook } from './guestbook.ts';
+import { testMaintenance, testMissingVolume, testRegistry, testRun, testScript } from './scripts.ts';
 
 await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kubectl', 'busybox') }, async (t) => {
   const cluster = await startCluster(t, { isDefault: true });
@@ -30,6 +32,16 @@ await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kube
   await t.test('up fails when a service cannot start', (t) => testFailures(t, cluster));
   await t.test('scaling, orphans, rebuilds, restarts and a rollback', fullSizeOnly, (t) => testUpdates(t, cluster));
   await t.test('a restart by watch keeps what was synced', fullSizeOnly, (t) => testWatchRestart(t, cluster));
+  const withUsers = { skip: missingTools('newuidmap') };
+  await t.test('a script runs a task, copies a file and takes the project down', withUsers, (t) =>
+    testScript(t, cluster),
+  );
+  const thorough = { skip: fullSizeOnly.skip || missingTools('newuidmap', 'script') };
+  await t.test('run with large outputs, terminals, signals and ports', thorough, (t) => testRun(t, cluster));
+  await t.test('cp, kill and a new image', thorough, (t) => testMaintenance(t, cluster));
+  await t.test('up says why it waits for a missing volume', fullSizeOnly, (t) => testMissingVolume(t, cluster));
+  const withRegistry = { skip: fullSizeOnly.skip || withImageTools.skip };
+  await t.test('push and pull', withRegistry, (t) => testRegistry(t, cluster));
   await t.test('convert prints manifests that run', (t) => testConvert(t, cluster));
   const skip =
     fullSizeOnly.skip ||

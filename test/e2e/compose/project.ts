@@ -22,6 +22,8 @@ export interface TestProject {
   /** Like `run`, but returns standard output, and throws if the command fails. */
   output(line: string, ...more: string[]): Promise<string>;
   attach(t: Teardown, line: string): Attached;
+  /** Runs a shell script in the project's directory. It calls the command as `$compose`. */
+  sh(script: string): Promise<Output>;
 }
 
 export function openProject(cluster: Cluster, name: string, variables: NodeJS.ProcessEnv = {}): TestProject {
@@ -41,6 +43,11 @@ export function openProject(cluster: Cluster, name: string, variables: NodeJS.Pr
       execFileSync('chown', [`--from=${process.getuid?.()}`, '-R', `${uid}:${gid}`, directory]);
     },
     run,
+    sh: (script) =>
+      runCommand('sh', ['-c', script], {
+        ...options,
+        env: { ...env, compose: `${process.execPath} ${flotillaCommand} compose` },
+      }),
     async output(line, ...more) {
       const { code, stdout, stderr } = await run(line, ...more);
       if (code !== 0) throw new Error(`compose ${line} exited with ${code}:\n${stdout}${stderr}`);

@@ -1,116 +1,84 @@
 /** The subcommands and flags of `flotilla compose`, which are Docker Compose's. */
-import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
-import type { BuildFlags, Images } from './build.ts';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import {
+  type Actions,
+  type ClusterFlags,
+  actionsOf,
+  gather,
+  positive,
+  pullOption,
+  quietPullOption,
+  withCluster,
+  withImageStore,
+} from './actions.ts';
+import type { BuildFlags } from './build.ts';
 import type { ConfigFlags } from './config.ts';
-import type { DownFlags } from './down.ts';
-import type { ExecFlags } from './exec.ts';
-import type { Invocation, ProjectFlags } from './load.ts';
+import { addContainerCommands } from './container-commands.ts';
+import type { DownFlags, RmFlags } from './down.ts';
+import type { KillFlags } from './kill.ts';
 import type { LogsFlags } from './logs.ts';
+import type { LsFlags } from './ls.ts';
 import type { PsFlags } from './ps.ts';
-import type { Session } from './session.ts';
+import type { PullFlags, PushFlags } from './registry.ts';
+import type { StopFlags } from './stop.ts';
 import type { UpFlags } from './up.ts';
 import type { VolumesFlags } from './volumes.ts';
-import { type ClusterChoice, chooseKubeconfig, chooseNode } from '../cluster-choice/choose-cluster.ts';
 import { withChoice } from '../cluster-choice/cluster-flags.ts';
 import type { ImageFlags } from '../image/image.ts';
 import type { ProgramContext } from '../terminal/context.ts';
-import { writeReport } from '../terminal/screen.ts';
-
-type ClusterFlags = ClusterChoice & { readonly kubeconfig?: string };
-
-/** The building blocks of the subcommands' actions. */
-interface Actions {
-  readonly invocation: (services: readonly string[]) => Invocation;
-  readonly images: (flags: ImageFlags) => Images;
-  /** `run` may return an exit code. */
-  readonly inSession: (
-    services: readonly string[],
-    flags: ClusterFlags,
-    run: (session: Session) => Promise<number | void>,
-  ) => Promise<void>;
-}
-
-const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
-
-function positive(value: string): number {
-  if (!/^[1-9]\d*$/.test(value)) throw new InvalidArgumentError('It must be a positive integer.');
-  return Number(value);
-}
-
-const withCluster = (command: Command): Command =>
-  withChoice(command).option(
-    '--kubeconfig <file>',
-    'kubeconfig file (default: $KUBECONFIG, or that of the running cluster)',
-  );
-
-const withImageStore = (command: Command): Command =>
-  command
-    .option('--image-dir <directory>', "image store directory (default: the kubelet's)")
-    .option(
-      '--registries <file>',
-      "mirrors, certificates and credentials for builds, as in k3s's registries.yaml (default: the cluster's)",
-    );
+import { parseTimeout } from '../terminal/pod-wait.ts';
 
 const withLogFormat = (command: Command): Command =>
   command.option('--no-color', 'print no colors').option('--no-log-prefix', "don't print the replica's name");
 
-/** The commands of Compose that people miss most → what to do instead. */
-const missingCommands = {
-  run: 'use `exec`, or give the task a service with a profile, and run `up --exit-code-from TASK TASK`',
-  pull: '`up` pulls missing images; for newer ones, run `up --pull always`',
-  push: 'run `flotilla image push` for each of `compose config --images`',
-};
+/** A longer one is a mistake, and would not fit into a pod. */
+const stopTimeoutMaxSeconds = 10_000_000;
+
+function parseStopTimeout(text: string): number {
+  const seconds = Math.ceil(parseTimeout(text) / 1000);
+  if (seconds < 0 || seconds > stopTimeoutMaxSeconds) throw new InvalidArgumentError('Give seconds, such as 30.');
+  return seconds;
+}
+
+const withStopTimeout = (command: Command): Command =>
+  command.option(
+    '-t, --timeout <seconds>',
+    'kill the containers that have not exited this long after the stop signal (default: their stop_grace_period)',
+    parseStopTimeout,
+  );
+
+/** Scripts use flags and commands of Docker Compose that are missing here. A similar one of ours would be bad advice. */
+function writeUsageError(text: string, write: (text: string) => void): void {
+  const [, kind, name] = /^error: unknown (option|command) '(.*)'/.exec(text) ?? [];
+  if (name === undefined) return write(text);
+  write(
+    `error: flotilla compose does not support the ${kind === 'option' ? 'flag' : 'command'} '${name}' here; nothing was done\n`,
+  );
+}
 
 export function addComposeCommands(program: Command, context: ProgramContext): void {
   const group = program
     .command('compose')
     .description('build and run the project of a compose.yaml')
+    .configureOutput({ outputError: writeUsageError })
     .option('-f, --file <file>', 'compose file; may be repeated (default: the nearest compose.yaml)', gather)
-    .option('-p, --project-name <name>', "project name, and its namespace (default: the directory's name)")
+    .option(
+      '-p, --project-name <name>',
+      "project name, and its namespace (default: the directory's name); the commands that only act on what exists then need no file",
+    )
     .option('--project-directory <directory>', "base of relative paths (default: the first file's directory)")
     .option('--env-file <file>', 'variables for interpolation; may be repeated (default: .env)', gather)
     .option('--profile <name>', 'enable the services of a profile; may be repeated', gather);
-  for (const [name, advice] of Object.entries(missingCommands)) {
-    const command = group.command(`${name} [arguments...]`, { hidden: true }).allowUnknownOption();
-    command.action(() => command.error(`flotilla: there is no compose ${name}: ${advice}`));
-  }
   const actions = actionsOf(group, context);
+  addUpCommands(group, actions);
   addLifecycleCommands(group, actions);
+  addContainerCommands(group, actions);
   addInspectionCommands(group, actions);
+  addImageCommands(group, actions);
   addOfflineCommands(group, actions);
 }
 
-function actionsOf(group: Command, { screen, env, signal, waits }: ProgramContext): Actions {
-  const invocation = (services: readonly string[]): Invocation => ({
-    projectFlags: group.opts<ProjectFlags>(),
-    services,
-    env,
-    signal,
-    print: (line) => screen.writeRaw(`${line}\n`),
-    report: writeReport,
-  });
-  return {
-    invocation,
-    images: (flags) => ({
-      idOf: async (image) =>
-        (await import('../image/image.ts')).withImages(flags, async ({ find }) => find(image)?.image.id),
-      build: async (request, report) =>
-        (await import('../image/image-build.ts')).buildImage(flags, request, { env, signal, waits, report }),
-    }),
-    async inSession(services, flags, run) {
-      const { withSession } = await import('./session.ts');
-      const cluster = {
-        kubeconfig: () => chooseKubeconfig({ ...flags, env }),
-        node: chooseNode(flags),
-        waits,
-      };
-      const code = await withSession({ ...invocation(services), ...cluster }, run);
-      if (code) throw new CommanderError(code, 'compose.exit', '');
-    },
-  };
-}
-
-function addLifecycleCommands(group: Command, { inSession, images }: Actions): void {
+function addUpCommands(group: Command, { inSession, images }: Actions): void {
   const foregroundOnly = (flags: string, description: string) =>
     new Option(flags, description).conflicts(['detach', 'wait']);
   const up = group
@@ -124,7 +92,8 @@ function addLifecycleCommands(group: Command, { inSession, images }: Actions): v
     .option('--build', 'build the images even if they exist')
     .option('--no-build', 'build no image, not even a missing one')
     .option('--quiet-build', "don't print the progress of builds")
-    .addOption(new Option('--pull <policy>', 'when to pull images').choices(['always', 'missing', 'never']))
+    .addOption(pullOption())
+    .addOption(quietPullOption())
     .option('--no-deps', "don't start the services' dependencies")
     .option('--force-recreate', 'recreate the replicas even if nothing has changed; their volumes stay')
     .option(
@@ -150,20 +119,33 @@ function addLifecycleCommands(group: Command, { inSession, images }: Actions): v
     inSession(services, flags, async (session) => (await import('./up.ts')).up(session, flags, images(flags))),
   );
 
+  const watch = group
+    .command('watch [services...]')
+    .description('start the services, and sync or rebuild when files change, as develop.watch says')
+    .option('--no-up', "don't build and start the services first")
+    .option('--quiet', "don't print the progress of builds");
+  withImageStore(withCluster(watch)).action((services: string[], flags: { up: boolean } & ClusterFlags) =>
+    inSession(services, flags, async (session) =>
+      (await import('./up.ts')).watchCommand(session, flags, images(flags)),
+    ),
+  );
+}
+
+function addLifecycleCommands(group: Command, { inSessionByName: inSession }: Actions): void {
   const down = group
     .command('down [services...]')
     .description('stop and remove the services; volumes stay, but the next `up` uses only the named ones')
     .option('-v, --volumes', "also delete the named volumes and the services' anonymous volumes, with their data")
-    .option('--remove-orphans', 'also remove services that are not in the file');
-  withCluster(down).action((services: string[], flags: DownFlags & ClusterFlags) =>
+    .option('--remove-orphans', 'also remove services that are not in the file, and the containers of `run`');
+  withCluster(withStopTimeout(down)).action((services: string[], flags: DownFlags & ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('./down.ts')).down(session, flags)),
   );
 
   const stop = group
     .command('stop [services...]')
     .description('stop the services, dependents first, and keep their volumes and files');
-  withCluster(stop).action((services: string[], flags: ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('./stop.ts')).stop(session)),
+  withCluster(withStopTimeout(stop)).action((services: string[], flags: StopFlags & ClusterFlags) =>
+    inSession(services, flags, async (session) => (await import('./stop.ts')).stop(session, flags)),
   );
 
   const start = group
@@ -177,27 +159,51 @@ function addLifecycleCommands(group: Command, { inSession, images }: Actions): v
     .command('restart [services...]')
     .description('restart the services, and keep their volumes and files; changes to the file need `up`')
     .option('--no-deps', "don't restart the services that depend on them with restart: true");
-  withCluster(restart).action((services: string[], flags: { deps: boolean } & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('./stop.ts')).restart(session, flags)),
+  withCluster(withStopTimeout(restart)).action(
+    (services: string[], flags: StopFlags & { deps: boolean } & ClusterFlags) =>
+      inSession(services, flags, async (session) => (await import('./stop.ts')).restart(session, flags)),
   );
 
-  const watch = group
-    .command('watch [services...]')
-    .description('start the services, and sync or rebuild when files change, as develop.watch says')
-    .option('--no-up', "don't build and start the services first")
-    .option('--quiet', "don't print the progress of builds");
-  withImageStore(withCluster(watch)).action((services: string[], flags: { up: boolean } & ClusterFlags) =>
-    inSession(services, flags, async (session) =>
-      (await import('./up.ts')).watchCommand(session, flags, images(flags)),
-    ),
+  const kill = group
+    .command('kill [services...]')
+    .description('kill the services at once, and keep their volumes and files; or send them another signal')
+    .option('-s, --signal <signal>', 'name or number of the signal', 'SIGKILL')
+    .option('--remove-orphans', 'also signal services that are not in the file');
+  withCluster(kill).action((services: string[], flags: KillFlags & ClusterFlags) =>
+    inSession(services, flags, async (session) => (await import('./kill.ts')).kill(session, flags)),
+  );
+
+  const rm = group
+    .command('rm [services...]')
+    .description('remove the services and containers of `run` that do not run, with their files outside of volumes')
+    .option('-f, --force', "don't ask")
+    .option('-s, --stop', 'stop the services first')
+    .option('-v, --volumes', 'also delete their anonymous volumes, with their data');
+  withCluster(rm).action((services: string[], flags: RmFlags & ClusterFlags) =>
+    inSession(services, flags, async (session) => (await import('./down.ts')).rm(session, flags)),
   );
 }
 
-function addInspectionCommands(group: Command, { inSession }: Actions): void {
+function addInspectionCommands(group: Command, { inSessionByName: inSession, invocation, kubeconfig }: Actions): void {
+  const ls = group
+    .command('ls')
+    .description("list the cluster's running projects")
+    .option('-a, --all', 'include those that are stopped')
+    .option('-q, --quiet', 'print only the names')
+    .option(
+      '--filter <name=pattern>',
+      'only the projects whose name matches a regular expression; may be repeated',
+      gather,
+    )
+    .addOption(new Option('--format <format>', 'output format').choices(['table', 'json']).default('table'));
+  withCluster(ls).action(async (flags: LsFlags & ClusterFlags) =>
+    (await import('./ls.ts')).ls(kubeconfig(flags), flags, invocation([]).print),
+  );
+
   const ps = group
     .command('ps [services...]')
     .description('list the replicas')
-    .option('-a, --all', 'include those that have exited or are stopped')
+    .option('-a, --all', 'include those that have exited or are stopped, and the containers of `run`')
     .option('-q, --quiet', "print only the pods' names")
     .option('--services', "print only the services' names")
     .option('--status <status>', 'only created, running, restarting, removing or exited; may be repeated', gather)
@@ -226,24 +232,13 @@ function addInspectionCommands(group: Command, { inSession }: Actions): void {
   withCluster(withLogFormat(logs)).action((services: string[], flags: LogsFlags & ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('./logs.ts')).logs(session, flags)),
   );
-
-  const exec = group
-    .command('exec <service> <command...>')
-    .description('run a command in a running replica')
-    .passThroughOptions()
-    .option('-e, --env <name=value>', 'set a variable; may be repeated', gather)
-    .option('-w, --workdir <directory>', 'working directory')
-    .option('--index <number>', 'the replica, counted from 1', positive)
-    .option('-T, --no-tty', 'allocate no terminal')
-    // People type `-it` out of habit, and Compose takes it too.
-    .addOption(new Option('-i, --interactive').hideHelp())
-    .addOption(new Option('-t, --tty').hideHelp());
-  withCluster(exec).action((service: string, command: string[], flags: ExecFlags & ClusterFlags) =>
-    inSession([service], flags, async (session) => (await import('./exec.ts')).exec(session, command, flags)),
-  );
 }
 
-function addOfflineCommands(group: Command, { invocation, images }: Actions): void {
+function addImageCommands(group: Command, { invocation, images, inSession, hasOwnMachines }: Actions): void {
+  const loaded = async (services: readonly string[]) => ({
+    ...invocation(services),
+    project: await (await import('./load.ts')).loadInvokedProject(invocation(services)),
+  });
   const build = group
     .command('build [services...]')
     .description("build the services' images; the next `up` rolls them out")
@@ -256,6 +251,35 @@ function addOfflineCommands(group: Command, { invocation, images }: Actions): vo
     (await import('./build.ts')).build(invocation(services), flags, images(flags)),
   );
 
+  const pull = group
+    .command('pull [services...]')
+    .description("pull the services' images; the next `up` rolls out those that have changed")
+    .option('--include-deps', "also pull the images of the services' dependencies")
+    .option('--ignore-buildable', 'skip the images that can be built')
+    .option('--ignore-pull-failures', 'succeed even if some images could not be pulled')
+    .addOption(new Option('--policy <policy>', "instead of the services' pull_policy").choices(['always', 'missing']))
+    .option('-q, --quiet', "don't print progress");
+  withImageStore(withCluster(pull)).action(async (services: string[], flags: PullFlags & ClusterFlags & ImageFlags) => {
+    const { pullHere, pullInCluster } = await import('./registry.ts');
+    if (flags.imageDir !== undefined || !hasOwnMachines(flags))
+      return pullHere(await loaded(services), flags, images(flags));
+    if (flags.registries !== undefined)
+      pull.error('error: the nodes of this cluster pull with their own registries.yaml');
+    return inSession(services, flags, (session) => pullInCluster(session, flags));
+  });
+
+  const push = group
+    .command('push [services...]')
+    .description('push the images of the services that have both build and image')
+    .option('--include-deps', "also push the images of the services' dependencies")
+    .option('--ignore-push-failures', 'succeed even if some images could not be pushed')
+    .option('-q, --quiet', "don't print progress");
+  withImageStore(withChoice(push)).action(async (services: string[], flags: PushFlags & ImageFlags) =>
+    (await import('./registry.ts')).push(await loaded(services), flags, images(flags)),
+  );
+}
+
+function addOfflineCommands(group: Command, { invocation }: Actions): void {
   group
     .command('config [services...]')
     .description('print the project after merging and interpolation')

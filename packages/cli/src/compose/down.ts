@@ -1,50 +1,122 @@
-/** `flotilla compose down`. */
+/** `flotilla compose down` and `rm`. */
 import { unlessAborted } from '@flotilla/base';
 import {
   type FollowedState,
-  type Project,
   type ProjectState,
+  type ProjectVolume,
   attachedAnonymousClaims,
   followState,
+  listVolumes,
   namedClaims,
+  oneOffNameOf,
   pruneFiles,
   readState,
   removeServices,
   selectServices,
   withoutUnusedResources,
 } from '@flotilla/compose/project';
+import { askYesOrNo } from '../terminal/ask.ts';
+import { printable } from '../terminal/text-table.ts';
+import { awaitsRemoval, chosenServices, findOrphanServices, isStopped, oneOffsIn } from './selection.ts';
 import { type Session, reportService } from './session.ts';
+import { type StopFlags, stop } from './stop.ts';
 import { removeAndReport, reportDanglingVolumes } from './volumes.ts';
 
-export interface DownFlags {
+export interface DownFlags extends StopFlags {
   readonly volumes?: boolean;
   readonly removeOrphans?: boolean;
 }
 
 export async function down(session: Session, flags: DownFlags): Promise<void> {
-  const project = selectServices(session.project, session.services, { dependencies: false });
+  const { project, services, report } = session;
   const state = await readState(session);
-  const names = [...Object.keys(project.services), ...(flags.removeOrphans ? findOrphanServices(project, state) : [])];
-  if (state.size > 0)
-    await unlessAborted(remove(session, names, await followState(session, session.group)), session.signal);
-  else await pruneFiles(session);
+  const chosen = chosenServices(session);
+  const oneOffs = oneOffsIn(state, services.length > 0 ? services : undefined);
+  const kept = flags.removeOrphans ? [] : oneOffs.filter((key) => !awaitsRemoval(state.get(key)));
+  const names = [
+    ...chosen,
+    ...oneOffs.filter((key) => !kept.includes(key)),
+    ...(flags.removeOrphans ? findOrphanServices(project, state) : []),
+  ];
+  if (state.size > 0) {
+    const followed = await followState(session, session.group);
+    await unlessAborted(remove(session, names, followed, flags), session.signal);
+  } else {
+    await pruneFiles(session);
+    if (project.files.length === 0) report(`warning: project ${project.name} has no services to remove`);
+  }
+  if (kept.length > 0)
+    report(`warning: containers of \`run\` are left (${describe(kept)}): --remove-orphans removes them`);
   if (flags.volumes) {
     // As in Docker Compose, the anonymous volumes of orphans and those that were already dangling stay.
-    const claims = [
-      ...namedClaims(session.services.length > 0 ? withoutUnusedResources(project) : project),
-      ...[...state].flatMap(([name, { object }]) => (name in project.services ? attachedAnonymousClaims(object) : [])),
-    ];
-    await removeAndReport(session, ({ claim }) => claims.includes(claim));
+    const anonymous = anonymousClaimsOf(state, [...chosen, ...oneOffsIn(state, chosen)]);
+    const isNamed = namedVolumeFilter(session, state);
+    await removeVolumesOrSayWhy(session, (volume) => anonymous.includes(volume.claim) || isNamed(volume));
   }
   await reportDanglingVolumes(session);
 }
 
-/** Returns the services that run, and that the file does not have any more. */
-export function findOrphanServices({ services, disabledServices }: Project, state: ProjectState): readonly string[] {
-  return [...state.keys()].filter((name) => !(name in services) && !(name in disabledServices));
+/** Returns the test for the named volumes that `down --volumes` deletes. */
+function namedVolumeFilter({ project, services }: Session, state: ProjectState): (volume: ProjectVolume) => boolean {
+  if (project.files.length > 0) {
+    const selected = selectServices(project, services, { dependencies: false });
+    const claims = namedClaims(services.length > 0 ? withoutUnusedResources(selected) : selected);
+    return ({ claim }) => claims.includes(claim);
+  }
+  // Without the file, they are those that `up` has created for the project, which no external one is.
+  const mounted = services.flatMap((name) => state.get(name)?.object.spec.task.mounts ?? []);
+  return ({ claim, anonymous }) =>
+    !anonymous && (services.length === 0 || mounted.some(({ source }) => source === claim));
 }
 
-export async function remove(session: Session, names: readonly string[], followed: FollowedState): Promise<void> {
-  await removeServices(session, names, { followed, onProgress: (name, text) => reportService(session, name, text) });
+function anonymousClaimsOf(state: ProjectState, names: readonly string[]): readonly string[] {
+  return [...state].flatMap(([name, { object }]) => (names.includes(name) ? attachedAnonymousClaims(object) : []));
+}
+
+async function removeVolumesOrSayWhy(session: Session, isChosen: (volume: ProjectVolume) => boolean): Promise<void> {
+  await removeAndReport(session, isChosen);
+  for (const volume of await listVolumes(session))
+    if (isChosen(volume) && volume.isInUse) session.report(` Volume ${volume.claim}  Kept: it is still in use`);
+}
+
+const describe = (names: readonly string[]): string => names.map((key) => oneOffNameOf(key) ?? key).join(', ');
+
+export async function remove(
+  session: Session,
+  names: readonly string[],
+  followed: FollowedState,
+  { timeout: timeoutSeconds }: StopFlags = {},
+): Promise<void> {
+  const onProgress = (name: string, text: string): void => reportService(session, name, text);
+  await removeServices(session, names, { followed, onProgress, timeoutSeconds });
   await pruneFiles(session);
+}
+
+export interface RmFlags {
+  readonly force?: boolean;
+  readonly stop?: boolean;
+  readonly volumes?: boolean;
+}
+
+/** Removes the services and one-off containers that do not run. It never deletes a named volume. */
+export async function rm(session: Session, flags: RmFlags): Promise<void> {
+  if (flags.stop) await stop(session, {});
+  const chosen = chosenServices(session);
+  const stoppedIn = (state: ProjectState): readonly string[] =>
+    [...chosen, ...oneOffsIn(state, chosen)].filter((name) => isStopped(state.get(name)));
+  const listed = stoppedIn(await readState(session));
+  if (listed.length === 0) return session.report('No stopped containers');
+  const lost = flags.volumes ? 'outside named volumes and bind mounts' : 'outside volumes and bind mounts';
+  const plan = printable(`Going to remove ${describe(listed)}, with the files ${lost}`);
+  if (flags.force) session.print(plan);
+  else if (!(await askYesOrNo(plan))) return session.report('Nothing was removed; --force does not ask');
+
+  const followed = await followState(session, session.group);
+  const state = followed.current();
+  // Another command may have started a service while the question was open.
+  const names = stoppedIn(state).filter((name) => listed.includes(name));
+  await unlessAborted(remove(session, names, followed), session.signal);
+  const anonymous = anonymousClaimsOf(state, names);
+  if (flags.volumes) await removeAndReport(session, ({ claim }) => anonymous.includes(claim));
+  await reportDanglingVolumes(session);
 }

@@ -1,38 +1,49 @@
-/** `flotilla compose exec`. */
+/** `flotilla compose exec`, and the connection to a container that other commands use too. */
+import { once } from 'node:events';
 import type { Readable } from 'node:stream';
-import type { Pod } from '@flotilla/api';
-import { OperatingError } from '@flotilla/base';
-import { execInPod } from '@flotilla/cluster/pod-exec';
+import { type Pod, kubeletCommands } from '@flotilla/api';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { type PodExecution, execInPod } from '@flotilla/cluster/pod-exec';
 import { type ServiceState, readState } from '@flotilla/compose/project';
+import { oneOffsIn } from './selection.ts';
 import type { Session } from './session.ts';
 
 export interface ExecFlags {
   /** False for `-T`. */
   readonly tty?: boolean;
+  /** False for `--interactive=false`. */
+  readonly interactive?: boolean;
   readonly env?: readonly string[] | undefined;
   readonly workdir?: string | undefined;
+  readonly user?: string | undefined;
   readonly index?: number;
 }
 
 /** @returns the command's exit code */
 export async function exec(session: Session, command: readonly string[], flags: ExecFlags): Promise<number> {
   const [name = ''] = session.services;
-  const pod = runningPods((await readState(session)).get(name))[(flags.index ?? 1) - 1];
+  const state = await readState(session);
+  // As in Docker Compose, a one-off container will do if the service has no other.
+  const candidates = flags.index === undefined ? [name, ...oneOffsIn(state, [name])] : [name];
+  const pod = candidates.flatMap((key) => runningPods(state.get(key)))[(flags.index ?? 1) - 1];
   if (!pod) {
     const replica = flags.index === undefined ? '' : `replica ${flags.index} of `;
     throw new OperatingError('COMPOSE_NOT_UP', `${replica}service ${name} is not running`);
   }
-  const { stdin } = process;
-  const tty = flags.tty !== false && stdin.isTTY && process.stdout.isTTY;
-  if (tty) stdin.setRawMode(true);
+  const execution = { pod, command: wrapped(command, flags, session), user: flags.user || undefined };
   try {
-    return await runInPod(session, { pod, command: wrapped(command, flags, session), stdin, tty });
+    const stdin = flags.interactive === false ? undefined : process.stdin;
+    return await runInPod(session, { ...execution, stdin, tty: wantsTerminal(flags) });
   } catch (error) {
     if (session.signal.aborted) return 130;
-    throw error;
-  } finally {
-    if (tty) stdin.setRawMode(false);
+    if (errorCodeOf(error) !== 'EXEC_FORBIDDEN') throw error;
+    const message = '--user needs the right to create nodes/proxy, which administrators have; `run --user` does not';
+    throw new OperatingError('EXEC_FORBIDDEN', message, { cause: error });
   }
+}
+
+export function wantsTerminal({ tty, interactive }: Pick<ExecFlags, 'tty' | 'interactive'>): boolean {
+  return tty !== false && interactive !== false && process.stdin.isTTY === true && process.stdout.isTTY === true;
 }
 
 export function runningPods(service: ServiceState | undefined): readonly Pod[] {
@@ -68,20 +79,53 @@ export function wrapped(
 interface Execution {
   readonly pod: Pod;
   readonly command: readonly string[];
-  readonly stdin?: Readable;
+  /** Default: the container's user. */
+  readonly user?: string | undefined;
+  readonly stdin?: Readable | undefined;
+  /** Connects the command to this process's terminal. */
   readonly tty?: boolean;
+  /** Default: the output goes to this process's standard output and error. */
+  readonly onOutput?: PodExecution['onOutput'];
 }
 
-/** Runs a command with this process's standard output and error. @returns its exit code */
-export function runInPod(session: Session, { pod, command, stdin, tty = false }: Execution): Promise<number> {
+/** @returns the command's exit code. @throws what `execInPod` throws */
+export async function runInPod(session: Session, execution: Execution): Promise<number> {
   const { access, namespace, signal } = session;
-  return execInPod(access, {
-    namespace,
-    pod: pod.metadata.name,
-    command,
-    stdin,
-    terminal: tty ? process.stdout : undefined,
-    onOutput: (bytes, stream) => void process[stream].write(bytes),
-    signal,
-  });
+  const { pod, command, user, stdin, tty = false, onOutput = printOutput } = execution;
+  const container = pod.spec.containers[0]?.name ?? '';
+  if (tty) process.stdin.setRawMode(true);
+  try {
+    return await execInPod(access, {
+      namespace,
+      pod: pod.metadata.name,
+      container,
+      as: user === undefined ? undefined : { user, container, node: pod.spec.nodeName ?? '' },
+      command,
+      stdin,
+      terminal: tty ? process.stdout : undefined,
+      onOutput,
+      signal,
+    });
+  } finally {
+    if (tty) process.stdin.setRawMode(false);
+  }
+}
+
+/** A slow reader holds the output back, so that it does not pile up in this process. */
+function printOutput(bytes: Buffer, name: 'stdout' | 'stderr'): Promise<unknown> | undefined {
+  const stream = process[name];
+  const wasFull = stream.writableNeedDrain;
+  return stream.write(bytes) || wasFull ? undefined : once(stream, 'drain');
+}
+
+/** Sends a signal, such as `SIGHUP` or `1`, to the main process of a replica. */
+export async function signalPod(session: Session, pod: Pod, name: string): Promise<void> {
+  await runKubeletCommand(session, { pod, command: [kubeletCommands.signal, name], onOutput: () => undefined });
+}
+
+/** Runs one of the `kubeletCommands`. @throws OperatingError `COMPOSE_UNSUPPORTED` if the kubelet took it for a program */
+export async function runKubeletCommand(session: Session, execution: Execution): Promise<void> {
+  if ((await runInPod(session, execution)) === 0) return;
+  const message = `the kubelet of node ${execution.pod.spec.nodeName} does not support this command: restart it with this version of Flotilla`;
+  throw new OperatingError('COMPOSE_UNSUPPORTED', message);
 }

@@ -26,31 +26,40 @@ interface Condition {
 export async function ps(session: Session, flags: PsFlags): Promise<void> {
   const { services, print } = session;
   const state = await readState(session);
-  const ports = await portsIn(state, session);
-  const rows = [...state]
-    .filter(([name]) => services.length === 0 || services.includes(name))
-    .flatMap(([Service, { object, pods }]) => {
-      const common = { Service, Image: object.spec.task.image, Ports: ports.get(Service) ?? '' };
-      const { phase = 'Starting', message } = object.status ?? {};
-      const absent: Condition = {
-        State: phase === 'Stopped' ? 'exited' : 'created',
-        Status: message ? `${phase}: ${message}` : phase,
-      };
-      if (pods.length === 0) return object.spec.replicas === 0 ? [] : [{ ...common, Name: '', Node: '', ...absent }];
-      return pods.map((pod) => ({
-        ...common,
-        Name: pod.metadata.name,
-        Image: pod.spec.containers[0]?.image ?? '',
-        Node: pod.spec.nodeName ?? '',
-        ...conditionOf(pod, object),
-      }));
-    })
+  // As in Docker Compose, only `--all` shows one-off containers.
+  const shown = new Map([...state].filter(([, { object }]) => flags.all === true || !object.spec.oneOff));
+  const rows = listReplicas(shown, await portsIn(shown, session))
+    .filter(({ Service }) => services.length === 0 || services.includes(Service))
     .filter(({ State }) => flags.status?.includes(State) ?? (flags.all === true || State !== 'exited'));
   if (flags.services) return new Set(rows.map((row) => row.Service)).forEach((name) => print(name));
   if (flags.quiet) return rows.filter((row) => row.Name !== '').forEach((row) => print(row.Name));
   if (flags.format === 'json') return rows.forEach((row) => print(JSON.stringify(row)));
   const columns = ['Name', 'Image', 'Service', 'Node', 'Status', 'Ports'] as const;
   print(textTable([columns.map((one) => one.toUpperCase()), ...rows.map((row) => columns.map((one) => row[one]))]));
+}
+
+/** @param ports the text for each service */
+export function listReplicas(state: ProjectState, ports?: ReadonlyMap<string, string>) {
+  return [...state].flatMap(([name, { object, pods }]) => {
+    const common = {
+      Service: object.spec.oneOff?.service ?? name,
+      Image: object.spec.task.image,
+      Ports: ports?.get(name) ?? '',
+    };
+    const { phase = 'Starting', message } = object.status ?? {};
+    const absent: Condition = {
+      State: phase === 'Stopped' ? 'exited' : 'created',
+      Status: message ? `${phase}: ${message}` : phase,
+    };
+    if (pods.length === 0) return object.spec.replicas === 0 ? [] : [{ ...common, Name: '', Node: '', ...absent }];
+    return pods.map((pod) => ({
+      ...common,
+      Name: pod.metadata.name,
+      Image: pod.spec.containers[0]?.image ?? '',
+      Node: pod.spec.nodeName ?? '',
+      ...conditionOf(pod, object),
+    }));
+  });
 }
 
 function conditionOf({ metadata, spec, status }: Pod, service: StackService): Condition {
@@ -62,8 +71,9 @@ function conditionOf({ metadata, spec, status }: Pod, service: StackService): Co
     const Status = `${isOver ? 'Exited' : 'Restarting'} (${ended.exitCode})`;
     return { State: isOver ? 'exited' : 'restarting', Status, ExitCode: ended.exitCode };
   }
-  if (!state.running)
-    return { State: 'created', Status: state.waiting?.reason ?? service.status?.message ?? 'Pending' };
+  const { reason, message } = state.waiting ?? {};
+  if (reason === 'ContainerCreating' && message) return { State: 'created', Status: `${reason}: ${message}` };
+  if (!state.running) return { State: 'created', Status: reason ?? service.status?.message ?? 'Pending' };
   if (ready) return { State: 'running', Status: spec.containers[0]?.readinessProbe ? 'Up (healthy)' : 'Up' };
   return {
     State: 'running',

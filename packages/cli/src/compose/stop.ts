@@ -12,17 +12,28 @@ import {
   stopServices,
 } from '@flotilla/compose/project';
 import { reportPorts, warnOfTakenPorts } from './ps.ts';
+import { chosenServices } from './selection.ts';
 import { type Session, awaitServices, reportService } from './session.ts';
 
-export async function stop(session: Session): Promise<void> {
-  const { services } = selectServices(session.project, session.services, { dependencies: false });
-  if ((await readState(session)).size === 0) return;
-  const followed = await followState(session, session.group);
-  await unlessAborted(stopAndReport(session, Object.keys(services), followed), session.signal);
+export interface StopFlags {
+  /** The seconds between the stop signal and SIGKILL. Default: each service's `stop_grace_period`. */
+  readonly timeout?: number | undefined;
 }
 
-export function stopAndReport(session: Session, names: readonly string[], followed: FollowedState): Promise<void> {
-  return stopServices(session, names, { followed, onProgress: (name, text) => reportService(session, name, text) });
+export async function stop(session: Session, flags: StopFlags): Promise<void> {
+  if ((await readState(session)).size === 0) return;
+  const followed = await followState(session, session.group);
+  await unlessAborted(stopAndReport(session, chosenServices(session), followed, flags), session.signal);
+}
+
+export function stopAndReport(
+  session: Session,
+  names: readonly string[],
+  followed: FollowedState,
+  { timeout: timeoutSeconds }: StopFlags = {},
+): Promise<void> {
+  const onProgress = (name: string, text: string): void => reportService(session, name, text);
+  return stopServices(session, names, { followed, onProgress, timeoutSeconds });
 }
 
 /** Starts the services that are stopped or have exited, and those that they depend on. */
@@ -46,7 +57,7 @@ export async function start(session: Session): Promise<void> {
   await reportPorts(session, followed.current());
 }
 
-export async function restart(session: Session, flags: { readonly deps: boolean }): Promise<void> {
+export async function restart(session: Session, flags: StopFlags & { readonly deps: boolean }): Promise<void> {
   const state = await readState(session);
   const chosen = new Map<string, ServiceState>();
   for (const [name, { depends_on: dependencies = {} }] of inDependencyOrder(session.project)) {
@@ -57,15 +68,16 @@ export async function restart(session: Session, flags: { readonly deps: boolean 
   }
   if (chosen.size === 0)
     throw new OperatingError('COMPOSE_NOT_UP', 'nothing to restart: `compose up` starts the services');
-  await restartAndWait(session, chosen, await followState(session, session.group));
+  await restartAndWait(session, chosen, await followState(session, session.group), flags);
 }
 
 export async function restartAndWait(
   session: Session,
   services: ReadonlyMap<string, ServiceState>,
   followed: FollowedState,
+  { timeout: timeoutSeconds }: StopFlags = {},
 ): Promise<void> {
-  const stored = await restartServices(session, services);
+  const stored = await restartServices(session, services, { timeoutSeconds });
   const goals = new Map([...stored].map(([name, written]) => [name, { written, until: 'started' }] as const));
   await awaitServices(session, goals, { followed });
 }

@@ -16,9 +16,11 @@ import {
   withServices,
 } from '@flotilla/compose/project';
 import { type Images, ensureImages } from './build.ts';
-import { remove, findOrphanServices } from './down.ts';
+import { remove } from './down.ts';
 import { type LogFormatFlags, followLogs } from './logs.ts';
 import { reportPorts, warnOfTakenPorts } from './ps.ts';
+import { findNewerImages } from './registry.ts';
+import { findOrphanServices } from './selection.ts';
 import { type Session, awaitServices, enableAddon, reportService } from './session.ts';
 import { stopAndReport } from './stop.ts';
 import { reportDanglingVolumes } from './volumes.ts';
@@ -165,8 +167,12 @@ interface Start {
   readonly followed?: FollowedState;
 }
 
-/** Warns, builds, and writes the project. */
-async function start(session: Session, project: Project, { flags, images, followed: given }: Start) {
+/** Warns, builds, and writes the project. Unless `prunes` is false, it then deletes the Secrets and ConfigMaps that no service uses. */
+export async function start(
+  session: Session,
+  project: Project,
+  { flags, images, followed: given, prunes = true }: Start & { readonly prunes?: boolean },
+) {
   const { report } = session;
   const translation = translate(project, { sharesFiles: session.isLocal, node: session.node });
   if (!given) for (const warning of translation.warnings) report(`warning: ${warning}`);
@@ -194,8 +200,9 @@ async function start(session: Session, project: Project, { flags, images, follow
   const recreates = flags.recreate !== false;
   const before = followed.current();
   if (session.isLocal) await warnOfTakenPorts(session, translation.services, before);
-  const stored = await applyProject(session, translation, { project, imageIds, recreates, forced, renewsVolumes });
-  await pruneFiles(session);
+  const ids = new Map([...(await findNewerImages(session, { project, state: before, images })), ...imageIds]);
+  const stored = await applyProject(session, translation, { project, imageIds: ids, recreates, forced, renewsVolumes });
+  if (prunes) await pruneFiles(session);
   const until = flags.wait ? 'healthy' : 'started';
   return {
     followed,

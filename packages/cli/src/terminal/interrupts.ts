@@ -9,6 +9,7 @@ interface SignalHandling extends Interrupts {
   /** Aborted by the first signal. */
   readonly signal: AbortSignal;
   onSignal(name: NodeJS.Signals): void;
+  forwardSignals: NonNullable<Interrupts['forwardSignals']>;
   /** True once a command that waits for pods has been asked to end. */
   isStoppingPods(): boolean;
 }
@@ -18,7 +19,14 @@ export function createInterrupts({ clock, exit }: { readonly clock: Clock; exit(
   const [first, second] = [new AbortController(), new AbortController()];
   let isSecondClaimed = false;
   let askedMs = 0;
+  let forward: ((name: NodeJS.Signals) => void) | undefined;
+  let forwarded = { name: '', atMs: 0 };
   const onSignal = (name: NodeJS.Signals): void => {
+    if (forward) {
+      if (name === forwarded.name && clock.monotonicMs() - forwarded.atMs <= debounceMs) return;
+      forwarded = { name, atMs: clock.monotonicMs() };
+      return forward(name);
+    }
     // One Ctrl-C can arrive twice, from the terminal and from npm or make.
     if (first.signal.aborted && clock.monotonicMs() - askedMs <= debounceMs) return;
     // Service managers, terminals that close and another `flotilla down` repeat their signals. That must not kill pods.
@@ -35,6 +43,10 @@ export function createInterrupts({ clock, exit }: { readonly clock: Clock; exit(
     claimSecondInterrupt(): AbortSignal {
       isSecondClaimed = true;
       return second.signal;
+    },
+    forwardSignals(receive) {
+      forward = receive;
+      return () => void (forward = undefined);
     },
     isStoppingPods: (): boolean => isSecondClaimed && first.signal.aborted,
   };

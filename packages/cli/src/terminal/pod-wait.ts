@@ -15,6 +15,8 @@ export interface Interrupts {
    * @returns a signal that the second Ctrl-C aborts
    */
   claimSecondInterrupt(): AbortSignal;
+  /** Hands SIGINT, SIGTERM and SIGHUP to `receive`, until the returned function is called. Absent if the command gets no signals. */
+  forwardSignals?(receive: (name: NodeJS.Signals) => void): () => void;
 }
 
 export function withPodTimeout(command: Command): Command {

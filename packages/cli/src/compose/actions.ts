@@ -1,0 +1,105 @@
+/** The flags and the building blocks that the subcommands of `flotilla compose` share. */
+import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
+import type { Invocation, ProjectFlags } from './load.ts';
+import type { RegistryImages } from './registry.ts';
+import type { Session } from './session.ts';
+import {
+  type ClusterChoice,
+  chooseKubeconfig,
+  chooseNode,
+  localClusterOfKubeconfig,
+  remoteKubeconfig,
+} from '../cluster-choice/choose-cluster.ts';
+import { withChoice } from '../cluster-choice/cluster-flags.ts';
+import type { ImageFlags } from '../image/image.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+import { writeReport } from '../terminal/screen.ts';
+
+export type ClusterFlags = ClusterChoice & { readonly kubeconfig?: string };
+
+/** `run` may return an exit code. */
+type InSession = (
+  services: readonly string[],
+  flags: ClusterFlags,
+  run: (session: Session) => Promise<number | void>,
+) => Promise<void>;
+
+/** The building blocks of the subcommands' actions. */
+export interface Actions {
+  readonly invocation: (services: readonly string[]) => Invocation;
+  readonly images: (flags: ImageFlags) => RegistryImages;
+  /** Runs a command that needs the compose file. */
+  readonly inSession: InSession;
+  /** Runs a command for which `-p NAME` is enough. */
+  readonly inSessionByName: InSession;
+  readonly kubeconfig: (flags: ClusterFlags) => string;
+  /** Whether the flags and the environment lead to a cluster whose nodes are not those of `flotilla up`. */
+  readonly hasOwnMachines: (flags: ClusterFlags) => boolean;
+}
+
+export const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
+
+export function positive(value: string): number {
+  if (!/^[1-9]\d*$/.test(value)) throw new InvalidArgumentError('It must be a positive integer.');
+  return Number(value);
+}
+
+export const withCluster = (command: Command): Command =>
+  withChoice(command).option(
+    '--kubeconfig <file>',
+    'kubeconfig file (default: $KUBECONFIG, or that of the running cluster)',
+  );
+
+export const withImageStore = (command: Command): Command =>
+  command
+    .option('--image-dir <directory>', "image store directory (default: the kubelet's)")
+    .option(
+      '--registries <file>',
+      "mirrors, certificates and credentials, as in k3s's registries.yaml (default: the cluster's)",
+    );
+
+export const pullOption = (): Option =>
+  new Option('--pull <policy>', 'when to pull images').choices(['always', 'missing', 'never']);
+
+/** Pulls print no progress anyway. */
+export const quietPullOption = (): Option => new Option('--quiet-pull').hideHelp();
+
+export function actionsOf(group: Command, { screen, env, signal, waits, forwardSignals }: ProgramContext): Actions {
+  const invocation = (services: readonly string[]): Invocation => ({
+    projectFlags: group.opts<ProjectFlags>(),
+    services,
+    env,
+    signal,
+    print: (line) => screen.writeRaw(`${line}\n`),
+    report: writeReport,
+  });
+  const kubeconfig = (flags: ClusterFlags): string => chooseKubeconfig({ ...flags, env });
+  const sessionRunner =
+    ({ worksByName }: { readonly worksByName: boolean }): InSession =>
+    async (services, flags, run) => {
+      const { withSession } = await import('./session.ts');
+      const cluster = { kubeconfig: () => kubeconfig(flags), node: chooseNode(flags), waits, worksByName };
+      const code = await withSession(
+        { ...invocation(services), ...cluster, ...(forwardSignals && { forwardSignals }) },
+        run,
+      );
+      if (code) throw new CommanderError(code, 'compose.exit', '');
+    };
+  const loadImages = () => import('../image/image.ts');
+  return {
+    invocation,
+    images: (flags) => ({
+      idOf: async (image) => (await loadImages()).withImages(flags, async ({ find }) => find(image)?.image.id),
+      build: async (request, report) =>
+        (await import('../image/image-build.ts')).buildImage(flags, request, { env, signal, waits, report }),
+      pull: async (image) => (await loadImages()).pullImage(flags, image, { env, signal, waits, report: writeReport }),
+      push: async (image, report) => (await loadImages()).pushImage(flags, image, { env, signal, waits, report }),
+    }),
+    inSession: sessionRunner({ worksByName: false }),
+    inSessionByName: sessionRunner({ worksByName: true }),
+    kubeconfig,
+    hasOwnMachines: (flags) =>
+      chooseNode(flags) !== undefined ||
+      (remoteKubeconfig({ ...flags, env }) !== undefined && !localClusterOfKubeconfig({ ...flags, env })),
+  };
+}

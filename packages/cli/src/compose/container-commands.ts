@@ -1,0 +1,84 @@
+/** The subcommands of `flotilla compose` that connect to a container: `run`, `exec` and `cp`. */
+import { type Command, Option } from 'commander';
+import {
+  type Actions,
+  type ClusterFlags,
+  gather,
+  positive,
+  pullOption,
+  quietPullOption,
+  withCluster,
+  withImageStore,
+} from './actions.ts';
+import type { CpFlags } from './cp.ts';
+import type { ExecFlags } from './exec.ts';
+import type { RunFlags } from './run.ts';
+import type { ImageFlags } from '../image/image.ts';
+
+const hidden = (flags: string): Option => new Option(flags).hideHelp();
+
+/** The flags of both `run` and `exec`. Those after the service's name belong to the command. */
+const withProcessFlags = (command: Command): Command =>
+  command
+    .passThroughOptions()
+    .option('-e, --env <name=value>', 'set a variable; may be repeated', gather)
+    .option('-u, --user <user>', 'USER[:GROUP], each a name in the container or a number')
+    .option('-w, --workdir <directory>', 'working directory')
+    .option('-T, --no-tty', 'allocate no terminal (default: one if standard input and output are terminals)')
+    // Compose takes these too: `-it` out of habit, and the spelling of its earlier versions.
+    .addOption(hidden('-i, --interactive'))
+    .addOption(hidden('-t, --tty'))
+    .addOption(hidden('--no-TTY'))
+    .addOption(hidden('--interactive=false'))
+    .on('option:no-TTY', () => command.setOptionValue('tty', false))
+    .on('option:interactive=false', () => command.setOptionValue('interactive', false));
+
+export function addContainerCommands(group: Command, { inSession, inSessionByName, images }: Actions): void {
+  const run = withProcessFlags(group.command('run <service> [command...]'))
+    .description("run a command in a new container of a service, after starting the service's dependencies")
+    .option('--rm', 'remove the container and its anonymous volumes when it has exited')
+    .option('-d, --detach', "return when the container has started, and print its pod's name")
+    .option('--name <name>', 'name of the container, by which the others reach it')
+    .option('--entrypoint <command>', "replace the image's entrypoint, and discard the service's command")
+    .option('--env-from-file <file>', 'set the variables of a file; may be repeated', gather)
+    .option('-l, --label <name=value>', 'set a label; may be repeated', gather)
+    .option('-v, --volume <source:target>', 'mount a path or a volume; may be repeated', gather)
+    .option('-p, --publish <host:container>', 'publish a port; may be repeated', gather)
+    .addOption(new Option('-P, --service-ports', "publish the service's ports").conflicts('publish'))
+    .option('--use-aliases', "also answer to the service's names")
+    .option('--cap-add <capability>', 'add a Linux capability; may be repeated', gather)
+    .option('--cap-drop <capability>', 'drop a Linux capability; may be repeated', gather)
+    .option('--no-deps', "don't start or wait for the service's dependencies")
+    .option('--build', 'build the images even if they exist')
+    .option('--quiet-build', "don't print the progress of builds")
+    .addOption(pullOption())
+    .addOption(quietPullOption())
+    .option('--remove-orphans', 'remove services that are not in the file, and containers of `run` that have exited')
+    .option('-q, --quiet', "don't print progress");
+  withImageStore(withCluster(run)).action(
+    (service: string, command: string[], flags: RunFlags & ClusterFlags & ImageFlags) =>
+      inSession([service], flags, async (session) =>
+        (await import('./run.ts')).run(session, { ...flags, command }, images(flags)),
+      ),
+  );
+
+  const exec = withProcessFlags(group.command('exec <service> <command...>'))
+    .description('run a command in a running replica')
+    .option('--index <number>', 'the replica, counted from 1', positive);
+  withCluster(exec).action((service: string, command: string[], flags: ExecFlags & ClusterFlags) =>
+    inSessionByName([service], flags, async (session) => (await import('./exec.ts')).exec(session, command, flags)),
+  );
+
+  const cp = group
+    .command('cp <source> <destination>')
+    .description('copy files between SERVICE:PATH and this machine; - is a tar archive on standard input or output')
+    .option('--index <number>', 'the replica, counted from 1 (default: from the first, or to all)', positive)
+    .option('--all', 'include the containers of `run`')
+    .option('-a, --archive', "keep the files' owners (default: root in the container, and you here)")
+    .option('-L, --follow-link', 'copy what the source leads to, if it is a symbolic link');
+  withCluster(cp).action(async (source: string, destination: string, flags: CpFlags & ClusterFlags) => {
+    const { cp: copyFiles, parseCopy } = await import('./cp.ts');
+    const copy = parseCopy(source, destination);
+    return inSessionByName([copy.service], flags, (session) => copyFiles(session, copy, flags));
+  });
+}

@@ -1,0 +1,52 @@
+/** `flotilla compose kill`. */
+import { isFinished } from '@flotilla/api';
+import { unlessAborted } from '@flotilla/base';
+import { type ServiceState, followState, readState, stopServices } from '@flotilla/compose/project';
+import { runningPods, signalPod } from './exec.ts';
+import { chosenServices, findOrphanServices, isStopped, oneOffsIn } from './selection.ts';
+import { type Session, reportService } from './session.ts';
+
+export interface KillFlags {
+  readonly signal: string;
+  readonly removeOrphans?: boolean;
+}
+
+export async function kill(session: Session, flags: KillFlags): Promise<void> {
+  const state = await readState(session);
+  const orphans = flags.removeOrphans ? findOrphanServices(session.project, state) : [];
+  const services = [...chosenServices(session), ...orphans];
+  const names = [...services, ...oneOffsIn(state, services)];
+  const isFatal = /^((SIG)?KILL|9)$/i.test(flags.signal);
+  const isTarget = (service: ServiceState): boolean =>
+    isFatal ? !isStopped(service) : runningPods(service).length > 0;
+  const targets = [...state].filter(([name, service]) => names.includes(name) && isTarget(service));
+  if (targets.length === 0) return session.report('No container to kill');
+  const followed = await followState(session, session.group);
+
+  async function killService(name: string, service: ServiceState): Promise<void> {
+    if (isFatal && !staysEnded(service)) {
+      await stopServices(session, [name], { followed, timeoutSeconds: 0, onProgress: () => undefined });
+    } else {
+      await Promise.all(runningPods(service).map((pod) => signalPod(session, pod, flags.signal)));
+      const { generation } = service.object.metadata;
+      // Another command may remove the service, or start it again.
+      if (isFatal)
+        await followed.until(
+          (now) => now.get(name)?.object.metadata.generation !== generation || isStopped(now.get(name)),
+        );
+    }
+    reportService(session, name, isFatal ? 'Killed' : `Sent ${flags.signal}`);
+  }
+  await unlessAborted(Promise.all(targets.map(([name, service]) => killService(name, service))), session.signal);
+}
+
+/**
+ * Docker does not restart a container that was killed, so most services are stopped with a timeout of 0. If a signal alone
+ * ends all replicas for good, they keep their exit codes and logs.
+ */
+function staysEnded(service: ServiceState): boolean {
+  const { task, replicas = 1 } = service.object.spec;
+  const running = runningPods(service).length;
+  const hasOthers = service.pods.length < replicas || service.pods.filter((pod) => !isFinished(pod)).length > running;
+  return task.restart?.condition === 'none' && running > 0 && !hasOthers;
+}

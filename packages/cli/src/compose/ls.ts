@@ -1,0 +1,44 @@
+/** `flotilla compose ls`. */
+import { OperatingError, errorMessageOf } from '@flotilla/base';
+import { listProjects } from '@flotilla/compose/project';
+import { withClient } from '../cluster-choice/with-client.ts';
+import { textTable } from '../terminal/text-table.ts';
+import { listReplicas } from './ps.ts';
+
+export interface LsFlags {
+  readonly all?: boolean;
+  readonly quiet?: boolean;
+  readonly filter?: readonly string[];
+  readonly format: 'table' | 'json';
+}
+
+export async function ls(kubeconfig: string, flags: LsFlags, print: (line: string) => void): Promise<void> {
+  const patterns = (flags.filter ?? []).map(parseFilter);
+  const rows = (await withClient(kubeconfig, listProjects)).flatMap(({ name, files, state }) => {
+    const states = listReplicas(state)
+      .map(({ State }) => State)
+      .filter((one) => flags.all === true || (one !== 'exited' && one !== 'created'));
+    const isMatch = patterns.length === 0 || patterns.some((pattern) => pattern.test(name));
+    const counts = [...new Set(states)]
+      .sort()
+      .map((one) => `${one}(${states.filter((other) => other === one).length})`);
+    return isMatch && states.length > 0
+      ? { Name: name, Status: counts.join(', '), ConfigFiles: files.join() || 'N/A' }
+      : [];
+  });
+  if (flags.format === 'json' && !flags.quiet) return print(JSON.stringify(rows));
+  const table = flags.quiet
+    ? rows.map(({ Name }) => [Name])
+    : [['NAME', 'STATUS', 'CONFIG FILES'], ...rows.map(Object.values<string>)];
+  if (table.length > 0) print(textTable(table));
+}
+
+function parseFilter(filter: string): RegExp {
+  if (!filter.startsWith('name='))
+    throw new OperatingError('INVALID_OPTIONS', `--filter takes name=PATTERN, not ${filter}`);
+  try {
+    return new RegExp(filter.slice('name='.length));
+  } catch (cause) {
+    throw new OperatingError('INVALID_OPTIONS', `--filter: ${errorMessageOf(cause)}`, { cause });
+  }
+}

@@ -1,0 +1,157 @@
+/** `flotilla compose pull` and `push`. */
+import { namespaces } from '@flotilla/api';
+import { unlessNotFound } from '@flotilla/api-client';
+import { OperatingError } from '@flotilla/base';
+import {
+  type Project,
+  type ProjectState,
+  findNewerImageId,
+  pullOnNodes,
+  readState,
+  resolveServiceImage,
+  selectServices,
+} from '@flotilla/compose/project';
+import { explainsItself } from '../terminal/failure-text.ts';
+import type { Images } from './build.ts';
+import type { Invocation } from './load.ts';
+import type { Session } from './session.ts';
+
+/** The image store of the chosen cluster, with its way to registries. */
+export interface RegistryImages extends Images {
+  readonly pull: (image: string) => Promise<unknown>;
+  readonly push: (image: string, report: (line: string) => void) => Promise<unknown>;
+}
+
+interface TransferFlags {
+  readonly includeDeps?: boolean;
+  readonly quiet?: boolean;
+}
+
+export interface PullFlags extends TransferFlags {
+  readonly ignoreBuildable?: boolean;
+  readonly ignorePullFailures?: boolean;
+  readonly policy?: string;
+}
+
+export interface PushFlags extends TransferFlags {
+  readonly ignorePushFailures?: boolean;
+}
+
+/** An invocation whose project is loaded. */
+type Loaded = Invocation & Pick<Session, 'project'>;
+
+/** Pulls an image, or with `isOptional` only one that is missing. Returns false if it has left the image as it was. */
+type Puller = (image: string, options: { readonly isOptional: boolean }) => Promise<boolean>;
+
+/** Pulls into this machine's image store, which a cluster of `flotilla up` uses. No cluster has to run. */
+export function pullHere(invocation: Loaded, flags: PullFlags, images: RegistryImages): Promise<void> {
+  return pull(invocation, flags, async (image, { isOptional }) => {
+    if (isOptional && (await images.idOf(image)) !== undefined) return false;
+    await images.pull(image);
+    return true;
+  });
+}
+
+/** Lets the nodes pull, each for its own platform and with its own credentials. */
+export async function pullInCluster(session: Session, flags: PullFlags): Promise<void> {
+  const { api, namespace: name, signal } = session;
+  if (!(await unlessNotFound(api.resource(namespaces).get({ name }))))
+    await api.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
+  const state = await readState(session);
+  return pull(session, flags, async (image, { isOptional }) => {
+    await pullOnNodes(session, { image, policy: isOptional ? 'IfNotPresent' : 'Always', state, signal });
+    return true;
+  });
+}
+
+async function pull(invocation: Loaded, flags: PullFlags, puller: Puller): Promise<void> {
+  const progress = flags.quiet ? () => undefined : invocation.report;
+  const transfers = new Map<string, Transfer>();
+  for (const [name, { image, build, pull_policy: own }] of selectedServices(invocation, flags)) {
+    const policy = flags.policy ?? own;
+    if (!image) progress(` Service ${name}  Skipped: it has no image to pull`);
+    else if (policy === 'never' || policy === 'build')
+      progress(` Image ${image}  Skipped: its pull_policy is ${policy}`);
+    else if (build && flags.ignoreBuildable) progress(` Image ${image}  Skipped: it can be built`);
+    else {
+      // As in Docker Compose, the tag `latest` is always pulled.
+      const isOptional = policy === 'missing' && /[:@][^/]*$/.test(image) && !image.endsWith(':latest');
+      transfers.set(image, {
+        run: async () => ((await puller(image, { isOptional })) ? 'Pulled' : 'Skipped: it is present'),
+        advice: build && `\`compose build ${name}\` builds it, and --ignore-buildable skips it`,
+      });
+    }
+  }
+  await transferAll(invocation, transfers, { verb: 'pull', progress, ignoresFailures: flags.ignorePullFailures });
+}
+
+/** As in Docker Compose, it pushes the images of the services that have both `build` and `image`, with the further tags of the build. */
+export async function push(invocation: Loaded, flags: PushFlags, images: RegistryImages): Promise<void> {
+  const progress = flags.quiet ? () => undefined : invocation.report;
+  const transfers = new Map<string, Transfer>();
+  for (const [name, { image, build }] of selectedServices(invocation, flags)) {
+    if (!image || !build) progress(` Service ${name}  Skipped: it needs both build and image`);
+    for (const tag of image && build ? [image, ...(build.tags ?? [])] : []) {
+      const advice = (await images.idOf(tag)) === undefined ? `\`compose build ${name}\` builds it` : undefined;
+      transfers.set(tag, { run: () => images.push(tag, progress).then(() => 'Pushed'), advice });
+    }
+  }
+  await transferAll(invocation, transfers, { verb: 'push', progress, ignoresFailures: flags.ignorePushFailures });
+}
+
+function selectedServices({ project, services }: Loaded, { includeDeps = false }: TransferFlags) {
+  return Object.entries(selectServices(project, services, { dependencies: includeDeps }).services);
+}
+
+interface Transfer {
+  /** Returns the word for the line of progress. */
+  readonly run: () => Promise<string>;
+  /** Follows the message of a failure. */
+  readonly advice: string | undefined;
+}
+
+interface TransferOptions {
+  readonly verb: 'pull' | 'push';
+  readonly progress: (line: string) => void;
+  readonly ignoresFailures: boolean | undefined;
+}
+
+/** One image that fails does not hold up the others. */
+async function transferAll(
+  { report, signal }: Invocation,
+  transfers: ReadonlyMap<string, Transfer>,
+  { verb, progress, ignoresFailures }: TransferOptions,
+): Promise<void> {
+  const failed: string[] = [];
+  for (const [image, { run, advice }] of transfers) {
+    progress(` Image ${image}  ${verb === 'pull' ? 'Pulling' : 'Pushing'}`);
+    try {
+      progress(` Image ${image}  ${await run()}`);
+    } catch (error) {
+      if (signal.aborted || !explainsItself(error)) throw error;
+      report(` Image ${image}  Failed: ${error.message}${advice === undefined ? '' : `; ${advice}`}`);
+      failed.push(image);
+    }
+  }
+  if (failed.length > 0 && !ignoresFailures)
+    throw new OperatingError('COMPOSE_FAILED', `failed to ${verb} ${failed.join(', ')}`);
+}
+
+/** Returns the new image's ID for each service whose replicas run an image that its tag no longer names. `up` recreates those. */
+export async function findNewerImages(
+  { isLocal }: Session,
+  { project, state, images }: { readonly project: Project; readonly state: ProjectState; readonly images: Images },
+): Promise<ReadonlyMap<string, string>> {
+  const ids = new Map<string, string>();
+  for (const [name, service] of state) {
+    const { image } = service.object.spec.task;
+    if (!(name in project.services) || image !== resolveServiceImage(project, name)) continue;
+    // Only the sandbox runtime uses this machine's store, and only its replicas report the IDs of that store.
+    const usesStore = service.pods.some(({ status }) =>
+      status?.containerStatuses?.[0]?.containerID?.startsWith('sandbox://'),
+    );
+    const id = findNewerImageId(service, isLocal && usesStore ? await images.idOf(image) : undefined);
+    if (id !== undefined) ids.set(name, id);
+  }
+  return ids;
+}

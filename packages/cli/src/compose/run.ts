@@ -1,0 +1,245 @@
+/**
+ * `flotilla compose run`. The one-off container is a StackService of its own, so it gets all that the controller does for a service.
+ * Unless it is detached, its program waits until this command has attached, and so no output is lost.
+ */
+import { randomBytes } from 'node:crypto';
+import { homedir } from 'node:os';
+import { type Pod, kubeletCommands } from '@flotilla/api';
+import { OperatingError, errorCodeOf, errorMessageOf, markHandled, unlessAborted } from '@flotilla/base';
+import type { StackService } from '@flotilla/compose';
+import {
+  type FollowedState,
+  type Project,
+  type ServiceOverrides,
+  applyProject,
+  assessServiceProgress,
+  attachedAnonymousClaims,
+  followState,
+  oneOffKey,
+  overrideService,
+  removeServices,
+  removeVolumes,
+  selectServices,
+  toOneOff,
+  translate,
+  withServices,
+} from '@flotilla/compose/project';
+import { printable } from '../terminal/text-table.ts';
+import { type Images, ensureImages } from './build.ts';
+import { remove } from './down.ts';
+import { runKubeletCommand, runningPods, signalPod, wantsTerminal } from './exec.ts';
+import { reportPorts, warnOfTakenPorts } from './ps.ts';
+import { awaitsRemoval, findOrphanServices } from './selection.ts';
+import { type Session, awaitServices, enableAddon, reportService } from './session.ts';
+import { start } from './up.ts';
+
+/** A flag that begins with `--no-` is false. */
+export interface RunFlags extends ServiceOverrides {
+  readonly detach?: boolean;
+  readonly rm?: boolean;
+  readonly tty?: boolean;
+  readonly interactive?: boolean;
+  readonly name?: string;
+  readonly deps?: boolean;
+  readonly build?: boolean;
+  readonly quietBuild?: boolean;
+  readonly quiet?: boolean;
+  readonly pull?: string;
+  readonly useAliases?: boolean;
+  readonly removeOrphans?: boolean;
+}
+
+/** A one-off container that has been written. */
+interface OneOff {
+  readonly key: string;
+  readonly written: StackService;
+  readonly followed: FollowedState;
+}
+
+/** @returns the container's exit code */
+export async function run(loud: Session, flags: RunFlags, images: Images): Promise<number> {
+  // Lines of progress are indented, and warnings are not.
+  const quietReport = (line: string): void => void (line.startsWith(' ') || loud.report(line));
+  const session = flags.quiet ? { ...loud, report: quietReport } : loud;
+  const oneOff = await create(session, { ...flags, quietBuild: flags.quietBuild ?? flags.quiet ?? false }, images);
+  let pod: Pod;
+  try {
+    pod = await awaitContainer(session, oneOff);
+    await reportPorts(session, new Map([...oneOff.followed.current()].filter(([key]) => key === oneOff.key)));
+    session.signal.throwIfAborted();
+  } catch (error) {
+    // Only a detached container can have begun its work by now.
+    if (!(flags.detach && session.signal.aborted)) await discard(session, oneOff);
+    throw error;
+  }
+  const { reason, message = '' } = pod.status?.containerStatuses?.[0]?.state?.terminated ?? {};
+  if (reason === 'StartError') {
+    await discard(session, oneOff);
+    const lacksShell = !flags.detach && message.includes('"/bin/sh"');
+    const advice = lacksShell ? '; with containerd, `run` needs /bin/sh in the image, or --detach' : '';
+    session.report(`flotilla: the container could not start: ${printable(message)}${advice}`);
+    return /not found|no such file/i.test(message) ? 127 : 126;
+  }
+  if (flags.detach) {
+    session.print(pod.metadata.name);
+    return 0;
+  }
+  const code = await attach(session, { ...oneOff, pod }, flags);
+  if (flags.rm) await removeQuietly(session, oneOff);
+  return code;
+}
+
+/** Builds what is missing, starts the dependencies, and writes the one-off container. The controller lets it wait for them. */
+async function create(session: Session, flags: RunFlags, images: Images): Promise<OneOff> {
+  const { report, env } = session;
+  const [service = ''] = session.services;
+  const name = flags.name ?? `${session.project.name}-${service}-run-${randomBytes(6).toString('hex')}`;
+  if (!/^[a-zA-Z0-9][-\w.]{0,199}$/.test(name))
+    throw new OperatingError('INVALID_OPTIONS', `a container's name has letters, digits, -, _ and ., not ${name}`);
+  const key = oneOffKey(name);
+  const project = withPullPolicy(
+    selectServices(session.project, [service], { dependencies: flags.deps !== false }),
+    flags,
+  );
+  const warn = (message: string): void => report(`warning: ${message}`);
+  const changed = overrideService(project, service, flags, {
+    directory: process.cwd(),
+    home: env['HOME'] ?? homedir(),
+    warn,
+  });
+  const translation = translate(changed, { sharesFiles: session.isLocal, node: session.node });
+  translation.warnings.forEach(warn);
+  const options = {
+    name,
+    tty: wantsTerminal(flags),
+    isDetached: flags.detach === true,
+    isRemoved: flags.rm === true,
+    usesAliases: flags.useAliases === true,
+  };
+  const services = new Map(
+    [...translation.services].flatMap(([other, object]) =>
+      other === service ? [[key, toOneOff(object, options)]] : [],
+    ),
+  );
+
+  const own = selectServices(project, [service], { dependencies: false });
+  const builds = { when: flags.build ? 'always' : 'missing', quiet: flags.quietBuild ?? false } as const;
+  await ensureImages(own, { ...builds, pull: flags.pull === 'always' || undefined, images, report });
+  await enableAddon(session);
+  const followed = await followState(session, session.group);
+  if (flags.removeOrphans) await remove(session, findOrphanServices(project, followed.current()), followed);
+  if (awaitsRemoval(followed.current().get(key))) await removeQuietly(session, { key, followed });
+  if (followed.current().has(key))
+    throw new OperatingError(
+      'COMPOSE_BUSY',
+      `the name ${name} is in use: \`compose rm ${service}\` removes that container once it has ended`,
+    );
+  if (session.isLocal) await warnOfTakenPorts(session, services, new Map());
+
+  // The dependencies come from the unchanged project: a flag of this command must not recreate them.
+  const dependencies = Object.keys(project.services).filter((other) => other !== service);
+  if (dependencies.length > 0) {
+    const needed = selectServices(project, dependencies, { dependencies: false });
+    const upFlags = { ...(flags.build && { build: true }), quietBuild: builds.quiet };
+    // Another `run` may be about to use a Secret that no service uses yet.
+    const { goals } = await start(session, needed, { flags: upFlags, images, followed, prunes: false });
+    await awaitServices(session, goals, { followed, toleratesExits: true });
+  }
+  session.signal.throwIfAborted();
+  const unforced = { imageIds: new Map(), recreates: true, forced: [], renewsVolumes: false };
+  const stored = await applyProject(session, { ...translation, services }, { ...unforced, project: changed });
+  await followed.until((state) => state.has(key));
+  return { key, followed, written: stored.get(key) as StackService };
+}
+
+function withPullPolicy(project: Project, { pull }: RunFlags): Project {
+  return withServices(project, (one) => (pull === undefined || one.build ? one : { ...one, pull_policy: pull }));
+}
+
+/** Returns the pod once its container runs with its ports published, or has ended. @throws OperatingError `COMPOSE_FAILED` */
+async function awaitContainer(session: Session, { key, written, followed }: OneOff): Promise<Pod> {
+  let found: Pod | undefined;
+  let shown = '';
+  const started = followed.until((state) => {
+    const service = state.get(key);
+    if (!service) throw new OperatingError('COMPOSE_FAILED', 'another command has removed the container');
+    const { outcome, text } = assessServiceProgress(state, key, { written, until: 'started' });
+    const isPublished = outcome === 'done' || !written.spec.ports;
+    const ended = service.pods.find(({ status }) => status?.containerStatuses?.[0]?.state?.terminated);
+    found = (isPublished ? runningPods(service)[0] : undefined) ?? ended;
+    if (found) return true;
+    if (outcome === 'failed' || text === 'Stopped')
+      throw new OperatingError('COMPOSE_FAILED', `the container could not start: ${text.replace(/^Failed: /, '')}`);
+    // Only a reason is worth a line.
+    if (text !== shown && text.includes(': ')) reportService(session, key, text);
+    shown = text;
+    return false;
+  });
+  const hide = session.waits?.show(() => `the container has not started (${printable(shown || 'Starting')})`);
+  await unlessAborted(started, session.signal).finally(hide);
+  return found as Pod;
+}
+
+/** Lets the program start, connects it to this process's streams and signals, and returns its exit code. */
+async function attach(session: Session, oneOff: OneOff & { readonly pod: Pod }, flags: RunFlags): Promise<number> {
+  const { pod, key, followed } = oneOff;
+  // This is also the code of a container that another command has removed.
+  let code = 137;
+  const ended = followed.until((state) => {
+    const service = state.get(key);
+    const now = service?.pods.find(({ metadata }) => metadata.uid === pod.metadata.uid);
+    const exit = now?.status?.containerStatuses?.[0]?.state?.terminated;
+    code = exit?.exitCode ?? code;
+    // The next command may want the same ports.
+    return !now || (exit !== undefined && !service?.object.status?.ports?.length);
+  });
+  markHandled(ended);
+  const stopForwarding = forwardSignals(session, pod);
+  try {
+    const stdin = flags.interactive === false ? undefined : process.stdin;
+    await runKubeletCommand(session, { pod, command: [kubeletCommands.start], stdin, tty: wantsTerminal(flags) });
+  } catch (error) {
+    if (errorCodeOf(error) === 'EXEC_UNREACHABLE')
+      session.report(`warning: the container may still be running: see \`compose ps -a\``);
+    throw error;
+  } finally {
+    stopForwarding();
+  }
+  await unlessAborted(ended, session.signal);
+  return code;
+}
+
+/** A main process ignores each signal that it has no handler for, so the third Ctrl-C becomes SIGKILL. */
+const interruptsToKill = 3;
+
+/** Sends this process's signals to the container, until the returned function is called. */
+function forwardSignals(session: Session, pod: Pod): () => void {
+  let interrupts = 0;
+  const forward = (name: NodeJS.Signals): void => {
+    if (name === 'SIGINT' && ++interrupts === interruptsToKill - 1)
+      session.report('The container is still running; press Ctrl-C again to kill it');
+    const sent = name === 'SIGINT' && interrupts >= interruptsToKill ? 'SIGKILL' : name;
+    signalPod(session, pod, sent).catch((error: unknown) =>
+      session.report(`warning: ${sent} did not reach the container: ${errorMessageOf(error)}`),
+    );
+  };
+  const others = ['SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
+  const release = session.forwardSignals?.(forward);
+  for (const name of others) process.on(name, forward);
+  return () => {
+    release?.();
+    for (const name of others) process.off(name, forward);
+  };
+}
+
+function removeQuietly(session: Session, { key, followed }: Pick<OneOff, 'key' | 'followed'>): Promise<void> {
+  return removeServices(session, [key], { followed, timeoutSeconds: 0, onProgress: () => undefined });
+}
+
+/** Removes a container whose program has never run, with the anonymous volumes that were created for it. */
+async function discard(session: Session, oneOff: OneOff): Promise<void> {
+  const { key, followed, written } = oneOff;
+  const claims = attachedAnonymousClaims(followed.current().get(key)?.object ?? written);
+  await removeQuietly(session, oneOff);
+  if (claims.length > 0) await removeVolumes(session, ({ claim }) => claims.includes(claim));
+}

@@ -1,0 +1,175 @@
+/** `flotilla compose ls`, `rm`, `kill`, `pull`, `push` and `cp`, timeouts, and `-p` without a file. `test/e2e/compose/scripts.ts` has `run`. */
+import { failure, flotilla, output, rows } from '../support/flotilla.ts';
+import { readFileSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { Readable } from 'node:stream';
+import t from 'tap';
+import { pack } from 'tar-stream';
+import { serveProject } from '../support/compose.ts';
+import { emptyHome, write } from '../support/home.ts';
+
+const { unpackEntries } = await import('../../dist/compose/cp-entries.js');
+const { writeEntries } = await import('../../dist/compose/cp-local.js');
+const { parseCopy } = await import('../../dist/compose/cp.js');
+
+t.afterEach(emptyHome);
+
+const shop = {
+  db: { restart: 'always', volumes: ['data:/data'] },
+  web: { depends_on: { db: { condition: 'service_started', restart: true } } },
+};
+const volumes = { volumes: { data: {} } };
+
+void t.test('-p without -f means the project in the cluster, whatever file is here', async (t) => {
+  const { api, started, writeFile } = await serveProject(t, shop, volumes);
+  await output('compose up -d');
+  writeFile({ other: {} });
+  t.equal(await output('compose -p shop ps --services'), 'db\nweb\n');
+  t.equal(await output('compose -p shop logs web'), 'web-1  | log\n');
+  started.length = 0;
+  await output('compose -p shop restart db');
+  t.strictSame(started.toSorted(), ['db', 'web'], 'the dependencies are known');
+  t.match(await flotilla('compose -p shop stop dv'), { code: 0, stderr: 'warning: project shop has no service dv\n' });
+  t.match(await failure('compose -p shop -f compose.yaml stop db'), /^no such service: db/);
+
+  rmSync('compose.yaml');
+  t.equal(await output('compose ps --services', { env: { COMPOSE_PROJECT_NAME: 'shop' } }), 'db\nweb\n');
+  for (const words of ['up', 'run web', 'pull']) t.match(await failure(`compose -p shop ${words}`), /^no compose.yaml/);
+  await output('compose -p shop down -v web');
+  t.strictSame(await api.keys('PersistentVolumeClaim'), ['shop/data'], "another service's volume stays");
+  await api.put({
+    kind: 'PersistentVolumeClaim',
+    metadata: { namespace: 'shop', name: 'external' },
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+  });
+  await output('compose -p shop down -v');
+  t.strictSame([await api.keys('StackService'), await api.keys('PersistentVolumeClaim')], [[], ['shop/external']]);
+});
+
+void t.test('ls lists projects, and rm removes what is stopped once the user agrees', async (t) => {
+  const { api, exit } = await serveProject(t, shop, volumes);
+  await output('compose up -d');
+  t.equal((await flotilla('compose rm -f')).stderr, 'No stopped containers\n');
+  await exit('web', 0);
+  t.match(rows(await output('compose ls')), [
+    'NAME | STATUS | CONFIG FILES',
+    /^shop \| running\(1\) \| \/\S+compose.yaml$/,
+  ]);
+  t.match(JSON.parse(await output('compose ls -a --format json')), [{ Name: 'shop', Status: 'exited(1), running(1)' }]);
+  t.strictSame(
+    [await output('compose ls -q --filter name=^sh'), await output('compose ls -q --filter name=x')],
+    ['shop\n', ''],
+  );
+  t.match(await failure('compose ls --filter status=x'), /takes name=PATTERN/);
+
+  for (const piped of ['', 'n\n'])
+    t.match((await flotilla('compose rm', { piped })).stderr, /remove web,[^]*Nothing was removed/);
+  await output('compose rm', { piped: 'y\n' });
+  t.strictSame(await api.keys('StackService'), ['shop/db']);
+  await output('compose rm -fsv');
+  t.strictSame([await api.keys('StackService'), await api.keys('PersistentVolumeClaim')], [[], ['shop/data']]);
+});
+
+void t.test(
+  'a timeout is put on the pods before they are stopped, and kill stops a service that would restart',
+  async (t) => {
+    const { api, service, executions } = await serveProject(t, { db: shop.db }, volumes);
+    const timeouts = async (words: string) => {
+      await output('compose up -d');
+      api.requests.length = 0;
+      await output(`compose ${words}`);
+      return JSON.stringify(api.requests).match(/(?<=stop-timeout\\?":\\?")\d+/g);
+    };
+    const cases = {
+      'stop -t 90': ['90'],
+      'restart --timeout 2m': ['120'],
+      'down -t 0': ['0'],
+      down: null,
+      kill: ['0'],
+    };
+    for (const [words, expected] of Object.entries(cases)) t.strictSame(await timeouts(words), expected, words);
+    t.equal((await service('db')).spec.stopped, true);
+    t.equal(await timeouts('kill -s HUP'), null);
+    t.strictSame(
+      executions.map(({ command }) => command),
+      [['flotilla.dev/signal', 'HUP']],
+    );
+  },
+);
+
+void t.test('pull and push skip what Docker Compose skips, and report each failure', async (t) => {
+  const image = '127.0.0.1:1/app:1';
+  await serveProject(t, { own: { build: '.' }, both: { build: '.', image }, never: { pull_policy: 'never' } });
+  t.strictSame(await flotilla('compose pull --ignore-buildable'), {
+    code: 0,
+    stdout: '',
+    stderr: ` Service own  Skipped: it has no image to pull\n Image ${image}  Skipped: it can be built\n Image never:1  Skipped: its pull_policy is never\n`,
+  });
+  t.match(
+    await failure('compose push -q'),
+    /^ Image \S+ {2}Failed: there is no image .*`compose build both` builds it\nflotilla: failed to push/,
+  );
+  t.match(await flotilla('compose push --ignore-push-failures'), { code: 0, stderr: /never {2}Skipped/ });
+});
+
+void t.test('cp tells a service from a path of this machine', async (t) => {
+  t.strictSame(parseCopy('db:etc/.', './a:b'), { service: 'db', direction: 'out', local: './a:b', remote: '/etc/.' });
+  t.strictSame(parseCopy('-', 'db:/'), { service: 'db', direction: 'in', local: '-', remote: '/' });
+  for (const [source = '', destination = ''] of [
+    ['a', 'b'],
+    ['a:/x', 'b:/x'],
+    ['a:', 'b'],
+  ])
+    t.throws(() => parseCopy(source, destination), { code: 'INVALID_OPTIONS' });
+});
+
+type Header = Parameters<ReturnType<typeof pack>['entry']>[0];
+
+async function receive(headers: readonly Header[], { isCut = false } = {}): Promise<void> {
+  const archive = pack();
+  archive.entry({ name: './', type: 'directory' });
+  for (const header of headers) {
+    if (header.type) archive.entry({ ...header });
+    else archive.entry({ ...header }, 'new');
+  }
+  archive.finalize();
+  const chunks: Buffer[] = [];
+  for await (const chunk of archive) chunks.push(chunk as Buffer);
+  const bytes = Buffer.concat(chunks).subarray(0, isCut ? -1100 : undefined);
+  return writeEntries(
+    unpackEntries(Readable.from([bytes]), () => undefined),
+    'target',
+    { keepsOwners: false },
+  );
+}
+
+void t.test(
+  'a copy from a container changes nothing unless it is whole and stays inside its destination',
+  async (t) => {
+    for (const name of ['target/kept', 'target/tree/file', 'outside']) write(name, 'old');
+    const kept = { name: './kept' };
+    const hostile: readonly (readonly Header[])[] = [
+      [{ name: '../outside' }],
+      [{ name: 'up', type: 'symlink', linkname: '..' }, { name: 'up/outside' }],
+      [{ name: 'twice', type: 'symlink', linkname: '../../../outside' }, { name: 'twice' }],
+      [{ name: 'hard', type: 'link', linkname: '../outside' }],
+      [{ name: 'tree' }],
+    ];
+    for (const headers of hostile) await t.rejects(receive([kept, ...headers]), { code: 'COMPOSE_COPY_FAILED' });
+    await t.rejects(receive([kept, { name: 'last' }], { isCut: true }), { message: /Unexpected end/ });
+    const contents = () => ['target/kept', 'target/tree/file', 'outside'].map((name) => readFileSync(name, 'utf8'));
+    t.strictSame(
+      [readdirSync('target').sort(), contents()],
+      [
+        ['kept', 'tree'],
+        ['old', 'old', 'old'],
+      ],
+    );
+
+    await receive([
+      { ...kept, mode: 0o4755 },
+      { name: 'tree', type: 'directory' },
+      { name: 'tree/same', type: 'link', linkname: './kept' },
+    ]);
+    t.strictSame([contents(), statSync('target/tree/same').mode & 0o7777], [['new', 'old', 'old'], 0o755]);
+  },
+);
