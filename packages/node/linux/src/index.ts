@@ -30,6 +30,13 @@ export { type TableKeeper, createTableKeeper } from './nftables/table-keeper.ts'
 export { adjustOomScore, daemonOomScore, setOwnOomScore } from './oom-adjustment.ts';
 export { nodeArchitecture, nodeOperatingSystem } from './platform.ts';
 export {
+  type UnreclaimableMemory,
+  distinctAddressSpaces,
+  machineSharedMemoryBytes,
+  maxUnreclaimableBytes,
+  measureUnreclaimableMemory,
+} from './process-memory.ts';
+export {
   listChildProcesses,
   listDescendants,
   findMarked,
@@ -37,14 +44,12 @@ export {
   identifyChild,
   initOfNamespace,
   isRunning,
-  machineSharedMemoryBytes,
   type MarkedProcess,
   mountNamespacePeers,
   type NetworkInterfaceUsage,
   networkUsage,
   type ProcessIdentity,
   processUsage,
-  proportionalMemory,
   readBootId,
 } from './process-table.ts';
 export { removeTree } from './remove-tree.ts';

@@ -192,24 +192,6 @@ export function processUsage(pid: number): ProcessUsage | undefined {
   return { cpuNs: ticks * tickNs, residentBytes: Number(resident) * 1024, threads: Number(fields[17]) };
 }
 
-/** A process's proportional set size, and the part of it that is shared memory. */
-export function proportionalMemory(pid: number): { readonly totalBytes: number; readonly sharedBytes: number } {
-  const text = readProcFile(`/proc/${pid}/smaps_rollup`);
-  // The process has exited, or now belongs to another user.
-  if (text === undefined) return { totalBytes: processUsage(pid)?.residentBytes ?? 0, sharedBytes: 0 };
-  return { totalBytes: bytesOf('Pss', text), sharedBytes: bytesOf('Pss_Shmem', text) };
-}
-
-/** All files on a tmpfs, memfds, System V segments and shared anonymous mappings. */
-export function machineSharedMemoryBytes(): number {
-  return bytesOf('Shmem', readProcFile('/proc/meminfo') ?? '');
-}
-
-/** From a line such as `Pss:   120 kB`. */
-function bytesOf(name: string, text: string): number {
-  return Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm').exec(text)?.[1] ?? 0) * 1024;
-}
-
 /**
  * Traffic counters of a process's network namespace, without loopback. A line is `eth0: 1234 10 0 …`, with 8 receive
  * and 8 transmit columns.
@@ -258,7 +240,7 @@ const chunk = Buffer.allocUnsafeSlow(16 << 10);
 const procFileMaxBytes = 8 << 20;
 
 /** The file's text; undefined when the process is gone or belongs to somebody else. */
-function readProcFile(path: string, maxBytes = procFileMaxBytes): string | undefined {
+export function readProcFile(path: string, maxBytes = procFileMaxBytes): string | undefined {
   let file: number | undefined;
   try {
     file = openSync(path, 'r');

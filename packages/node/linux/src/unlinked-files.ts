@@ -3,6 +3,7 @@ import { open, readFile, readdir, readlink, stat, statfs } from 'node:fs/promise
 import { errorCodeOf } from '@flotilla/base';
 import { readScript, runProgram } from '@flotilla/base/child-process';
 import { type MachineMount, parseMounts } from './machine-mounts.ts';
+import { kcmpSyscall } from './platform.ts';
 import { listThreadIds } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
 
@@ -39,7 +40,6 @@ export async function findUnlinkedFiles(pids: readonly number[]): Promise<readon
 }
 
 const compareTables = readScript(new URL('./descriptor-tables.pl', import.meta.url));
-const kcmp: Partial<Record<NodeJS.Architecture, number>> = { x64: 312, arm64: 272 };
 
 /**
  * The processes, and their threads that have a descriptor table of their own. Reading the shared one again for each of a
@@ -48,7 +48,7 @@ const kcmp: Partial<Record<NodeJS.Architecture, number>> = { x64: 312, arm64: 27
 async function descriptorHolders(pids: readonly number[]): Promise<ReadonlySet<number>> {
   const threads = pids.flatMap(listThreadIds);
   if (threads.every((id) => pids.includes(id))) return new Set(pids);
-  const argv = ['perl', '-e', compareTables, '--', String(kcmp[process.arch] ?? -1), ...threads.map(String)];
+  const argv = ['perl', '-e', compareTables, '--', String(kcmpSyscall), ...threads.map(String)];
   const compared = await ifPossible(runProgram(argv, { env: toolEnvironment() }));
   return new Set([...pids, ...(compared?.code === 0 ? (compared.stdout.match(/\d+/g) ?? []).map(Number) : threads)]);
 }

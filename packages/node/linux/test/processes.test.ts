@@ -17,11 +17,12 @@ import {
   killMarked,
   machineSharedMemoryBytes,
   machineTaskCount,
+  maxUnreclaimableBytes,
+  measureUnreclaimableMemory,
   mountNamespacePeers,
   networkUsage,
   parseSignal,
   processUsage,
-  proportionalMemory,
   readBootId,
   sendSignal,
   sharedTaskLimit,
@@ -172,13 +173,34 @@ t.test("a process's usage includes the CPU time of its reaped children", options
   const status = 'Name:\tVmRSS: 1 kB\nVmHWM:\t    9000 kB\nVmRSS:\t    2048 kB\n';
   const { pid, describe } = await startDescribedProcess(t, { stat: statLine(), status });
   t.strictSame(processUsage(pid), { cpuNs: 1_270_000_000n, residentBytes: 2_097_152, threads: 7 });
-  t.strictSame(proportionalMemory(pid), { totalBytes: 2_097_152, sharedBytes: 0 }, 'the resident size is the fallback');
-  describe({ smaps_rollup: 'Rss:  2048 kB\nSwapPss:  1 kB\nPss:   120 kB\nPss_Anon:  100 kB\nPss_Shmem:  16 kB\n' });
-  t.strictSame(proportionalMemory(pid), { totalBytes: 122_880, sharedBytes: 16_384 });
-  describe({ smaps_rollup: 'Pss:   120 kB\n', status: 'Name:\tzombie\n' });
-  t.strictSame(proportionalMemory(pid), { totalBytes: 122_880, sharedBytes: 0 }, 'an old kernel has no Pss_Shmem');
+  describe({ status: 'Name:\tzombie\n' });
   t.strictSame([processUsage(pid), processUsage(gonePid)], [undefined, undefined]);
-  t.strictSame(proportionalMemory(gonePid), { totalBytes: 0, sharedBytes: 0 });
+});
+
+t.test('only memory that the kernel could not reclaim is measured', options, async (t) => {
+  const inKibibytes = (fields: Readonly<Record<string, number>>): string =>
+    Object.entries(fields)
+      .map(([name, value]) => `${name}:\t  ${value} kB\n`)
+      .join('');
+  const status = inKibibytes({ RssAnon: 400, RssFile: 9000, RssShmem: 60, VmSwap: 20, VmPTE: 1, VmLck: 7 });
+  const { pid, describe } = await startDescribedProcess(t, { status });
+  t.equal(maxUnreclaimableBytes(pid), 488 * 1024);
+  t.strictSame(measureUnreclaimableMemory(pid), { totalBytes: 481 * 1024, sharedBytes: 60 * 1024 }, 'without smaps');
+  const forked = { Pss: 9100, Pss_Anon: 100, Pss_File: 9000, Anonymous: 400 };
+  const cases = [
+    ['mapped files do not count, and pages shared after a fork count in part', forked, 101, 0],
+    ['shared memory counts', { ...forked, Pss_Shmem: 30 }, 131, 30],
+    ['swap counts', { ...forked, Swap: 20, SwapPss: 5 }, 106, 0],
+    ['pages that were given back with MADV_FREE do not count', { ...forked, LazyFree: 200 }, 51, 0],
+    ['locked files count', { ...forked, Locked: 5000 }, 5001, 0],
+    ['before Linux 5.3, the resident sizes stand in', { Pss: 9100 }, 481, 60],
+    ['but never for more than the proportional set size', { Pss: 200, SwapPss: 5 }, 206, 60],
+  ] as const;
+  for (const [title, fields, total, shared] of cases) {
+    describe({ smaps_rollup: inKibibytes(fields) });
+    t.strictSame(measureUnreclaimableMemory(pid), { totalBytes: total * 1024, sharedBytes: shared * 1024 }, title);
+  }
+  t.strictSame(measureUnreclaimableMemory(gonePid), { totalBytes: 0, sharedBytes: 0 });
 });
 
 t.test("a pod's traffic is counted for each interface but loopback", options, async (t) => {

@@ -2,22 +2,26 @@
  * Enforces limits without a cgroup: once a second, a container that uses too much memory is killed, and so is the
  * largest container of a pod with too many processes. That stops a leak or a fork bomb, but only after the fact.
  *
- * Memory is the proportional set size, plus shared memory that no process needs to have mapped: memfds, files in
- * /dev/shm and in memory-backed volumes, and System V segments. Measuring those is expensive, so it is done only when
- * the machine's shared memory has grown by more than the container has left, and otherwise once a minute.
+ * Only memory that the kernel could not reclaim counts, as in a cgroup, so a mapped file on a disk does not. That is the
+ * processes' own memory, plus shared memory that no process needs to have mapped: memfds, files in /dev/shm and in
+ * memory-backed volumes, and System V segments. Measuring those is expensive, so it is done only when the machine's shared
+ * memory has grown by more than the container has left, and otherwise once a minute.
  */
 import { type Clock, type Logger, type Timer, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
   type ProcessIdentity,
+  type UnreclaimableMemory,
+  distinctAddressSpaces,
   listChildProcesses,
   measureDirectoryUsage,
   isBelow,
   isInMemoryDirectory,
   machineSharedMemoryBytes,
   machineTaskCount,
+  maxUnreclaimableBytes,
+  measureUnreclaimableMemory,
   processUsage,
-  proportionalMemory,
   toolEnvironment,
   findUnlinkedFiles,
 } from '@flotilla/linux';
@@ -130,18 +134,26 @@ async function limitMemory(one: Watched, { pids, machineBytes, measure }: Memory
   const limitBytes = memoryLimitOf(one);
   one.machineBytes = Math.min(one.machineBytes, machineBytes);
   const grownBytes = ++one.age < maxAge ? machineBytes - one.machineBytes : machineBytes;
-  // An upper bound that is cheap to get: shared pages count several times in it.
-  if (sum(pids, (pid) => processUsage(pid)?.residentBytes ?? 0) + one.unmappedBytes + grownBytes <= limitBytes) return;
-  const mapped = pids.map(proportionalMemory);
-  const [totalBytes, sharedBytes] = [sum(mapped, (of) => of.totalBytes), sum(mapped, (of) => of.sharedBytes)];
-  const usedBytes = (): number => totalBytes + Math.max(0, one.unmappedBytes - sharedBytes);
-  if (usedBytes() + grownBytes <= limitBytes) return;
+  if (sum(pids, maxUnreclaimableBytes) + one.unmappedBytes + grownBytes <= limitBytes) return;
+  const mapped = pids.map(measureUnreclaimableMemory);
+  if (usedBytesOf(mapped, one.unmappedBytes) + grownBytes <= limitBytes) return;
   one.unmappedBytes = await measure();
   one.machineBytes = machineBytes;
   one.age = 0;
-  if (usedBytes() <= limitBytes) return;
-  const message = `The container used ${mebibytes(usedBytes())} MiB of memory; its limit is ${mebibytes(limitBytes)} MiB`;
+  if (usedBytesOf(mapped, one.unmappedBytes) <= limitBytes) return;
+  // The first reading may have counted pages twice: those of a child that shares its parent's address space until it
+  // calls exec, or those of a process that exited between two reads.
+  const confirmed = (await distinctAddressSpaces(pids)).map(measureUnreclaimableMemory);
+  const usedBytes = usedBytesOf(confirmed, one.unmappedBytes);
+  if (usedBytes <= limitBytes) return;
+  const message = `The container used ${mebibytes(usedBytes)} MiB of memory; its limit is ${mebibytes(limitBytes)} MiB`;
   one.container.kill({ exitCode: 137, reason: 'OOMKilled', message });
+}
+
+/** Files and segments in memory may be mapped too, and must not count twice. */
+function usedBytesOf(mapped: readonly UnreclaimableMemory[], unmappedBytes: number): number {
+  const mappedSharedBytes = sum(mapped, ({ sharedBytes }) => sharedBytes);
+  return sum(mapped, ({ totalBytes }) => totalBytes) + Math.max(0, unmappedBytes - mappedSharedBytes);
 }
 
 interface ContainerProcesses {
@@ -164,15 +176,17 @@ async function unmappedBytesOf(one: Watched, { pids, init, pod }: ContainerProce
   const usages = await Promise.all([...directories].map((path) => measureDirectoryUsage(path)));
   const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await segmentBytesOf(init) : 0);
   const ofOthers = sum(pod, (other) => (other === one ? 0 : memoryLimitOf(other)));
-  const unlinked = (await findUnlinkedFiles(pids)).filter(({ isInMemory }) => isInMemory);
+  // An attached System V segment looks like an unlinked file too.
+  const isSegment = (path: string): boolean => hasOwnIpc && path.startsWith('/SYSV');
+  const unlinked = (await findUnlinkedFiles(pids)).filter(({ isInMemory, path }) => isInMemory && !isSegment(path));
   return sum(unlinked, ({ bytes }) => bytes) + Math.max(0, ofPod - ofOthers);
 }
 
-/** The resident bytes of the System V segments in a process's IPC namespace: the second last column. */
+/** The resident and swapped bytes of the System V segments in a process's IPC namespace: the last two columns. */
 async function segmentBytesOf(pid: number): Promise<number> {
   const argv = ['nsenter', `--ipc=/proc/${pid}/ns/ipc`, 'cat', '/proc/sysvipc/shm'];
   const { stdout } = await runProgram(argv, { env: toolEnvironment() });
-  return sum([...stdout.matchAll(/(\d+) +\d+$/gm)], ([, bytes]) => Number(bytes));
+  return sum([...stdout.matchAll(/(\d+) +(\d+)$/gm)], ([, resident, swapped]) => Number(resident) + Number(swapped));
 }
 
 function mebibytes(bytes: number): number {

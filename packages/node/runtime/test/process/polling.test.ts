@@ -108,6 +108,32 @@ t.test('a container is killed for memory that it has mapped, or holds in a delet
   });
 });
 
+/** The numbers of mmap(2), madvise(2) and clone(2). */
+const [mmap, madvise, clone] = process.arch === 'arm64' ? [222, 233, 220] : [9, 28, 56];
+
+t.test('memory that the kernel could reclaim does not count, and shared pages count once', onLinux, async (t) => {
+  const { watch, poll } = openLimits(t);
+  const inMemory = mkdtempSync('/dev/shm/test-');
+  t.teardown(() => rmSync(inMemory, { recursive: true }));
+  // The temporary directory may be a tmpfs.
+  const onDisk = t.testdir();
+  const bytes = 24 * mebibyte;
+  const perl = (name: string, program: string, limit: number) =>
+    watch(name, `exec perl -e '$| = 1; sub ready { print "\\n"; sleep } ${program}; ready'`, limited(limit));
+  // The flags are MAP_POPULATE with MAP_SHARED, or with MAP_PRIVATE and MAP_ANONYMOUS.
+  const mapFile = (directory: string): string =>
+    `open F, "+>${directory}/file"; truncate F, ${bytes}; syscall ${mmap}, 0, ${bytes}, 1, 0x8001, fileno F, 0`;
+  const allocate = `$address = syscall ${mmap}, 0, ${bytes}, 3, 0x8022, -1, 0`;
+  await perl('maps a file on a disk', mapFile(onDisk), 16);
+  await perl('maps a file in memory', mapFile(inMemory), 16);
+  await perl('allocates', allocate, 16);
+  await perl('gives its pages back with MADV_FREE', `${allocate}; syscall ${madvise}, $address, ${bytes}, 8`, 16);
+  await perl('forks', `${allocate}; fork or sleep for 1 .. 3`, 32);
+  // The flags are CLONE_VM and CLONE_VFORK. The parent waits, as it does in posix_spawn until the child calls exec.
+  await perl('spawns', `${allocate}; syscall ${clone}, 0x4111, 0, 0, 0, 0`, 32);
+  t.strictSame(await poll(), ['maps a file in memory', 'allocates']);
+});
+
 t.test(
   "files in a pod's memory volume count, as far as the limits of its other containers do not cover them",
   onLinux,
