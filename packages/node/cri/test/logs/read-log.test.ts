@@ -25,6 +25,8 @@ const everything: LogRequest = {
 };
 
 const time = '2026-11-20T23:08:22.123000000Z';
+const missing = '[flotilla] Lines are missing here: the log was rotated faster than it was read.\n';
+const mayBeMissing = missing.replace('are', 'may be');
 
 /** A log that is rotated after every `linesPerFile` writes. */
 function bench(t: Test, { linesPerFile = Infinity, maxFiles = 5 } = {}) {
@@ -224,7 +226,7 @@ t.test('a reader that does not follow ignores a rotation that comes after its st
 });
 
 /** Follows a log on a clock that stands still, so that only the file system or the test wakes the reader. */
-function follow(t: Test, path: string) {
+function follow(t: Test, path: string, request: Partial<LogRequest> = {}) {
   // Neither the watch nor the clock keeps the process alive.
   const alive = setInterval(() => undefined, 1 << 30);
   t.teardown(() => clearInterval(alive));
@@ -234,7 +236,7 @@ function follow(t: Test, path: string) {
     state.looks++;
     return state.isRunning;
   };
-  const reader = readLog({ path, running, clock, signal: stop.signal }, { ...everything, follow: true });
+  const reader = readLog({ path, running, clock, signal: stop.signal }, { ...everything, follow: true, ...request });
   return {
     clock,
     stop,
@@ -286,9 +288,70 @@ t.test('a follower that has fallen behind reads every file that is left, in orde
   rotate(5, 'g');
   for (const old of closedLogFiles(path).slice(0, -1)) rmSync(old);
   state.isRunning = false;
-  t.strictSame([await next(), await next(), await next()], ['f\n', 'g\n', 'the end']);
+  t.strictSame(
+    [await next(), await next(), await next()],
+    [`${mayBeMissing}f\n`, 'g\n', 'the end'],
+    'files that come and go unobserved are a possible gap',
+  );
   t.strictSame(openFilesIn(directory), []);
   t.strictSame(getEventListeners(stop.signal, 'abort'), []);
+});
+
+/** Follows a log of two files whose client reads the first line, and reads on only after some rotations. */
+async function readAfterRotations(t: Test, rotations: number, request: Partial<LogRequest> = {}) {
+  const directory = t.testdir({ '0.log': `${time} stdout P start\n` });
+  const path = join(directory, '0.log');
+  const { next, state } = follow(t, path, request);
+  let text = await next();
+  for (let count = 1; count <= rotations; count++) {
+    renameSync(path, closedLogPath(path, 0));
+    writeFileSync(path, entries(String(count)));
+    for (const old of closedLogFiles(path).slice(0, -1)) rmSync(old);
+    await until(async () => openFilesIn(directory).includes(path));
+  }
+  const heldFiles = openFilesIn(directory).length;
+  state.isRunning = false;
+  for (let chunk = await next(); chunk !== 'the end'; chunk = await next()) text += chunk;
+  t.strictSame(openFilesIn(directory), []);
+  return { text, heldFiles };
+}
+
+const onLinux = { skip: process.platform !== 'linux' && 'needs /proc' };
+
+t.test('a slow follower gets five files that rotation has deleted meanwhile', onLinux, async (t) => {
+  t.strictSame(await readAfterRotations(t, 7), { text: 'start1\n2\n3\n4\n5\n6\n7\n', heldFiles: 8 });
+});
+
+t.test('a slower follower holds no more files, and gets a line where others are missing', onLinux, async (t) => {
+  const lines = ['start', missing.trimEnd(), 3, 4, 5, 6, 7, 8, 9].map((line) => `${time} ${line}\n`);
+  t.strictSame(await readAfterRotations(t, 9, { timestamps: true }), { text: lines.join(''), heldFiles: 8 });
+});
+
+t.test('a follower gets what containerd writes to a file after its rotation', async (t) => {
+  const path = join(t.testdir({ '0.log': entries('a') }), '0.log');
+  const { next, waits, stop } = follow(t, path);
+  t.equal(await next(), 'a\n');
+  renameSync(path, `${path}.20260101-000000.000`);
+  writeFileSync(path, '');
+  const second = next();
+  await waits();
+  appendFileSync(`${path}.20260101-000000.000`, entries('b'));
+  appendFileSync(path, entries('c'));
+  t.strictSame([await second, await next()], ['b\n', 'c\n']);
+  stop.abort();
+  t.equal(await next(), 'the end');
+});
+
+t.test('each line has one timestamp with nine digits, however its entries are split and mixed', async (t) => {
+  const second = '2026-11-20T23:08:01';
+  const directory = t.testdir({
+    '0.log.20260101-000000.000': `${second}.5Z stdout P a\n${at(2)} stdout P b\n`,
+    '0.log': `${at(3)} stderr F c\n${second}Z stdout F d\n${second}.25+02:00 stdout F e\n`,
+  });
+  t.equal(
+    await collectText(readAll(join(directory, '0.log'), { timestamps: true })),
+    `${second}.500000000Z abc\n${second}.000000000Z d\n${second}.250000000+02:00 e\n`,
+  );
 });
 
 t.test('without a watch, a follower looks twice a second', async (t) => {

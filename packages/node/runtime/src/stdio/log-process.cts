@@ -2,7 +2,7 @@
  * The log process of a node. It drains the containers' pipes into CRI logs, rotates those, and outlives the kubelet.
  *
  * It writes synchronously, so a container that is faster than the disk is slowed down. Output is dropped only if the
- * write fails, as in containerd: a full disk must not stop every container.
+ * write fails, as in containerd: a full disk must not stop every container. The next entry that is written says so.
  *
  * Descriptor 3 is the connection to the runtime that started it. Later runtimes connect to the socket that its argument
  * names. It exits when it has neither a runtime nor a container. It loads only Node's own modules, to stay small.
@@ -34,7 +34,8 @@ class LogFile {
   #fd: number | undefined;
   #size = 0;
   #rotatedAtMs = 0;
-  #isFailing = false;
+  /** The reason why the last entries were dropped. */
+  #failure: string | undefined;
 
   constructor(request: OpenLog) {
     this.#request = request;
@@ -45,12 +46,14 @@ class LogFile {
     try {
       this.#fd ??= this.#open();
       if (this.#size > 0 && this.#size + entries.length > this.#request.limits.logMaxBytes) this.#fd = this.#rotate();
-      for (let rest = entries; rest !== '';) rest = rest.slice(fs.writeSync(this.#fd, rest, null, 'latin1'));
-      this.#size += entries.length;
-      this.#isFailing = false;
+      const text = this.#failure === undefined ? entries : gapNotice(entries, this.#failure) + entries;
+      for (let rest = text; rest !== '';) rest = rest.slice(fs.writeSync(this.#fd, rest, null, 'latin1'));
+      this.#size += text.length;
+      this.#failure = undefined;
     } catch (error) {
-      if (!this.#isFailing) reportFailure(this.#request, error);
-      this.#isFailing = true;
+      if (this.#failure === undefined) reportFailure(this.#request, error);
+      this.#failure =
+        (error as NodeJS.ErrnoException).code === 'ENOSPC' ? 'the disk was full' : 'of a file system error';
       this.close();
     }
   }
@@ -85,6 +88,12 @@ class LogFile {
       fs.unlinkSync(path.join(dir, name));
     return this.#open();
   }
+}
+
+/** An entry that stands for dropped output. It has the time and the stream of the first of the entries that follow it. */
+function gapNotice(entries: string, reason: string): string {
+  const [time, stream] = entries.split(' ', 2);
+  return `${time} ${stream} F [flotilla] Lines are missing here: the log could not be written, because ${reason}.\n`;
 }
 
 interface Output {

@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
 import { closedLogFiles, parseEntry } from '@flotilla/cri';
@@ -114,9 +114,19 @@ t.test('the log process outlives the kubelet, serves the next one, and exits whe
   bench.reopen();
 });
 
-t.test('a full disk does not block a container', async (t) => {
-  const { start, exitCodeOf, logPath } = await openPod(t);
+t.test('a full disk does not block a container, and its log says that lines are missing', async (t) => {
+  const { bench, start, exitCodeOf, logPath, open } = await openPod(t);
+  const wrote = join(bench.directory, 'wrote');
   mkdirSync(dirname(logPath), { recursive: true });
   symlinkSync('/dev/full', logPath);
-  t.equal(await exitCodeOf(await start('seq 50000')), 0);
+  const id = await start(`seq 50000; : > ${wrote}; gate; echo last`);
+  await until(() => statSync(wrote, { throwIfNoEntry: false }));
+  rmSync(logPath);
+  open();
+  t.equal(await exitCodeOf(id), 0);
+  const texts = logTexts(logPath);
+  t.strictSame(
+    texts.filter((text) => !/^\d+$/.test(text)),
+    ['[flotilla] Lines are missing here: the log could not be written, because the disk was full.', 'last'],
+  );
 });
