@@ -11,6 +11,7 @@ import { type ClusterShape, exampleManifest, flotillaCommand, smallCluster, star
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 import { testAnswers } from './dashboard/answers.ts';
+import { testBatch } from './dashboard/batch.ts';
 import { fitsScreens, linkIn, openDashboard, shows } from './dashboard/browser.ts';
 import { testChanges } from './dashboard/changes.ts';
 
@@ -113,6 +114,7 @@ t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t)
   });
 
   await testAnswers(t, dashboard);
+  await testBatch(t, dashboard);
   await testChanges(t, dashboard);
 
   await t.test('the page has the rights of its caller, and no others', async (t) => {

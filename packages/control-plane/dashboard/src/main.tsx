@@ -33,6 +33,9 @@ function Dashboard(): VNode {
           <img src="icon.svg" alt="" width="24" height="24" /> Flotilla
         </strong>
         <NamespaceChoice namespace={namespace} onChoice={(chosen) => location.assign(linkTo({ page }, chosen))} />
+        <a class="create" href={linkTo({ page: 'create' })} aria-current={page === 'create' && 'page'}>
+          Create
+        </a>
         <button class="menu" aria-expanded={isMenuOpen} onClick={() => setIsMenuOpen(!isMenuOpen)}>
           Menu
         </button>

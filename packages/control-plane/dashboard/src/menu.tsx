@@ -8,6 +8,7 @@ import { MachinesPage } from './pages/machines.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { PodsPage } from './pages/pods.tsx';
 import { WorkloadsPage } from './pages/workloads.tsx';
+import { lazy } from './parts/lazy.tsx';
 import { type Resource, findServedResource } from './server/discovery.ts';
 
 /** The digit keys choose these. */
@@ -27,7 +28,9 @@ const addonPages = [
   { page: 'clusters', title: 'Child clusters', Page: ClustersPage, kind: 'ManagedCluster' },
 ];
 
-export const pages = [...mainPages, ...addonPages];
+const CreatePage = lazy(async () => (await import('./pages/create.tsx')).CreatePage);
+
+export const pages = [...mainPages, ...addonPages, { page: 'create', title: 'Create', Page: CreatePage }];
 
 const commonKinds = [
   { page: 'Service', title: 'Services' },

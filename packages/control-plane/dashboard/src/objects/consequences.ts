@@ -1,5 +1,6 @@
 /** The consequences of a change, which the page tells the user before it makes the change. */
-import type { KubeObject, Pod, autoscalingV2 } from '@flotilla/api';
+import type { CronJob, Job, KubeObject, Pod, autoscalingV2 } from '@flotilla/api';
+import { conditionsOf } from './health.ts';
 import { controllerUidOf, occupiesNode } from './holdings.ts';
 import { objectKeyOf, qualifiedKindName } from './kinds.ts';
 
@@ -53,4 +54,14 @@ export function findReplicaManager(
   return autoscaler
     ? { kind: autoscaler.kind, name: autoscaler.metadata.name }
     : ownerReferences?.find(({ controller }) => controller);
+}
+
+/** Warns that a run by hand overlaps with the CronJob's unfinished Jobs. Undefined if it has none. */
+export function overlapWarning({ metadata }: CronJob, jobs: readonly Job[]): string | undefined {
+  const isFinished = (job: Job): boolean =>
+    conditionsOf(job).some(({ type, status }) => (type === 'Complete' || type === 'Failed') && status === 'True');
+  const unfinished = jobs.filter((job) => controllerUidOf(job) === metadata.uid && !isFinished(job));
+  if (unfinished.length === 0) return undefined;
+  const names = unfinished.map((job) => job.metadata.name).join(', ');
+  return `The new Job runs beside ${names}: concurrencyPolicy does not apply to it.`;
 }

@@ -102,6 +102,12 @@ function podHealth(pod: Pod): Health {
   };
 }
 
+/** False for a pod that is pending, has ended, or has a container that waits to be restarted. */
+export function isPodRunning({ status }: Pod): boolean {
+  const states = status?.containerStatuses?.map(({ state }) => state) ?? [];
+  return status?.phase === 'Running' && states.some((one) => one?.running) && !states.some((one) => one?.waiting);
+}
+
 export function containerHealth(status: ContainerStatus | undefined): Health {
   const { name = '', state, lastState, ready, restartCount } = status ?? {};
   const { running, waiting, terminated } = state ?? {};

@@ -22,7 +22,7 @@ export function WorkloadsPage({ namespace }: Scope): VNode {
       objects={topLevel(workloads)}
       columns={[nameColumn, stateColumn, podsColumn, ...usage, ageColumn]}
       readings={readings}
-      empty="No workloads found. Create one with kubectl apply -f FILE."
+      empty="No workloads found. Choose Create, or run kubectl apply -f FILE."
     />
   );
 }

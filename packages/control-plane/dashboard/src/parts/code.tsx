@@ -5,7 +5,7 @@ import { foldGutter, syntaxHighlighting } from '@codemirror/language';
 import { diff, unifiedMergeView } from '@codemirror/merge';
 import { searchKeymap } from '@codemirror/search';
 import { EditorState, type Extension, Transaction } from '@codemirror/state';
-import { EditorView, keymap, lineNumbers } from '@codemirror/view';
+import { EditorView, keymap, lineNumbers, placeholder } from '@codemirror/view';
 import { classHighlighter } from '@lezer/highlight';
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
@@ -29,10 +29,12 @@ interface EditorProps {
   readonly text: string;
   /** Fixed for the life of the editor. */
   readonly isReadOnly: boolean;
+  /** Shown while the text is empty. */
+  readonly hint?: string;
   onEdit(text: string): void;
 }
 
-export function Editor({ text, isReadOnly, onEdit }: EditorProps): VNode {
+export function Editor({ text, isReadOnly, hint, onEdit }: EditorProps): VNode {
   const place = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView>(null);
   const listener = useRef(onEdit);
@@ -45,7 +47,11 @@ export function Editor({ text, isReadOnly, onEdit }: EditorProps): VNode {
         listener.current(state.doc.toString());
     });
     const extensions = [extensionsOf('YAML'), foldGutter(), history(), EditorState.readOnly.of(isReadOnly), edits];
-    view.current = new EditorView({ parent: place.current, doc: text, extensions });
+    view.current = new EditorView({
+      parent: place.current,
+      doc: text,
+      extensions: [extensions, hint ? placeholder(hint) : []],
+    });
     return () => view.current?.destroy();
   }, []);
 

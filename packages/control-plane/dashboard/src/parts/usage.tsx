@@ -2,6 +2,7 @@
 import type { Pod, ResourceList } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { parseAmount, amountText, requested, resourceNames, resourceTitles } from '../objects/amounts.ts';
+import { isPodRunning } from '../objects/health.ts';
 import { occupiesNode } from '../objects/holdings.ts';
 import { useUsage, usedBy } from '../server/use-usage.ts';
 import { Chart } from './chart.tsx';
@@ -17,9 +18,12 @@ interface Props {
   readonly allocatable?: ResourceList | undefined;
 }
 
-export function Usage({ pods: all, namespace, allocatable }: Props): VNode {
+/** Draws no empty charts: nothing if none of the pods runs, and one line until they have been measured. */
+export function Usage({ pods: all, namespace, allocatable }: Props): VNode | null {
   const reading = useUsage(namespace);
   const pods = all.filter(occupiesNode);
+  const isMeasured = reading.value?.some((sample) => usedBy(pods, 'memory', sample) !== undefined) === true;
+  if (!isMeasured && !pods.some(isPodRunning)) return null;
   const charts = resourceNames.map((resource) => {
     const format = (amount: number): string => amountText(amount, resource);
     const points = (reading.value ?? []).map((sample) => ({
@@ -45,7 +49,8 @@ export function Usage({ pods: all, namespace, allocatable }: Props): VNode {
   return (
     <section aria-label="Usage">
       <Problems readings={[reading]} />
-      {!reading.problem && <div class="halves">{charts}</div>}
+      {!reading.problem && isMeasured && <div class="halves">{charts}</div>}
+      {!reading.problem && !isMeasured && <p class="quiet">CPU and memory have not been measured yet.</p>}
     </section>
   );
 }

@@ -6,6 +6,9 @@ import { findServedResource } from './discovery.ts';
 import { describeRequestError } from './request.ts';
 import { replace } from './writes.ts';
 
+/** A draft is checked once the user has not typed for this long. */
+export const typingPauseMs = 400;
+
 export interface Draft {
   readonly text: string;
   /** The object when the editing began. */

@@ -5,10 +5,11 @@ import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 /** The tail that is searched. Older output is dropped. */
 const tailLines = 20_000;
 const maxCharacters = 4_000_000;
-const maxMarks = 2_000;
 const gatherMs = 200;
 // oxlint-disable-next-line no-control-regex
 const terminalEscapes = /\x1b\[[\d;?]*[A-Za-z]/g;
+
+export const removeTerminalEscapes = (text: string): string => text.replaceAll(terminalEscapes, '');
 
 const follower: Reader<readonly string[]> = {
   pauseMs: 3_000,
@@ -19,7 +20,7 @@ const follower: Reader<readonly string[]> = {
     let timer: number | undefined;
     const showAll = (): void => {
       timer = undefined;
-      show(text.replaceAll(terminalEscapes, '').match(/[^\n]*\n|[^\n]+/g) ?? []);
+      show(removeTerminalEscapes(text).match(/[^\n]*\n|[^\n]+/g) ?? []);
     };
     for (let part = await reader?.read(); part?.done === false; part = await reader?.read()) {
       text = (text + part.value).slice(-maxCharacters);
@@ -40,7 +41,7 @@ export function searchPattern(search: string): RegExp {
 }
 
 /** Cuts the text at the last matches of a `searchPattern`. The parts with an odd index are the matches. */
-export function splitAtMatches(text: string, pattern: RegExp): readonly string[] {
+export function splitAtMatches(text: string, pattern: RegExp, maxMarks = 2_000): readonly string[] {
   const parts = text.split(pattern);
   const unmarked = parts.splice(0, Math.max(1, parts.length - 2 * maxMarks));
   return [unmarked.join(''), ...parts];

@@ -1,12 +1,13 @@
 /** All workloads and pods of a namespace, which several pages show together. */
 import type { KubeObject, Pod } from '@flotilla/api';
+import { podsByWorkload, podsOfStackService } from '../objects/holdings.ts';
 import { isKind } from '../objects/kinds.ts';
 import { useObjects } from './use-objects.ts';
 import type { Reading } from './use-repeated.ts';
 
 const workloadKinds = ['Deployment', 'StatefulSet', 'DaemonSet', 'CronJob', 'Job', 'ReplicaSet'] as const;
 
-export const isWorkload = (object: KubeObject): boolean => isKind(object, ...workloadKinds);
+export const hasPods = (object: KubeObject): boolean => isKind(object, ...workloadKinds, 'StackService');
 
 export interface Workloads {
   readonly workloads: readonly KubeObject[];
@@ -18,4 +19,14 @@ export function useWorkloads(namespace: string | undefined): Workloads {
   const pods = useObjects('Pod', { namespace });
   const lists = workloadKinds.map((kind) => useObjects(kind, { namespace }));
   return { workloads: lists.flatMap(({ value = [] }) => value), pods: pods.value ?? [], readings: [pods, ...lists] };
+}
+
+/** Like `useWorkloads` for the workload's namespace, but with only its own pods. */
+export function usePodsOf(workload: KubeObject): Workloads {
+  const { namespace, uid } = workload.metadata;
+  const { workloads, pods: all, readings } = useWorkloads(namespace);
+  const pods = isKind(workload, 'StackService')
+    ? podsOfStackService(workload, all)
+    : (podsByWorkload(all, workloads).get(uid) ?? []);
+  return { workloads, pods, readings };
 }

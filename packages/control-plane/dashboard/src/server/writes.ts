@@ -1,5 +1,5 @@
 /** The changes that the page can make. Each sends what the kubectl command of its name does, and throws what `request` throws. */
-import type { KubeList, KubeObject, Node, Pod } from '@flotilla/api';
+import type { CronJob, KubeList, KubeObject, Node, Pod } from '@flotilla/api';
 import { isEvictedByDrain } from '../objects/consequences.ts';
 import { objectKeyOf } from '../objects/kinds.ts';
 import { type Revision, type RollingWorkload, changeCause } from '../objects/rollout.ts';
@@ -42,12 +42,43 @@ export function remove(object: KubeObject): Promise<void> {
   });
 }
 
-export async function replace(
-  object: KubeObject,
-  { yaml, dryRun }: { readonly yaml: string; readonly dryRun: boolean },
-): Promise<{ readonly result: KubeObject; readonly warnings: string | undefined }> {
-  const response = await request(`${pathTo(object)}?${manager}&fieldValidation=Strict${dryRun ? '&dryRun=All' : ''}`, {
-    method: 'PUT',
+/** Starts a Job from the template of a CronJob, as `kubectl create job --from` does. */
+export function runNow({ metadata: { name, namespace, uid }, spec }: CronJob): Promise<void> {
+  const template = spec.jobTemplate;
+  return send('POST', objectPath({ kind: 'Job', namespace }), {
+    apiVersion: 'batch/v1',
+    kind: 'Job',
+    metadata: {
+      generateName: `${name}-manual-`,
+      labels: template?.metadata?.labels,
+      annotations: { 'cronjob.kubernetes.io/instantiate': 'manual', ...template?.metadata?.annotations },
+      ownerReferences: [{ apiVersion: 'batch/v1', kind: 'CronJob', name, uid, controller: true }],
+    },
+    spec: template?.spec,
+  });
+}
+
+interface YamlRequest {
+  readonly yaml: string;
+  readonly dryRun: boolean;
+}
+
+interface YamlAnswer {
+  readonly result: KubeObject;
+  readonly warnings: string | undefined;
+}
+
+export const replace = (object: KubeObject, draft: YamlRequest): Promise<YamlAnswer> =>
+  sendYaml('PUT', pathTo(object), draft);
+
+/** Unknown and duplicate fields are rejected. */
+export async function sendYaml(
+  method: 'POST' | 'PUT',
+  path: string,
+  { yaml, dryRun }: YamlRequest,
+): Promise<YamlAnswer> {
+  const response = await request(`${path}?${manager}&fieldValidation=Strict${dryRun ? '&dryRun=All' : ''}`, {
+    method,
     headers: { 'content-type': 'application/yaml' },
     body: yaml,
   });

@@ -1,9 +1,9 @@
 /** The word, tone and reason that the page shows for an object, and for a rollout. */
 import type { ContainerStatus } from '@flotilla/api';
 import t from 'tap';
-import { conditionsOf, containerHealth, assessHealth } from '../../dist/objects/health.js';
+import { conditionsOf, containerHealth, assessHealth, isPodRunning } from '../../dist/objects/health.js';
 import { type RollingWorkload, assessRollout } from '../../dist/objects/rollout.js';
-import { type Fields, asJson, object } from '../support/objects.ts';
+import { type Fields, asJson, object, pod } from '../support/objects.ts';
 
 type Shown = readonly [tone: string, word: string, why?: string];
 const shown = ([tone, word, why]: Shown): unknown => asJson({ tone, word, why });
@@ -214,5 +214,20 @@ void t.test('a rollout is complete once the newest generation has all its replic
   for (const [kind, fields, expected] of cases) {
     const workload = object<RollingWorkload>(kind, { metadata: { generation: 2 }, spec: { replicas: 3 }, ...fields });
     t.strictSame(assessRollout(workload), shown(expected));
+  }
+});
+
+void t.test('a pod is running if one of its containers runs and none waits', async (t) => {
+  const cases = [
+    ['Running', ['running'], true],
+    ['Running', ['running', 'terminated'], true],
+    ['Running', ['running', 'waiting'], false],
+    ['Running', ['terminated'], false],
+    ['Pending', [], false],
+    ['Failed', ['running'], false],
+  ] as const;
+  for (const [phase, states, expected] of cases) {
+    const containerStatuses = states.map((state) => ({ state: { [state]: {} } }));
+    t.equal(isPodRunning(pod('a', { status: { phase, containerStatuses } })), expected, `${phase}: ${states.join()}`);
   }
 });

@@ -6,7 +6,7 @@ import { lacksLeader, leaderHealth, useElections, useStore } from '../../dist/se
 import { searchPattern, splitAtMatches, useLog } from '../../dist/server/use-log.js';
 import { useObjects, useTable } from '../../dist/server/use-objects.js';
 import { useUsage, usedBy } from '../../dist/server/use-usage.js';
-import { isWorkload, useWorkloads } from '../../dist/server/use-workloads.js';
+import { hasPods, useWorkloads } from '../../dist/server/use-workloads.js';
 import { Socket, discoverKinds, openBrowser } from '../support/browser.ts';
 import { names, object, pod } from '../support/objects.ts';
 
@@ -97,7 +97,7 @@ void t.test('the workloads of a namespace are read together with its pods', asyn
     'replicasets',
   ]);
   t.strictSame([names(drawn.pods), drawn.readings.length], [['pods'], 7]);
-  t.strictSame([object('Job'), pod('a')].map(isWorkload), [true, false]);
+  t.strictSame([object('Job'), pod('a')].map(hasPods), [true, false]);
 });
 
 void t.test('there are no workloads and no pods before the server has answered', async (t) => {

@@ -1,8 +1,9 @@
 /** The requests with which the page changes the cluster. */
-import type { Deployment, Node, Pod } from '@flotilla/api';
+import type { CronJob, Deployment, Job, Node, Pod } from '@flotilla/api';
 import t from 'tap';
+import { overlapWarning } from '../../dist/objects/consequences.js';
 import { checkDraft, formatYaml, rebaseDraft } from '../../dist/server/drafts.js';
-import { drain, remove, replace, restart, rollBack, scale } from '../../dist/server/writes.js';
+import { drain, remove, replace, restart, rollBack, runNow, scale } from '../../dist/server/writes.js';
 import { type Sent, discoverKinds, openBrowser, refusal } from '../support/browser.ts';
 import { controlledBy, object, pod } from '../support/objects.ts';
 
@@ -45,6 +46,34 @@ void t.test('scale, roll back and delete send what kubectl sends', async (t) => 
     rollback({ team: 'a' }),
     ['DELETE', path + manager, 'application/json', { propagationPolicy: 'Background', preconditions: { uid: 'u1' } }],
   ]);
+});
+
+void t.test("a run by hand creates a Job from the CronJob's template, which the CronJob owns", async (t) => {
+  const { requests } = openBrowser(t);
+  const jobTemplate = { metadata: { labels: { app: 'web' }, annotations: { team: 'a' } }, spec: { backoffLimit: 1 } };
+  await runNow(object<CronJob>('CronJob', { metadata: { uid: 'u1' }, spec: { jobTemplate } }));
+  const metadata = {
+    generateName: 'web-manual-',
+    labels: { app: 'web' },
+    annotations: { 'cronjob.kubernetes.io/instantiate': 'manual', team: 'a' },
+    ownerReferences: [{ apiVersion: 'batch/v1', kind: 'CronJob', name: 'web', uid: 'u1', controller: true }],
+  };
+  const job = { apiVersion: 'batch/v1', kind: 'Job', metadata, spec: { backoffLimit: 1 } };
+  t.strictSame(requests.map(summarize), [
+    ['POST', `/apis/batch/v1/namespaces/shop/jobs${manager}`, 'application/json', job],
+  ]);
+});
+
+void t.test('a run by hand warns of the unfinished Jobs of its CronJob', async (t) => {
+  const job = (name: string, owner: string, type = 'Suspended') =>
+    object<Job>('Job', {
+      metadata: { name, ...controlledBy(owner) },
+      status: { conditions: [{ type, status: 'True' }] },
+    });
+  const cronJob = object<CronJob>('CronJob', { metadata: { uid: 'u1' } });
+  const others = [job('done', 'u1', 'Complete'), job('failed', 'u1', 'Failed'), job('foreign', 'u2')];
+  t.equal(overlapWarning(cronJob, others), undefined);
+  t.match(overlapWarning(cronJob, [...others, job('a', 'u1'), job('b', 'u1')]), /^The new Job runs beside a, b: /);
 });
 
 void t.test('a restart stamps the pod template with the time', async (t) => {

@@ -26,7 +26,7 @@ export class Socket extends EventTarget {
   binaryType = 'blob';
   onopen?: () => void;
   onmessage?: (event: { data: unknown }) => void;
-  onclose?: () => void;
+  onclose?: (event: { code: number }) => void;
 
   constructor(url: string, protocols: readonly string[]) {
     super();
@@ -49,9 +49,9 @@ export class Socket extends EventTarget {
     this.sent.push(Buffer.from(bytes).toString());
   }
 
-  close(): void {
+  close(code = 1000): void {
     this.readyState = 3;
-    this.onclose?.();
+    this.onclose?.({ code });
     this.dispatchEvent(new Event('close'));
   }
 }

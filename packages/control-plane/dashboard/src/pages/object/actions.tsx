@@ -1,7 +1,7 @@
 /** The buttons of an object's page. Each says what will follow before it acts. */
-import type { KubeObject, Node, Scale } from '@flotilla/api';
+import type { CronJob, KubeObject, Node, Scale } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { deletionWarning, drainWarnings, findReplicaManager } from '../../objects/consequences.ts';
+import { deletionWarning, drainWarnings, findReplicaManager, overlapWarning } from '../../objects/consequences.ts';
 import { isKind, qualifiedKindName } from '../../objects/kinds.ts';
 import { type RollingWorkload, isPaused, rollingKinds } from '../../objects/rollout.ts';
 import { Action } from '../../parts/action.tsx';
@@ -10,7 +10,7 @@ import { pathTo, findServedResource } from '../../server/discovery.ts';
 import { getJson } from '../../server/request.ts';
 import { useObjects } from '../../server/use-objects.ts';
 import { type Reader, useRepeated } from '../../server/use-repeated.ts';
-import { drain, patchSpec, remove, restart, scale } from '../../server/writes.ts';
+import { drain, patchSpec, remove, restart, runNow, scale } from '../../server/writes.ts';
 
 const subjectOf = ({ kind, metadata: { name, namespace } }: KubeObject): string =>
   `${kind} ${name}${namespace ? ` in ${namespace}` : ''}`;
@@ -29,6 +29,7 @@ export function Actions({ object }: { readonly object: KubeObject }): VNode {
         </Action>
       )}
       {isKind(object, ...rollingKinds) && <Restart workload={object} />}
+      {isKind(object, 'CronJob') && <CronJobActions cronJob={object} />}
       {isKind(object, 'Node') && <NodeActions node={object} />}
       {resource?.verbs.includes('delete') && <Delete object={object} />}
     </>
@@ -79,6 +80,38 @@ function Restart({ workload }: { readonly workload: RollingWorkload }): VNode {
     <Action key="restart" verb="Restart" subject={subject} run={() => restart(workload)}>
       <p>All its pods are replaced, following its update strategy.</p>
     </Action>
+  );
+}
+
+function CronJobActions({ cronJob }: { readonly cronJob: CronJob }): VNode {
+  const subject = subjectOf(cronJob);
+  const isSuspended = cronJob.spec.suspend === true;
+  const verb = isSuspended ? 'Resume' : 'Suspend';
+  return (
+    <>
+      <Action key="run" verb="Run" subject={`${subject} now`} run={() => runNow(cronJob)}>
+        <p>A Job is created from its template, even while it is suspended. Its schedule stays as it is.</p>
+        <UnfinishedJobs cronJob={cronJob} />
+      </Action>
+      <Action key={verb} verb={verb} subject={subject} run={() => patchSpec(cronJob, { suspend: !isSuspended })}>
+        <p>
+          {isSuspended
+            ? 'It starts Jobs on its schedule again. If it has missed a run, it starts one at once, unless its startingDeadlineSeconds have passed.'
+            : 'It starts no more Jobs until it is resumed. Jobs that have started keep running.'}
+        </p>
+      </Action>
+    </>
+  );
+}
+
+function UnfinishedJobs({ cronJob }: { readonly cronJob: CronJob }): VNode {
+  const reading = useObjects('Job', { namespace: cronJob.metadata.namespace });
+  const warning = overlapWarning(cronJob, reading.value ?? []);
+  return (
+    <>
+      <Problems readings={[reading]} />
+      {warning && <Notice tone="waiting">{warning}</Notice>}
+    </>
   );
 }
 

@@ -1,56 +1,90 @@
-/** The tab with a container's log. */
-import type { Pod } from '@flotilla/api';
-import type { ComponentChildren, VNode } from 'preact';
+/** The tabs with the log of one container, and with the logs of all containers of a workload. */
+import type { KubeObject, Pod } from '@flotilla/api';
+import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { Problems, Switch } from '../../parts/marks.tsx';
+import { listLogSources } from '../../objects/log-sources.ts';
+import { LogView } from '../../parts/log-view.tsx';
+import { Notice, Problems, Switch } from '../../parts/marks.tsx';
+import { linesPerContainer } from '../../server/container-log.ts';
 import { pathTo } from '../../server/discovery.ts';
 import { serverUrl } from '../../server/request.ts';
-import { searchPattern, splitAtMatches, useLog } from '../../server/use-log.ts';
+import { useLog } from '../../server/use-log.ts';
+import { maxContainers, useWorkloadLog } from '../../server/use-workload-log.ts';
+import { usePodsOf } from '../../server/use-workloads.ts';
 import { useContainerChoice } from './container-choice.tsx';
 
-const maxDrawnLines = 1_000;
+const maxProblems = 3;
 
-function marked(text: string, pattern: RegExp): ComponentChildren {
-  return splitAtMatches(text, pattern).map((part, index) => (index % 2 === 1 ? <mark>{part}</mark> : part));
-}
-
-export function Logs({ pod }: { readonly pod: Pod }): VNode {
+export function PodLogs({ pod }: { readonly pod: Pod }): VNode {
   const { container, choice } = useContainerChoice(pod);
   const [previous, setPrevious] = useState(false);
   const [timestamps, setTimestamps] = useState(false);
-  const [search, setSearch] = useState('');
   const path = `${pathTo(pod)}/log?container=${container}&previous=${previous}&timestamps=${timestamps}`;
   const reading = useLog(path);
-  const lines = reading.value ?? [];
-  const pattern = search && searchPattern(search);
-  const found = pattern ? lines.filter((line) => pattern.test(line)) : lines;
-  const text = found.slice(-maxDrawnLines).join('');
   return (
-    <section aria-label="Logs">
-      <div class="bar">
-        {choice}
-        <Switch label="Before the last restart" onChange={setPrevious} />
-        <Switch label="Timestamps" onChange={setTimestamps} />
-        <input
-          type="search"
-          aria-label="Search the log"
-          placeholder="Search"
-          onInput={(event) => setSearch(event.currentTarget.value)}
-        />
-      </div>
-      <Problems readings={[reading]} />
-      <div class="screen log" role="log" tabIndex={0}>
-        <pre>{pattern ? marked(text, pattern) : text}</pre>
-      </div>
-      <div class="bar">
-        <small>
-          {pattern ? `Matching lines: ${found.length} of the last ${lines.length}` : `Lines: ${lines.length}`}
-          {found.length > maxDrawnLines && `; the last ${maxDrawnLines} are shown`}
-        </small>
+    <LogView
+      lines={(reading.value ?? []).map((text) => ({ text }))}
+      controls={
+        <>
+          {choice}
+          <Switch label="Before the last restart" onChange={setPrevious} />
+          <Switch label="Timestamps" onChange={setTimestamps} />
+        </>
+      }
+      notices={<Problems readings={[reading]} />}
+      footer={
         <a href={serverUrl(path).href} download={`${pod.metadata.name}-${container}.log`}>
           Download
         </a>
-      </div>
-    </section>
+      }
+    />
+  );
+}
+
+export function WorkloadLogs({ workload }: { readonly workload: KubeObject }): VNode {
+  const { pods, readings } = usePodsOf(workload);
+  const [container, setContainer] = useState('');
+  const [timestamps, setTimestamps] = useState(false);
+  const all = listLogSources(pods);
+  const names = new Set(['', ...all.map((source) => source.container).sort(), container]);
+  const choice = (
+    <select aria-label="Container" value={container} onChange={(event) => setContainer(event.currentTarget.value)}>
+      {[...names].map((name) => (
+        <option key={name} value={name}>
+          {name || 'All containers'}
+        </option>
+      ))}
+    </select>
+  );
+  const sources = container ? all.filter((source) => source.container === container) : all;
+  const { lines, problems } = useWorkloadLog(sources, container);
+  const isEmpty = sources.length === 0 && lines.length === 0 && readings.every(({ value }) => value !== undefined);
+  const notices = [
+    ...(isEmpty ? ['There is no log, because no container of this workload has started.'] : []),
+    ...(sources.length > maxContainers ? [`Only ${maxContainers} of ${sources.length} containers are shown.`] : []),
+    ...problems.slice(0, maxProblems),
+    ...(problems.length > maxProblems ? [`${problems.length - maxProblems} more logs can't be read.`] : []),
+  ];
+  return (
+    <LogView
+      lines={timestamps ? lines.map((line) => ({ ...line, text: `${line.time} ${line.text}` })) : lines}
+      controls={
+        <>
+          {choice}
+          <Switch label="Timestamps" onChange={setTimestamps} />
+        </>
+      }
+      notices={
+        <>
+          <Problems readings={readings} />
+          {notices.map((notice) => (
+            <Notice key={notice} tone="waiting">
+              {notice}
+            </Notice>
+          ))}
+        </>
+      }
+      footer={<small>Up to {linesPerContainer} lines of each container</small>}
+    />
   );
 }

@@ -10,8 +10,9 @@ import { lazy } from '../../parts/lazy.tsx';
 import { Problems, State } from '../../parts/marks.tsx';
 import { findServedResource } from '../../server/discovery.ts';
 import { useObjects } from '../../server/use-objects.ts';
+import { hasPods } from '../../server/use-workloads.ts';
 import { Actions } from './actions.tsx';
-import { Logs } from './logs.tsx';
+import { PodLogs, WorkloadLogs } from './logs.tsx';
 import { Summary } from './summary.tsx';
 import { Terminal } from './terminal.tsx';
 
@@ -30,10 +31,11 @@ function tabsOf(stored: KubeObject, { isRevealed }: { readonly isRevealed: boole
     { name: 'summary', title: 'Summary', content: <Summary object={object} /> },
     { name: 'yaml', title: 'YAML', content: <Yaml key={String(isHidden)} object={object} isHidden={isHidden} /> },
   ];
+  if (hasPods(object)) return [...ofAll, { name: 'logs', title: 'Logs', content: <WorkloadLogs workload={object} /> }];
   if (!isKind(object, 'Pod')) return ofAll;
   return [
     ...ofAll,
-    { name: 'logs', title: 'Logs', content: <Logs pod={object} /> },
+    { name: 'logs', title: 'Logs', content: <PodLogs pod={object} /> },
     { name: 'terminal', title: 'Terminal', content: <Terminal pod={object} /> },
   ];
 }

@@ -2,14 +2,14 @@
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { labelTexts } from '../../objects/endpoints.ts';
-import { type Condition, conditionsOf } from '../../objects/health.ts';
+import { type Condition, conditionsOf, isPodRunning } from '../../objects/health.ts';
 import { isKind, qualifiedKindName, referenceTo } from '../../objects/kinds.ts';
 import { cellText } from '../../objects/listing.ts';
 import { Card, Facts, chips } from '../../parts/card.tsx';
 import { type Column, Table } from '../../parts/list.tsx';
 import { Age, Link, Problems } from '../../parts/marks.tsx';
 import { useTable } from '../../server/use-objects.ts';
-import { isWorkload } from '../../server/use-workloads.ts';
+import { hasPods } from '../../server/use-workloads.ts';
 import { RecommendationsPage } from '../addons.tsx';
 import { EventsPage } from '../events.tsx';
 import { KindPage } from '../kinds.tsx';
@@ -34,7 +34,7 @@ const conditionColumns: readonly Column<Condition>[] = [
 function answersOf(object: KubeObject): VNode | undefined {
   const { name, namespace } = object.metadata;
   if (qualifiedKindName(object) === 'ServiceAccount') return <UsedBy object={object} />;
-  if (isWorkload(object) || qualifiedKindName(object) === 'StackService') return <WorkloadSummary workload={object} />;
+  if (hasPods(object)) return <WorkloadSummary workload={object} />;
   if (isKind(object, 'Pod')) return <PodSummary pod={object} />;
   if (isKind(object, 'Service')) return <ServiceSummary service={object} />;
   if (isKind(object, 'Ingress')) return <IngressSummary ingress={object} />;
@@ -52,11 +52,17 @@ function answersOf(object: KubeObject): VNode | undefined {
 
 export function Summary({ object }: { readonly object: KubeObject }): VNode {
   const { name, namespace } = object.metadata;
+  const events = (
+    <EventsPage namespace={namespace} fields={{ 'involvedObject.kind': object.kind, 'involvedObject.name': name }} />
+  );
+  // The events of a pod that is not running say why.
+  const areEventsFirst = isKind(object, 'Pod') && !isPodRunning(object);
   return (
     <>
+      {areEventsFirst && events}
       {answersOf(object)}
       <Details object={object} />
-      <EventsPage namespace={namespace} fields={{ 'involvedObject.kind': object.kind, 'involvedObject.name': name }} />
+      {!areEventsFirst && events}
     </>
   );
 }

@@ -1,9 +1,9 @@
 /** The summaries of pods and of the objects that have pods: what runs, how far the rollout is, and what ran before. */
-import type { Container, KubeObject, Node, Pod, PodSpec } from '@flotilla/api';
+import type { Container, CronJob, KubeObject, Node, Pod, PodSpec } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { labelTexts } from '../../objects/endpoints.ts';
-import { containerHealth } from '../../objects/health.ts';
-import { podsByWorkload, podsOfStackService } from '../../objects/holdings.ts';
+import { containerHealth, isPodRunning } from '../../objects/health.ts';
+import { controllerUidOf } from '../../objects/holdings.ts';
 import { isKind } from '../../objects/kinds.ts';
 import { allContainers, findDependencies, podSpecOf } from '../../objects/pod-spec.ts';
 import {
@@ -18,11 +18,11 @@ import {
 import { Action } from '../../parts/action.tsx';
 import { Card, Facts, chips } from '../../parts/card.tsx';
 import { lazy } from '../../parts/lazy.tsx';
-import { type Column, Table } from '../../parts/list.tsx';
+import { type Column, List, Table, ageColumn, linkColumn, stateColumn } from '../../parts/list.tsx';
 import { Age, Link, Problems, State } from '../../parts/marks.tsx';
 import { Usage } from '../../parts/usage.tsx';
 import { useObjects } from '../../server/use-objects.ts';
-import { useWorkloads } from '../../server/use-workloads.ts';
+import { type Workloads, usePodsOf } from '../../server/use-workloads.ts';
 import { rollBack } from '../../server/writes.ts';
 import { PodList } from '../pods.tsx';
 
@@ -31,26 +31,33 @@ const Diff = lazy(async () => (await import('../../parts/code.tsx')).Diff);
 const imagesOf = (spec: PodSpec | undefined): VNode[] => chips(allContainers(spec).map(({ image }) => image));
 
 export function WorkloadSummary({ workload }: { readonly workload: KubeObject }): VNode {
-  const { namespace, uid } = workload.metadata;
-  const { workloads, pods: all, readings } = useWorkloads(namespace);
-  const pods = isKind(workload, 'StackService')
-    ? podsOfStackService(workload, all)
-    : (podsByWorkload(all, workloads).get(uid) ?? []);
+  const { namespace } = workload.metadata;
+  const { workloads, pods, readings } = usePodsOf(workload);
   return (
     <>
       {podSpecOf(workload) && <Containers object={workload} />}
       {isKind(workload, ...rollingKinds) && <Rollout workload={workload} />}
+      {isKind(workload, 'CronJob') && <Jobs cronJob={workload} workloads={workloads} readings={readings} />}
       <Usage pods={pods} namespace={namespace} />
       <PodList pods={pods} readings={readings} namespace={namespace} />
     </>
   );
 }
 
+/** The runs of a CronJob, the newest first. */
+function Jobs({ cronJob, workloads, readings }: Omit<Workloads, 'pods'> & { readonly cronJob: CronJob }): VNode {
+  const jobs = workloads
+    .filter((job) => controllerUidOf(job) === cronJob.metadata.uid)
+    .sort((one, other) => (other.metadata.creationTimestamp ?? '').localeCompare(one.metadata.creationTimestamp ?? ''));
+  const columns = [linkColumn, stateColumn, { ...ageColumn, isDetail: false }];
+  return <List title="Jobs" objects={jobs} columns={columns} readings={readings} empty="No recent Jobs." />;
+}
+
 export function PodSummary({ pod }: { readonly pod: Pod }): VNode {
   return (
     <>
       <Containers object={pod} />
-      <Usage pods={[pod]} namespace={pod.metadata.namespace} />
+      {isPodRunning(pod) && <Usage pods={[pod]} namespace={pod.metadata.namespace} />}
     </>
   );
 }

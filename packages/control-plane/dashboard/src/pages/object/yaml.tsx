@@ -10,10 +10,16 @@ import { qualifiedKindName } from '../../objects/kinds.ts';
 import { Action } from '../../parts/action.tsx';
 import { Diff, Editor } from '../../parts/code.tsx';
 import { findServedResource } from '../../server/discovery.ts';
-import { type Draft, type Verdict, checkDraft, formatYaml, rebaseDraft, writablePart } from '../../server/drafts.ts';
+import {
+  type Draft,
+  type Verdict,
+  checkDraft,
+  formatYaml,
+  rebaseDraft,
+  typingPauseMs,
+  writablePart,
+} from '../../server/drafts.ts';
 import { replace } from '../../server/writes.ts';
-
-const typingPauseMs = 400;
 
 /** Keyed by uid. A draft survives a look at another tab or page. */
 const drafts = new Map<string | undefined, Draft>();

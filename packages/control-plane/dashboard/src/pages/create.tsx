@@ -1,0 +1,87 @@
+/** Creates objects from YAML. The server checks the text by a dry run while it is typed. */
+import type { VNode } from 'preact';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { parseManifests } from '../objects/manifests.ts';
+import { Editor } from '../parts/code.tsx';
+import { type Column, Table } from '../parts/list.tsx';
+import { Link, State } from '../parts/marks.tsx';
+import { type Outcome, checkManifests, createManifests, outcomeHealth, summarizeOutcomes } from '../server/create.ts';
+import { typingPauseMs } from '../server/drafts.ts';
+import type { Scope } from '../server/use-objects.ts';
+
+/** The text survives a look at another page. */
+let draft = '';
+addEventListener('beforeunload', (event) => draft.trim() !== '' && event.preventDefault());
+
+const columns: readonly Column<Outcome>[] = [
+  {
+    title: 'Object',
+    cell: ({ manifest: { kind, name }, namespace, created }) => (
+      <>
+        {created?.name ? <Link to={created} /> : name}
+        <small>
+          {kind}
+          {namespace && ` in ${namespace}`}
+        </small>
+      </>
+    ),
+  },
+  { title: 'Result', cell: (outcome) => <State {...outcomeHealth(outcome)} /> },
+];
+
+export function CreatePage({ namespace = 'default' }: Scope): VNode {
+  const [text, setText] = useState(draft);
+  const [outcomes, setOutcomes] = useState<readonly Outcome[]>([]);
+  const [isCreating, setIsCreating] = useState(false);
+  const cancelCheck = useRef<() => void>(null);
+  const parsed = useMemo(() => parseManifests(text), [text]);
+  const manifests = 'manifests' in parsed ? parsed.manifests : [];
+
+  useEffect(() => {
+    if (manifests.length === 0) return undefined;
+    const check = new AbortController();
+    const show = (checked: readonly Outcome[]): unknown => check.signal.aborted || setOutcomes(checked);
+    const start = (): void => void checkManifests(manifests, { namespace, signal: check.signal }).then(show);
+    const timer = setTimeout(start, typingPauseMs);
+    cancelCheck.current = () => {
+      clearTimeout(timer);
+      check.abort();
+    };
+    return cancelCheck.current;
+  }, [parsed, namespace]);
+
+  const edit = (changed: string): void => {
+    setText((draft = changed));
+    setOutcomes([]);
+  };
+  const create = async (): Promise<void> => {
+    cancelCheck.current?.();
+    setIsCreating(true);
+    // Leaving the page does not stop a creation halfway.
+    const results = await createManifests(manifests, { namespace, signal: new AbortController().signal });
+    if (summarizeOutcomes(results).tone === 'good' && draft === text) edit('');
+    setOutcomes(results);
+    setIsCreating(false);
+  };
+
+  const summary = outcomes.length > 0 ? summarizeOutcomes(outcomes) : undefined;
+  const status = 'problem' in parsed ? { tone: 'bad', text: parsed.problem } : summary;
+  return (
+    <section aria-label="Create" class="creation">
+      <div>
+        <h2>Create from YAML</h2>
+        <small>Objects that name no namespace are created in {namespace}.</small>
+      </div>
+      <Editor text={text} isReadOnly={false} hint="Paste YAML or JSON. Separate objects with ---" onEdit={edit} />
+      <div class="bar">
+        <p role="status" class={status ? `notice ${status.tone}` : 'quiet'}>
+          {status?.text ?? 'The server validates the objects as you type.'}
+        </p>
+        <button class="primary" disabled={isCreating || manifests.length === 0} onClick={() => void create()}>
+          {isCreating ? 'Creating…' : 'Create'}
+        </button>
+      </div>
+      {outcomes.length > 0 && <Table columns={columns} rows={outcomes} keyOf={() => undefined} />}
+    </section>
+  );
+}

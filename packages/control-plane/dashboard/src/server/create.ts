@@ -1,0 +1,138 @@
+/** Creates objects from manifests in their order, as `kubectl create -f` does, after a dry run of all of them. */
+import type { Health } from '../objects/health.ts';
+import { type Reference, referenceTo } from '../objects/kinds.ts';
+import type { Manifest } from '../objects/manifests.ts';
+import { Rejection, describeRequestError, getJson } from './request.ts';
+import { sendYaml } from './writes.ts';
+
+export interface Outcome {
+  readonly manifest: Manifest;
+  /** `deferred`: the object needs an earlier one of the text, so the server can't check it yet. */
+  readonly state: 'valid' | 'deferred' | 'exists' | 'rejected' | 'created' | 'skipped';
+  /** The server's rejection or warnings. */
+  readonly message?: string | undefined;
+  /** Undefined for a cluster-scoped kind, and for one that the server does not have. */
+  readonly namespace?: string | undefined;
+  readonly created?: Reference;
+}
+
+interface Target {
+  /** The namespace of the objects that name none. */
+  readonly namespace: string;
+  readonly signal: AbortSignal;
+}
+
+interface ResourceList {
+  readonly resources?: readonly { readonly name: string; readonly kind: string; readonly namespaced: boolean }[];
+}
+
+/** A new CustomResourceDefinition is served after a moment. */
+const definitionPauseMs = 500;
+const maxDefinitionAttempts = 40;
+
+/** Changes nothing. Stops early if the signal aborts. */
+export async function checkManifests(manifests: readonly Manifest[], target: Target): Promise<readonly Outcome[]> {
+  const outcomes: Outcome[] = [];
+  for (const manifest of manifests) {
+    if (target.signal.aborted) break;
+    const outcome = await submit(manifest, { ...target, dryRun: true });
+    const needed = outcomes.find((earlier) => isNeededBy(earlier, outcome))?.manifest;
+    const message = `It needs the ${needed?.kind} ${needed?.name}, so the server checks it only when it is created.`;
+    outcomes.push(needed ? { ...outcome, state: 'deferred', message } : outcome);
+  }
+  return outcomes;
+}
+
+/** Creates nothing if the dry run rejects an object, and stops at the first failure. Objects that exist are left as they are. */
+export async function createManifests(manifests: readonly Manifest[], target: Target): Promise<readonly Outcome[]> {
+  const checked = await checkManifests(manifests, target);
+  if (checked.some(isRejected)) return checked;
+  const outcomes: Outcome[] = [];
+  for (const check of checked) {
+    if (check.state === 'exists') outcomes.push(check);
+    else if (outcomes.some(isRejected)) outcomes.push({ ...check, state: 'skipped', message: undefined });
+    else outcomes.push(await createWhenServed(check, target));
+  }
+  return outcomes;
+}
+
+async function createWhenServed({ manifest, state }: Outcome, target: Target): Promise<Outcome> {
+  for (let attempt = 1; ; attempt++) {
+    const outcome = await submit(manifest, { ...target, dryRun: false });
+    if (state !== 'deferred' || !lacksKind(outcome) || attempt === maxDefinitionAttempts) return outcome;
+    await new Promise((resolve) => setTimeout(resolve, definitionPauseMs));
+  }
+}
+
+async function submit(manifest: Manifest, options: Target & { readonly dryRun: boolean }): Promise<Outcome> {
+  const { apiVersion, kind, yaml } = manifest;
+  const { dryRun, signal } = options;
+  const root = `${apiVersion.includes('/') ? '/apis' : '/api'}/${apiVersion}`;
+  let namespace: string | undefined;
+  try {
+    // The page's own discovery has only one version of each kind, and is some seconds old.
+    const resource = (await listResources(root, signal)).find((one) => one.kind === kind && !one.name.includes('/'));
+    if (!resource) return { manifest, state: 'rejected', message: describeUnknownKind(manifest) };
+    namespace = resource.namespaced ? (manifest.namespace ?? options.namespace) : undefined;
+    const path = `${root}${namespace ? `/namespaces/${encodeURIComponent(namespace)}` : ''}/${resource.name}`;
+    const { result, warnings } = await sendYaml('POST', path, { yaml, dryRun });
+    const accepted = { manifest, namespace, message: warnings && `Warnings: ${warnings}` };
+    return dryRun ? { ...accepted, state: 'valid' } : { ...accepted, state: 'created', created: referenceTo(result) };
+  } catch (error) {
+    const message = describeRequestError(error);
+    // An object that is being deleted has the same code, and a message that begins with that fact.
+    if (error instanceof Rejection && error.code === 409 && /^\S+ "[^"]*" already exists$/.test(message))
+      return { manifest, namespace, state: 'exists', message: 'It is left as it is.' };
+    return { manifest, namespace, state: 'rejected', message };
+  }
+}
+
+async function listResources(root: string, signal: AbortSignal): Promise<NonNullable<ResourceList['resources']>> {
+  try {
+    return (await getJson<ResourceList>(root, signal)).resources ?? [];
+  } catch (error) {
+    if (error instanceof Rejection && error.code === 404) return [];
+    throw error;
+  }
+}
+
+const describeUnknownKind = ({ kind, apiVersion }: Manifest): string =>
+  `The server does not have the kind ${kind} in ${apiVersion}.`;
+
+const lacksKind = ({ manifest, message }: Outcome): boolean => message === describeUnknownKind(manifest);
+
+const isRejected = ({ state }: Outcome): boolean => state === 'rejected';
+
+/** True if the later object was rejected because the earlier one, such as its Namespace, does not exist yet. */
+function isNeededBy({ manifest: earlier, state }: Outcome, later: Outcome): boolean {
+  if (!isRejected(later) || (state !== 'valid' && state !== 'deferred')) return false;
+  const { manifest, message = '' } = later;
+  if (lacksKind(later)) return earlier.defines === `${manifest.apiVersion.split('/')[0]}/${manifest.kind}`;
+  const namesIt = message.toLowerCase().includes(earlier.kind.toLowerCase());
+  return namesIt && [`"${earlier.name}" not found`, ` ${earlier.name} was found`].some((end) => message.includes(end));
+}
+
+const looks: Readonly<Record<Outcome['state'], Health>> = {
+  valid: { tone: 'good', word: 'Valid' },
+  deferred: { tone: 'done', word: 'Not checked' },
+  exists: { tone: 'waiting', word: 'Already exists' },
+  rejected: { tone: 'bad', word: 'Rejected' },
+  created: { tone: 'good', word: 'Created' },
+  skipped: { tone: 'done', word: 'Not created' },
+};
+
+export const outcomeHealth = ({ state, message }: Outcome): Health => ({ ...looks[state], why: message });
+
+/** One sentence about all outcomes of a check or a creation. */
+export function summarizeOutcomes(outcomes: readonly Outcome[]): Pick<Health, 'tone'> & { readonly text: string } {
+  const count = (...states: readonly Outcome['state'][]): number =>
+    outcomes.filter(({ state }) => states.includes(state)).length;
+  const objects = (number: number): string => `${number} ${number === 1 ? 'object' : 'objects'}`;
+  const [created, rejected, planned] = [count('created'), count('rejected'), count('valid', 'deferred')];
+  if (rejected > 0 && created > 0)
+    return { tone: 'bad', text: `Created ${objects(created)}, then stopped. Correct the text, and create the rest.` };
+  if (rejected > 0) return { tone: 'bad', text: `Nothing is created while ${objects(rejected)} would be rejected.` };
+  if (created > 0) return { tone: 'good', text: `Created ${objects(created)}.` };
+  if (planned > 0) return { tone: 'good', text: `Ready to create ${objects(planned)}.` };
+  return { tone: 'waiting', text: 'There is nothing new to create. To change an object, use its YAML tab.' };
+}

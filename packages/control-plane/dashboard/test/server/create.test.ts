@@ -1,0 +1,129 @@
+/** Creating objects from YAML: how a text is split, checked and sent. */
+import t, { type Test } from 'tap';
+import { type Manifest, parseManifests } from '../../dist/objects/manifests.js';
+import { checkManifests, createManifests, outcomeHealth, summarizeOutcomes } from '../../dist/server/create.js';
+import { openBrowser, refusal } from '../support/browser.ts';
+
+const yamlOf = (kind: string, name: string, more = '', apiVersion = 'v1'): string =>
+  `{ apiVersion: ${apiVersion}, kind: ${kind}, metadata: { name: ${name} }${more} }`;
+
+function parse(...documents: readonly string[]): readonly Manifest[] {
+  const parsed = parseManifests(documents.join('\n---\n'));
+  if ('problem' in parsed) throw new Error(parsed.problem);
+  return parsed.manifests;
+}
+
+void t.test(
+  'a text is split into documents and the items of Lists, whose values stay as they were typed',
+  async (t) => {
+    const secret = 'apiVersion: v1\nkind: Secret\nmetadata:\n  generateName: a-\n  namespace: shop\nmode: 0644\n';
+    const list = 'kind: List\nitems:\n- apiVersion: v1\n  kind: Pod\n  values: [0644, yes, "no", 1e3]';
+    const json = '{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}}';
+    const [first, item, last, ...others] = parse('# only a comment', secret, '', list, json);
+    t.match(first, { kind: 'Secret', name: 'a-', namespace: 'shop', yaml: secret });
+    t.match(item, { kind: 'Pod', yaml: 'values: [ 0644, yes, "no", 1e3 ]' });
+    t.match(last, { apiVersion: 'apps/v1', name: 'web', yaml: json });
+    t.strictSame([others, parse('')], [[], []]);
+  },
+);
+
+void t.test('a text that is no list of objects is explained', async (t) => {
+  const cases = [
+    ['a: 1\n---\nb: 1\nb: 2', 'This is not valid YAML: Map keys must be unique at line 4, column 1'],
+    [`${yamlOf('Pod', 'a')}\n---\nkind: Pod`, 'Object 2 needs an apiVersion and a kind.'],
+    ['hello', 'Object 1 needs an apiVersion and a kind.'],
+    [yamlOf('Pod', 'a', '', '../v1'), 'Object 1 has the invalid apiVersion "../v1".'],
+    [
+      `kind: List\nitems: [${yamlOf('Pod', '&name a')}, ${yamlOf('Pod', '*name ')}]`,
+      'Object 2 refers to an anchor outside of itself.',
+    ],
+  ] as const;
+  for (const [text, problem] of cases) t.strictSame(parseManifests(text), { problem });
+});
+
+/** A server with Namespaces, ConfigMaps and definitions. It serves a defined kind from the second request on. */
+function openServer(t: Test) {
+  const stored: string[] = [];
+  let requestsForKind = 0;
+  const resources = [
+    { name: 'configmaps/status', kind: 'ConfigMap', namespaced: true },
+    { name: 'configmaps', kind: 'ConfigMap', namespaced: true },
+    { name: 'namespaces', kind: 'Namespace', namespaced: false },
+    { name: 'definitions', kind: 'CustomResourceDefinition', namespaced: false },
+    { name: 'widgets', kind: 'Widget', namespaced: true },
+  ];
+  const browser = openBrowser(t, ({ method, path, body = '' }) => {
+    const isServed = (): boolean => stored.includes('/api/v1/definitions/widgets') && ++requestsForKind > 1;
+    if (method === 'GET') return path === '/api/v1' || isServed() ? { resources } : refusal(404, 'not found');
+    const [{ kind, name }] = parse(body) as [Manifest];
+    if (path.includes('/namespaces/new/') && !stored.includes('/api/v1/namespaces/new'))
+      return refusal(404, 'namespaces "new" not found');
+    if (name === 'invalid') return refusal(422, 'it is invalid');
+    if (name === 'old') return refusal(409, 'configmaps "old" already exists');
+    if (name === 'leaving') return refusal(409, 'object is being deleted: configmaps "leaving" already exists');
+    if (!path.includes('dryRun=All')) stored.push(`${path.split('?')[0]}/${name}`);
+    const headers = name === 'odd' ? { warning: '299 - "odd"' } : {};
+    return Response.json({ apiVersion: 'v1', kind, metadata: { name } }, { headers });
+  });
+  const run = async (action: typeof checkManifests, namespace: string, ...documents: readonly string[]) => {
+    const outcomes = action(parse(...documents), { namespace, signal: new AbortController().signal });
+    let isDone = false;
+    void outcomes.finally(() => (isDone = true));
+    while (!isDone) await browser.advance(500);
+    const shown = (await outcomes).map(outcomeHealth).map(({ word, why }) => (why ? `${word}: ${why}` : word));
+    return [...shown, summarizeOutcomes(await outcomes).text];
+  };
+  return { stored, run };
+}
+
+const configMaps = (...names: readonly string[]): string[] => names.map((name) => yamlOf('ConfigMap', name));
+
+void t.test('nothing is created while the dry run rejects an object', async (t) => {
+  const { stored, run } = openServer(t);
+  const documents = [...configMaps('odd', 'old', 'invalid', 'leaving'), yamlOf('Widget', 'a', '', 'example.com/v1')];
+  t.strictSame(await run(createManifests, 'shop', ...documents), [
+    'Valid: Warnings: "odd"',
+    'Already exists: It is left as it is.',
+    'Rejected: it is invalid',
+    'Rejected: object is being deleted: configmaps "leaving" already exists',
+    'Rejected: The server does not have the kind Widget in example.com/v1.',
+    'Nothing is created while 3 objects would be rejected.',
+  ]);
+  t.match(await run(createManifests, 'shop', ...configMaps('old')), [/^Already exists/, /^There is nothing new/]);
+  t.strictSame(stored, []);
+});
+
+void t.test('objects are created in order, after the Namespace and the definition that they need', async (t) => {
+  const { stored, run } = openServer(t);
+  const documents = [
+    yamlOf('Namespace', 'new'),
+    yamlOf('CustomResourceDefinition', 'widgets', ', spec: { group: example.com, names: { kind: Widget } }'),
+    ...configMaps('a'),
+    yamlOf('Widget', 'b, namespace: shop', '', 'example.com/v1'),
+  ];
+  t.match(await run(checkManifests, 'new', ...documents), [
+    'Valid',
+    'Valid',
+    'Not checked: It needs the Namespace new,',
+    'Not checked: It needs the CustomResourceDefinition widgets,',
+    'Ready to create 4 objects.',
+  ]);
+  t.strictSame(stored, []);
+  t.equal((await run(createManifests, 'new', ...documents)).at(-1), 'Created 4 objects.');
+  t.strictSame(stored, [
+    '/api/v1/namespaces/new',
+    '/api/v1/definitions/widgets',
+    '/api/v1/namespaces/new/configmaps/a',
+    '/apis/example.com/v1/namespaces/shop/widgets/b',
+  ]);
+});
+
+void t.test('a creation stops at an object that could not be checked before, and fails', async (t) => {
+  const { run } = openServer(t);
+  t.strictSame(await run(createManifests, 'new', yamlOf('Namespace', 'new'), ...configMaps('invalid', 'a')), [
+    'Created',
+    'Rejected: it is invalid',
+    'Not created',
+    'Created 1 object, then stopped. Correct the text, and create the rest.',
+  ]);
+});
