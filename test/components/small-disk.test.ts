@@ -4,7 +4,7 @@ import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { LogFields, Logger } from '@flotilla/base';
+import { type LogFields, type Logger, decodeUtf8 } from '@flotilla/base';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { type Brain, brainSettings, startBrain } from '@flotilla/brain';
 import { type TestClient, connect, planCluster, startMember, until } from '@flotilla/brain/test/support/cluster';
@@ -182,8 +182,6 @@ function linesOf(lines: string[]): Logger {
   const logger: Logger = { debug: () => undefined, info: line, warn: line, error: line, child: () => logger };
   return logger;
 }
-
-const decodeUtf8 = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
 
 t.test(
   'a disk that fills at once catches the state of one member of three, and costs nothing',

@@ -105,3 +105,4 @@ export { durationMs, durationProblem } from './time/duration.ts';
 export { startTimer, timeoutSignal } from './time/long-timer.ts';
 export { type ManualClock, createManualClock } from './time/manual-clock.ts';
 export { untilSharedMoment } from './time/timer-coalescing.ts';
+export { decodeUtf8 } from './utf8.ts';

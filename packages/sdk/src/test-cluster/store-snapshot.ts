@@ -3,6 +3,7 @@
  * differs: watchers see ordinary changes, and resource versions go on rising. Node heartbeats, leases of leaders and
  * events stay as they are: they describe the present.
  */
+import { decodeUtf8 } from '@flotilla/base';
 import { type EtcdClient, type KeyValue, type Operation, prefixRange } from '@flotilla/etcd-client';
 
 const objects = prefixRange('/registry/');
@@ -32,8 +33,4 @@ export async function restoreSnapshot({ kv }: EtcdClient, snapshot: StoreSnapsho
 async function currentObjects({ kv }: Pick<EtcdClient, 'kv'>): Promise<readonly KeyValue[]> {
   const { kvs } = await kv.range(objects);
   return kvs.filter(({ key }) => !ofThePresent.test(decodeUtf8(key)));
-}
-
-function decodeUtf8(key: Uint8Array): string {
-  return Buffer.from(key).toString();
 }

@@ -14,7 +14,7 @@ import {
   toId,
   toSafeInteger,
 } from '@flotilla/wire';
-import { assert } from '@flotilla/base';
+import { assert, decodeUtf8 } from '@flotilla/base';
 import type { CallOptions, Fence } from './transport.ts';
 
 /** The result of a won campaign. */
@@ -111,7 +111,7 @@ export function grpcElections(channel: Channel, calls: GrpcCalls, access: () => 
         }),
       );
       const kv = found?.kv;
-      return kv ? { name, identity: Buffer.from(kv.value ?? []).toString(), lease: toId(kv.lease) } : undefined;
+      return kv ? { name, identity: decodeUtf8(kv.value), lease: toId(kv.lease) } : undefined;
     },
   };
 }

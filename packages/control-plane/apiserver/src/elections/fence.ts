@@ -11,7 +11,7 @@
  * Both rules are compares, so they hold on every API server, and also when the write would change nothing.
  */
 import { type GroupResource, badRequest, forbidden, leaderFenced } from '@flotilla/api';
-import { memoized } from '@flotilla/base';
+import { decodeUtf8, memoized } from '@flotilla/base';
 import { type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import { controllerAccounts, controllerManager } from '../authorization/bootstrap/bindings.ts';
 import { type Requester, electionIdentity } from '../request/user.ts';
@@ -94,8 +94,4 @@ function campaignsNowhere(identity: string, { resource, name }: FencedWrite): Gu
       throw forbidden(resource, name, detail);
     },
   };
-}
-
-function decodeUtf8(bytes: Uint8Array | undefined): string {
-  return bytes ? Buffer.from(bytes).toString() : '';
 }

@@ -4,6 +4,7 @@
  * re-encrypts it.
  */
 import type { KindRegistry } from '@flotilla/api';
+import { decodeUtf8 } from '@flotilla/base';
 import type {
   BytesLike,
   EtcdClient,
@@ -142,8 +143,4 @@ function decrypt(chain: readonly Provider[], kv: KeyValue, etcdKey: string): Dec
     }
   }
   return isPlain ? { ...kv, value: unexpectedPlaintext } : kv;
-}
-
-function decodeUtf8(bytes: BytesLike): string {
-  return typeof bytes === 'string' ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString();
 }

@@ -3,6 +3,7 @@
  * prefix and is attached to one of the caller's leases; the oldest candidate leads. A second key records that the
  * identity is a candidate, so that its unfenced writes are rejected (see fence.ts).
  */
+import { decodeUtf8 } from '@flotilla/base';
 import { type EtcdClient, type KeyValue, type RangeResponse, prefixRange } from '@flotilla/etcd-client';
 import {
   type CallContext,
@@ -48,7 +49,7 @@ export interface ElectionOptions {
 const observing = { verb: 'get', path: electionsPath };
 
 function campaigning(election: Uint8Array | null | undefined): NonResourceRequest {
-  return { verb: 'campaign', path: electionPath(Buffer.from(election ?? '').toString()) };
+  return { verb: 'campaign', path: electionPath(decodeUtf8(election)) };
 }
 
 export function electionHandlers(options: ElectionOptions): Handlers<typeof flotillaElectionService> {
@@ -135,7 +136,7 @@ function leaderKeyOf(
   if (!leader) throw new RpcError(StatusCode.INVALID_ARGUMENT, '"leader" field must be provided');
   const name = leader.name ?? new Uint8Array();
   const candidate = candidateOf(identity, name, toId(leader.lease));
-  if (Buffer.from(leader.key ?? '').toString() !== candidate.key) {
+  if (decodeUtf8(leader.key) !== candidate.key) {
     throw new RpcError(StatusCode.INVALID_ARGUMENT, `flotilla: the leader's key must be ${candidate.key}`);
   }
   return { candidate, createRevision: clampInteger(leader.rev) };

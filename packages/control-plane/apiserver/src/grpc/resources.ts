@@ -14,7 +14,7 @@ import {
   groupResourceOf,
   timeout,
 } from '@flotilla/api';
-import { sleep, startTimer, systemClock } from '@flotilla/base';
+import { decodeUtf8, sleep, startTimer, systemClock } from '@flotilla/base';
 import {
   type CallContext,
   Encoded,
@@ -391,10 +391,6 @@ function writeContext(message: WriteMessage, { user, impersonator, signal, audit
 function fenceOf(fence: flotilla.v1.IFence | null | undefined): Fence | undefined {
   if (!fence) return undefined;
   return { key: decodeUtf8(fence.key), createRevision: clampInteger(fence.create_revision) };
-}
-
-function decodeUtf8(bytes: Uint8Array | null | undefined): string {
-  return bytes ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString() : '';
 }
 
 function objectResponse(

@@ -1,4 +1,5 @@
 /** Type conversions: `int(x)`, `string(x)` and so on. */
+import { decodeUtf8 } from '@flotilla/base';
 import { type CostModel, one, scan, sizeOfFirst } from '../cost/model.ts';
 import { scaled } from '../cost/range.ts';
 import { type Functions, type Overload, type Parameter, plain } from './declaration.ts';
@@ -47,8 +48,8 @@ function wholeOf(value: number, max: number): bigint | undefined {
   return Number.isNaN(value) || Math.abs(value) >= max ? undefined : BigInt(Math.trunc(value));
 }
 
-function decodeUtf8(value: Uint8Array): string | Failure {
-  const text = Buffer.from(value).toString();
+function decodeValidUtf8(value: Uint8Array): string | Failure {
+  const text = decodeUtf8(value);
   if (Buffer.compare(Buffer.from(text), value) === 0) return text;
   return failure('invalid UTF-8 in bytes, cannot convert to string');
 }
@@ -111,7 +112,7 @@ export const conversions: Functions = new Map([
     [
       same(string),
       from(bool, types.string, String),
-      from(bytes, types.string, decodeUtf8, toText),
+      from(bytes, types.string, decodeValidUtf8, toText),
       from(double, types.string, doubleText),
       from(duration, types.string, durationText),
       from(int, types.string, String),

@@ -8,7 +8,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, decodeUtf8, errorMessageOf, sleep } from '@flotilla/base';
 import {
   type CallOptions,
   type Channel,
@@ -91,7 +91,7 @@ class Registry {
 
   async read(key: string): Promise<string | undefined> {
     const { kvs } = await this.#ask((kv, options) => kv.Range({ key: Buffer.from(key) }, options));
-    return kvs[0] && decodeUtf8(kvs[0].value);
+    return kvs[0] && decodeUtf8(kvs[0].value).trim();
   }
 
   /** All keys with a prefix, oldest first. */
@@ -102,7 +102,7 @@ class Registry {
     const { kvs } = await this.#ask((kv, options) => kv.Range({ key, range_end }, options));
     return [...kvs]
       .sort((a, b) => clampInteger(a.create_revision) - clampInteger(b.create_revision))
-      .map(({ key: name, value }) => ({ key: decodeUtf8(name), member: decodeUtf8(value) }))
+      .map(({ key: name, value }) => ({ key: decodeUtf8(name).trim(), member: decodeUtf8(value).trim() }))
       .filter(({ member }) => member.includes('='));
   }
 
@@ -151,10 +151,4 @@ function contextOf({ certFile, keyFile, caFile, verifies }: DiscoveryService): C
   const read = (path: string | undefined): Buffer | undefined => (path ? readFileSync(path) : undefined);
   const context = createSecureContext({ cert: read(certFile), key: read(keyFile), ca: read(caFile) });
   return { context, verifies, ...(!verifies && { checkServerIdentity: () => undefined }) };
-}
-
-function decodeUtf8(bytes: Uint8Array | null | undefined): string {
-  return Buffer.from(bytes ?? [])
-    .toString()
-    .trim();
 }

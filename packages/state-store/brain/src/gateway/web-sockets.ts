@@ -5,7 +5,8 @@
  */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { type RawData, WebSocket, WebSocketServer } from 'ws';
+import { WebSocket, WebSocketServer } from 'ws';
+import { decodeUtf8 } from '@flotilla/base';
 import { answerPings } from '@flotilla/wire';
 import type { Exchange, Reply } from './exchange.ts';
 
@@ -84,7 +85,8 @@ function authorizationOf({ headers }: IncomingMessage): string | undefined {
 function messagesOf(webSocket: WebSocket): AsyncIterable<string> {
   const waiting: string[] = [];
   let wake = (): void => undefined;
-  webSocket.on('message', (data: RawData) => {
+  // A message is one Buffer, because `binaryType` has its default.
+  webSocket.on('message', (data: Buffer) => {
     waiting.push(`${decodeUtf8(data)}\n`);
     if (waiting.length >= maxWaitingRequests) webSocket.pause();
     wake();
@@ -107,11 +109,6 @@ function messagesOf(webSocket: WebSocket): AsyncIterable<string> {
       }
     },
   };
-}
-
-function decodeUtf8(data: RawData): string {
-  if (Array.isArray(data)) return Buffer.concat(data).toString();
-  return Buffer.isBuffer(data) ? data.toString() : Buffer.from(data).toString();
 }
 
 class WebSocketReply implements Reply {

@@ -3,7 +3,7 @@ import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { sampledTests } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, decodeUtf8 } from '@flotilla/base';
 import { type Files, brainSettings, createSystemFiles, startBrain } from '@flotilla/brain';
 import { fromUnsignedId, openChannel, toId, largestMessageBytes } from '@flotilla/wire';
 import {
@@ -70,12 +70,13 @@ async function holdingsOf({ client }: Pick<Started, 'client'>, options: { serial
   const range = { key: key('k'), range_end: key('l'), ...options };
   const { header, kvs } = await client.kv.Range(range, { waitForReady: true });
   const id = (value: Parameters<typeof toId>[0] = 0): string => BigInt.asUintN(64, toId(value)).toString(16);
-  const text = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
   return {
     id: id(header?.member_id ?? 0),
     cluster: id(header?.cluster_id ?? 0),
     revision: Number(header?.revision ?? 0),
-    pairs: kvs.map((kv) => `${text(kv.key)}=${text(kv.value)}@${Number(kv.mod_revision)}#${Number(kv.lease)}`),
+    pairs: kvs.map(
+      (kv) => `${decodeUtf8(kv.key)}=${decodeUtf8(kv.value)}@${Number(kv.mod_revision)}#${Number(kv.lease)}`,
+    ),
   };
 }
 

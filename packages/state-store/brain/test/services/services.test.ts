@@ -1,4 +1,4 @@
-import { markHandled } from '@flotilla/base';
+import { decodeUtf8, markHandled } from '@flotilla/base';
 import t from 'tap';
 import type { Brain, BrainOptionValues } from '@flotilla/brain';
 import { etcdserverpb, fromId, rpcServerKinds, toId, toSafeInteger } from '@flotilla/wire';
@@ -7,7 +7,6 @@ import { type ClusterPlan, type TestClient, connect, planCluster, startAll, unti
 import { openWatch } from '../support/watch-client.ts';
 
 const key = (text: string): Uint8Array => Buffer.from(text);
-const decodeUtf8 = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
 
 interface Setting {
   readonly plan: ClusterPlan;
