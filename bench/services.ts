@@ -175,7 +175,7 @@ async function moveEndpoint(node: Actor, index: number): Promise<number> {
     .map((slice) => ({ ...slice, ports: [{ name: '', port: endpointPort, protocol: 'TCP' }] }));
   const startMs = performance.now();
   await node.follow({ what: 'apply', objects: { slices: moved } });
-  while ((await node.follow({ what: 'ask', place, patienceMs: 5 })) === 'silence');
+  while ((await node.follow({ what: 'ask', place, timeoutMs: 5 })) === 'silence');
   return performance.now() - startMs;
 }
 

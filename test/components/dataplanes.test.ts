@@ -211,7 +211,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await node.follow({ what: 'serve', place: place(near, 9092) });
       await make(node, { name: 'half-dead', spec, endpoints: [near, far[0]], ports });
       await node.askUntil(place(spec.clusterIP), isFrom(near));
-      const order = { what: 'ask', place: place(spec.clusterIP), patienceMs: 60_000 } as const;
+      const order = { what: 'ask', place: place(spec.clusterIP), timeoutMs: 60_000 } as const;
       const askOften = (count: number) => Promise.all(Array.from({ length: count }, () => node.follow(order)));
       // With one draw half of the connections are refused, with two draws a quarter. The bound is six deviations away from both.
       const refused = (await askOften(500)).map(String).filter(isRefused);
@@ -227,7 +227,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       const order = {
         what: 'ask',
         place: { ...place(spec.clusterIP), clientPort: 5_355 },
-        patienceMs: 60_000,
+        timeoutMs: 60_000,
       } as const;
       await otherNode.follow({ what: 'reset', place: place(far[0], 9093) });
       await make(node, { name: 'resetting', spec, endpoints: [far[0]], ports });

@@ -60,29 +60,29 @@ t.test('an address that two pods claim has the rules of the one that stays', asy
 });
 
 /** A dropped packet is silence, and so is a slow one: each try waits longer. A round begins near the timeout that the last one needed. */
-const patience = { minMs: 50, maxMs: 60_000 };
-let firstPatienceMs = patience.minMs;
+const timeoutRange = { minMs: 50, maxMs: 60_000 };
+let firstTimeoutMs = timeoutRange.minMs;
 
 /** The first try often meets the rules of the scene before, which says nothing about the machine's speed. So the second waits no longer. */
 function* timeoutsToTry(): Generator<number> {
-  yield firstPatienceMs;
-  for (let patienceMs = firstPatienceMs; patienceMs <= patience.maxMs; patienceMs *= 2) yield patienceMs;
+  yield firstTimeoutMs;
+  for (let timeoutMs = firstTimeoutMs; timeoutMs <= timeoutRange.maxMs; timeoutMs *= 2) yield timeoutMs;
 }
 
 /** Sends all packets until each one fares as the model says. @returns the packets that still don't in the last try */
 async function wrongPackets(actors: ReadonlyMap<string, Actor>, drawn: Scene): Promise<readonly string[]> {
   let wrong: readonly string[] = [];
-  for (const patienceMs of timeoutsToTry()) {
+  for (const timeoutMs of timeoutsToTry()) {
     const asking = enumeratePackets(drawn).map(async (packet) => {
       const host = packet.to.addresses[packet.family];
       const place = { transport: packet.protocol, host, port: packet.port };
-      const answer = String(await actors.get(packet.from.name)?.follow({ what: 'ask', place, patienceMs }));
+      const answer = String(await actors.get(packet.from.name)?.follow({ what: 'ask', place, timeoutMs }));
       const expected = mayPass(drawn, packet) ? `${host} ${packet.from.addresses[packet.family]}` : 'silence';
       return answer === expected ? [] : [`${packetText(packet)}: ${answer} instead of ${expected}`];
     });
     wrong = (await Promise.all(asking)).flat();
     if (wrong.length > 0) continue;
-    firstPatienceMs = Math.max(patience.minMs, patienceMs / 2);
+    firstTimeoutMs = Math.max(timeoutRange.minMs, timeoutMs / 2);
     break;
   }
   return wrong;

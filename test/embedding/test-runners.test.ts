@@ -8,7 +8,7 @@ import { programPath, skipWithout } from '../tools/programs.ts';
 import { installPackage, repository } from './installed-package.ts';
 
 /** Longer than a start takes on the busiest machine, milliseconds: these runners would end the test after 5 s. */
-const patienceMs = 600_000;
+const timeoutMs = 600_000;
 
 t.test('the examples of tests', { skip: skipWithout('test-runners') }, async (t) => {
   const { directory, remove } = await installPackage([]);
@@ -28,16 +28,11 @@ t.test('the examples of tests', { skip: skipWithout('test-runners') }, async (t)
   await t.spawn('env', nodeTest, { cwd: directory }, 'node:test');
 
   await t.test('the example for Vitest', fullSizeOnly, async (t) => {
-    const vitest = [
-      'run',
-      `--testTimeout=${patienceMs}`,
-      `--hookTimeout=${patienceMs}`,
-      example('web.vitest.test.mjs'),
-    ];
+    const vitest = ['run', `--testTimeout=${timeoutMs}`, `--hookTimeout=${timeoutMs}`, example('web.vitest.test.mjs')];
     await passes(t, 'vitest', [join(runners, 'vitest', 'vitest.mjs'), ...vitest]);
   });
 
-  const jest = ['--rootDir=.', `--testTimeout=${patienceMs}`, example('web.jest.test.cjs')];
+  const jest = ['--rootDir=.', `--testTimeout=${timeoutMs}`, example('web.jest.test.cjs')];
   await passes(t, 'jest', [join(runners, 'jest', 'bin', 'jest.js'), ...jest]);
 
   await t.test('the guide shows them as they are', async (t) => {

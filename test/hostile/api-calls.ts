@@ -69,8 +69,8 @@ const bugStatuses = new Set([13, 15]);
 
 export async function call(victim: ApiVictim, { path, message, isEndless }: ForgedCall): Promise<Answered> {
   const session = await victim.session();
-  const patienceMs = isEndless ? 100 : endlessMs;
-  const { grpcStatus, message: text } = await callRaw(session, { path, body: framed(message), headers, patienceMs });
+  const timeoutMs = isEndless ? 100 : endlessMs;
+  const { grpcStatus, message: text } = await callRaw(session, { path, body: framed(message), headers, timeoutMs });
   const isBug = grpcStatus === undefined ? !isEndless : bugStatuses.has(grpcStatus) && !text.includes('unmarshalling');
   return { status: grpcStatus, text, fault: isBug ? `${path}: ${grpcStatus} ${text}` : undefined };
 }

@@ -51,7 +51,7 @@ t.test('strangers are refused before their frames are read, and members for fram
   const methods = ['Exchange', 'Snapshot', 'Ask'];
   for (const [who, headers] of Object.entries(strangers)) {
     for (const method of methods) {
-      const call = { path: `/flotilla.v1.Peer/${method}`, body: garbage(), headers, patienceMs: 10_000 };
+      const call = { path: `/flotilla.v1.Peer/${method}`, body: garbage(), headers, timeoutMs: 10_000 };
       const { grpcStatus } = await callRaw(session, call);
       t.equal(grpcStatus, FAILED_PRECONDITION, `${who}: ${method}`);
     }
@@ -59,12 +59,12 @@ t.test('strangers are refused before their frames are read, and members for fram
   // It may have joined a moment ago: an unknown id passes, and must send what members send.
   const newcomer = { ...right, 'flotilla-from': '1', 'flotilla-peer-urls': 'http://127.0.0.1:1' };
   for (const method of methods) {
-    const call = { path: `/flotilla.v1.Peer/${method}`, body: garbage(), headers: newcomer, patienceMs: 10_000 };
+    const call = { path: `/flotilla.v1.Peer/${method}`, body: garbage(), headers: newcomer, timeoutMs: 10_000 };
     t.equal((await callRaw(session, call)).grpcStatus, INVALID_ARGUMENT, `a newcomer: ${method}`);
   }
   for (let i = 0; i < 50; i++) {
     for (const method of methods) {
-      const call = { path: `/flotilla.v1.Peer/${method}`, body: garbage(), headers: right, patienceMs: 10_000 };
+      const call = { path: `/flotilla.v1.Peer/${method}`, body: garbage(), headers: right, timeoutMs: 10_000 };
       const { grpcStatus, message } = await callRaw(session, call);
       const expected =
         method === 'Ask' ? grpcStatus !== 0 && grpcStatus !== undefined : grpcStatus === INVALID_ARGUMENT;
@@ -72,7 +72,7 @@ t.test('strangers are refused before their frames are read, and members for fram
     }
   }
   const huge = { path: '/flotilla.v1.Peer/Exchange', body: framed(Buffer.alloc(10), 2 ** 31), headers: right };
-  t.equal((await callRaw(session, { ...huge, patienceMs: 10_000 })).grpcStatus, 8, 'a size that no frame has');
+  t.equal((await callRaw(session, { ...huge, timeoutMs: 10_000 })).grpcStatus, 8, 'a size that no frame has');
   t.equal((await callRaw(session, { path: '/etcdserverpb.KV/Put', body: framed(Buffer.alloc(0)) })).grpcStatus, 12);
   await victim.probe();
   t.strictSame(victim.bugs(), [], `SEED=${seed}`);
@@ -100,7 +100,7 @@ t.test('one that no member knows moves nobody, but by what a member that is behi
       path: '/flotilla.v1.Peer/Exchange',
       body,
       headers,
-      patienceMs: 10_000,
+      timeoutMs: 10_000,
     });
     t.equal(grpcStatus, 0);
   };
@@ -116,7 +116,7 @@ t.test('one that no member knows moves nobody, but by what a member that is behi
   );
   t.strictSame(await look(), before);
   const ask = { path: '/flotilla.v1.Peer/Ask', body: framed(encodeValue({ kind: 'confChange' })), headers: stranger };
-  t.equal((await callRaw(session, { ...ask, patienceMs: 10_000 })).grpcStatus, FAILED_PRECONDITION);
+  t.equal((await callRaw(session, { ...ask, timeoutMs: 10_000 })).grpcStatus, FAILED_PRECONDITION);
   // It had been heard: the same words of a member move the victim.
   await say(greetingTo(victim), { type: 'vote', ...envelope, term: before.term + 1, ...election });
   await until(async () => (await look()).term > before.term);

@@ -29,13 +29,13 @@ export interface RawCall {
   readonly body: Uint8Array;
   readonly headers?: OutgoingHttpHeaders;
   /** Streams have no end of their own: they are cancelled after this time, milliseconds. */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 
 /** Resolves when the call has ended, or was cancelled. */
 export function callRaw(
   session: ClientHttp2Session,
-  { path, body, headers, patienceMs = 300 }: RawCall,
+  { path, body, headers, timeoutMs = 300 }: RawCall,
 ): Promise<RawAnswer> {
   return new Promise((resolve) => {
     const fields = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers', ...headers };
@@ -49,7 +49,7 @@ export function callRaw(
       if (given['grpc-status'] !== undefined) grpcStatus = Number(given['grpc-status']);
       if (given['grpc-message'] !== undefined) message = decodeURIComponent(String(given['grpc-message']));
     };
-    const timer = setTimeout(() => stream.close(http2.constants.NGHTTP2_CANCEL), patienceMs);
+    const timer = setTimeout(() => stream.close(http2.constants.NGHTTP2_CANCEL), timeoutMs);
     stream.on('response', (given) => {
       httpStatus = given[':status'];
       note(given);
@@ -70,18 +70,18 @@ export interface HttpCall {
   readonly path: string;
   readonly body: string | Uint8Array;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 
 /** The status, and the body as far as it came; no status when the connection was broken. */
 export function callHttp(
   port: number,
-  { method, path, body, headers, patienceMs = 300 }: HttpCall,
+  { method, path, body, headers, timeoutMs = 300 }: HttpCall,
 ): Promise<{ readonly status: number | undefined; readonly text: string }> {
   return new Promise((resolve) => {
     let [status, text]: [number | undefined, string] = [undefined, ''];
     const request = http.request({ host: '127.0.0.1', port, method, path, headers, agent: false });
-    const timer = setTimeout(() => request.destroy(), patienceMs);
+    const timer = setTimeout(() => request.destroy(), timeoutMs);
     request.on('response', (response) => {
       status = response.statusCode;
       response.setEncoding('utf8').on('data', (part: string) => (text += part));

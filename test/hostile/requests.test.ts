@@ -60,7 +60,7 @@ t.test('every gRPC method answers forged requests with a status', async (t) => {
         forged.map(async ({ isGarbage, bytes }) => ({
           isGarbage,
           bytes,
-          ...(await callRaw(session, { path, body: framed(bytes), patienceMs: kind === 'unary' ? 10_000 : 200 })),
+          ...(await callRaw(session, { path, body: framed(bytes), timeoutMs: kind === 'unary' ? 10_000 : 200 })),
         })),
       );
       for (const { grpcStatus, message, bytes, isGarbage } of answers) {
@@ -84,7 +84,7 @@ t.test('calls that are no calls are refused with the status for it', async (t) =
   const session = await openSession(victim.clientPort);
   t.teardown(() => session.destroy());
   const put = '/etcdserverpb.KV/Put';
-  const call = (raw: Parameters<typeof callRaw>[1]) => callRaw(session, { patienceMs: 10_000, ...raw });
+  const call = (raw: Parameters<typeof callRaw>[1]) => callRaw(session, { timeoutMs: 10_000, ...raw });
   t.match(await call({ path: '/etcdserverpb.KV/Nothing', body: framed(Buffer.alloc(0)) }), { grpcStatus: 12 });
   t.match(await call({ path: '/nobody', body: Buffer.alloc(0) }), { grpcStatus: 12 });
   t.match(await call({ path: put, body: framed(Buffer.alloc(0)) }), {
@@ -115,7 +115,7 @@ t.test('every HTTP path answers forged requests with a status', async (t) => {
         method,
         path: `/v3/${name}`,
         body,
-        patienceMs: kind === 'unary' ? 10_000 : 200,
+        timeoutMs: kind === 'unary' ? 10_000 : 200,
       });
     });
     for (const { status, text } of await Promise.all(calls)) {
@@ -139,7 +139,7 @@ t.test('every HTTP path answers forged requests with a status', async (t) => {
     '/health?exclude=%',
   ]) {
     for (const method of ['GET', 'POST', 'PUT', 'HEAD', 'OPTIONS', 'TRACE']) {
-      const { status } = await callHttp(victim.clientPort, { method, path, body: 'x'.repeat(1000), patienceMs: 5000 });
+      const { status } = await callHttp(victim.clientPort, { method, path, body: 'x'.repeat(1000), timeoutMs: 5000 });
       t.ok(status !== undefined && status < 500, `${method} ${path}: ${status}`);
     }
   }
@@ -147,7 +147,7 @@ t.test('every HTTP path answers forged requests with a status', async (t) => {
     method: 'POST',
     path: '/v3/kv/put',
     body: JSON.stringify({ key: 'a', value: 'x'.repeat(2_000_000) }),
-    patienceMs: 10_000,
+    timeoutMs: 10_000,
   });
   t.ok(large.status === undefined || [413, 429].includes(large.status), `a large body: ${large.status}`);
   await victim.probe();

@@ -1,6 +1,6 @@
 /**
  * Changes the members while anything befalls them: new ones come as learners, are promoted, removed, replaced on an empty disk.
- * One change after the other, each asked for until it is done, as an operator with patience would.
+ * One change after the other, each asked for until it is done, as a persistent operator would.
  */
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';

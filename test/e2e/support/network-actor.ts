@@ -60,7 +60,7 @@ export type Order =
   /** Answers with its own address and the client's. */
   | { readonly what: 'serve'; readonly place: Place }
   /** @returns the answer, or the code of the error; `silence` when none came in time */
-  | { readonly what: 'ask'; readonly place: Place; readonly from?: string; readonly patienceMs: number }
+  | { readonly what: 'ask'; readonly place: Place; readonly from?: string; readonly timeoutMs: number }
   /** Resets each connection. */
   | { readonly what: 'reset'; readonly place: Omit<Place, 'transport'> }
   /** Sends back what it hears. */
@@ -137,9 +137,9 @@ async function serve({ transport, host, port }: Place): Promise<void> {
 
 async function ask(
   { transport, host, port, clientPort = 0 }: Place,
-  { from, patienceMs }: { from?: string; patienceMs: number },
+  { from, timeoutMs }: { from?: string; timeoutMs: number },
 ) {
-  const silence = new Promise<string>((resolve) => setTimeout(resolve, patienceMs, 'silence'));
+  const silence = new Promise<string>((resolve) => setTimeout(resolve, timeoutMs, 'silence'));
   if (transport === 'TCP') {
     const socket = connect({ host, port, localPort: clientPort, ...(from !== undefined && { localAddress: from }) });
     const answer = text(socket).catch((error: unknown) => errorCodeOf(error) ?? String(error));
@@ -151,7 +151,7 @@ async function ask(
     socket.bind(clientPort).connect(port, host, () => socket.send('who is there?'));
     return Promise.race([answer, silence]).finally(() => socket.close());
   }
-  const words = ['-c', sctpClient, host, String(port), String(patienceMs)];
+  const words = ['-c', sctpClient, host, String(port), String(timeoutMs)];
   return text(spawn('python3', words, { stdio: ['ignore', 'pipe', 'ignore'] }).stdout);
 }
 

@@ -45,7 +45,7 @@ export const endpointPort = 8080;
 export const podRanges = ['10.244.0.0/16', 'fd00:10:244::/56'];
 
 /** An answer is asked for again after this time: a rule that is not there yet may have swallowed the question. */
-const patienceMs = 1_000;
+const timeoutMs = 1_000;
 
 const actorFile = fileURLToPath(new URL('./network-actor.js', import.meta.url));
 
@@ -159,7 +159,7 @@ function startActor(t: Teardown, enter: readonly string[]): Actor {
     },
     async askUntil(place, accept, from) {
       for (;;) {
-        const order: Order = { what: 'ask', place, patienceMs, ...(from !== undefined && { from }) };
+        const order: Order = { what: 'ask', place, timeoutMs, ...(from !== undefined && { from }) };
         const answer = String(await actor.follow(order));
         if (accept(answer)) return answer;
         await new Promise((resolve) => setTimeout(resolve, 20));

@@ -27,7 +27,7 @@ import (
 const (
 	namespace = "controller"
 	// Long enough that only a real failure reaches it.
-	patience = 2 * time.Minute
+	waitLimit = 2 * time.Minute
 )
 
 var (
@@ -71,7 +71,7 @@ func startReplica() (*replica, error) {
 
 // until waits for a condition of the cluster; what it returns as an error ends the wait.
 func until(what string, condition func() (bool, error)) error {
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitLimit); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		if holds, err := condition(); err != nil || holds {
 			return err
 		}
@@ -85,7 +85,7 @@ func (r *replica) untilElected() error {
 		return nil
 	case err := <-r.stopped:
 		return fmt.Errorf("the manager ended: %w", err)
-	case <-time.After(patience):
+	case <-time.After(waitLimit):
 		return errors.New("the manager was not elected")
 	}
 }

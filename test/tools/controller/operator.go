@@ -34,7 +34,7 @@ func (o *operator) start(definition string) error {
 		Scheme:                scheme,
 		CRDDirectoryPaths:     []string{definition},
 		ErrorIfCRDPathMissing: true,
-		CRDInstallOptions:     envtest.CRDInstallOptions{CleanUpAfterUse: true, MaxTime: patience},
+		CRDInstallOptions:     envtest.CRDInstallOptions{CleanUpAfterUse: true, MaxTime: waitLimit},
 	}
 	config, err := o.environment.Start()
 	if err != nil {

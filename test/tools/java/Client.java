@@ -41,7 +41,7 @@ import java.util.concurrent.LinkedBlockingQueue;
 class Client {
   private static final String NAMESPACE = "java";
   /** Long enough that only a real failure reaches it. */
-  private static final int PATIENCE_MINUTES = 2;
+  private static final int TIMEOUT_MINUTES = 2;
 
   private final KubernetesClient client = new KubernetesClientBuilder().build();
   private final NonNamespaceOperation<ConfigMap, ConfigMapList, Resource<ConfigMap>> maps =
@@ -166,19 +166,19 @@ class Client {
         };
     try (var watch = maps.withLabel("kind", "watched").watch(watcher)) {
       maps.resource(configMap("watched", Map.of("a", "1"))).create();
-      equal(seen.poll(PATIENCE_MINUTES, MINUTES), "ADDED {a=1}");
+      equal(seen.poll(TIMEOUT_MINUTES, MINUTES), "ADDED {a=1}");
       maps.withName("watched").edit(map -> new ConfigMapBuilder(map).addToData("a", "2").build());
-      equal(seen.poll(PATIENCE_MINUTES, MINUTES), "MODIFIED {a=2}");
+      equal(seen.poll(TIMEOUT_MINUTES, MINUTES), "MODIFIED {a=2}");
       maps.withName("watched").delete();
-      equal(seen.poll(PATIENCE_MINUTES, MINUTES), "DELETED {a=2}");
+      equal(seen.poll(TIMEOUT_MINUTES, MINUTES), "DELETED {a=2}");
     }
-    equal(seen.poll(PATIENCE_MINUTES, MINUTES), "closed");
+    equal(seen.poll(TIMEOUT_MINUTES, MINUTES), "closed");
   }
 
   private void streamedLists() throws Exception {
     for (String name : List.of("one", "two")) maps.resource(configMap("streamed-" + name, Map.of())).create();
     List<String> names = new ArrayList<>();
-    var version = maps.streamingList(map -> names.add(map.getMetadata().getName())).get(PATIENCE_MINUTES, MINUTES);
+    var version = maps.streamingList(map -> names.add(map.getMetadata().getName())).get(TIMEOUT_MINUTES, MINUTES);
     equal(names.containsAll(List.of("streamed-one", "streamed-two")), true);
     equal(Long.parseLong(version) > 0, true);
   }
@@ -204,12 +204,12 @@ class Client {
           }
         };
     try (var informer = maps.withLabel("kind", "informed").inform(handler)) {
-      equal(heard.poll(PATIENCE_MINUTES, MINUTES), "added {a=1}");
+      equal(heard.poll(TIMEOUT_MINUTES, MINUTES), "added {a=1}");
       maps.withName("informed").edit(map -> new ConfigMapBuilder(map).addToData("a", "2").build());
-      equal(heard.poll(PATIENCE_MINUTES, MINUTES), "updated {a=1} {a=2}");
+      equal(heard.poll(TIMEOUT_MINUTES, MINUTES), "updated {a=1} {a=2}");
       equal(informer.getStore().getByKey(NAMESPACE + "/informed").getData(), Map.of("a", "2"));
       maps.withName("informed").delete();
-      equal(heard.poll(PATIENCE_MINUTES, MINUTES), "deleted {a=2}");
+      equal(heard.poll(TIMEOUT_MINUTES, MINUTES), "deleted {a=2}");
       equal(informer.getStore().list(), List.of());
     }
   }
@@ -227,18 +227,18 @@ class Client {
   private void deployments() throws Exception {
     client.resource(deployment("running")).create();
     var running = client.apps().deployments().inNamespace(NAMESPACE).withName("running");
-    running.waitUntilReady(PATIENCE_MINUTES, MINUTES);
+    running.waitUntilReady(TIMEOUT_MINUTES, MINUTES);
     var pods = client.pods().inNamespace(NAMESPACE).withLabel("app", "running");
     Pod pod = pods.list().getItems().get(0);
     try (var log = client.pods().resource(pod).watchLog()) {
       equal(new BufferedReader(new InputStreamReader(log.getOutput())).readLine(), "started");
     }
-    running.withTimeout(PATIENCE_MINUTES, MINUTES).scale(2);
+    running.withTimeout(TIMEOUT_MINUTES, MINUTES).scale(2);
     equal(pods.list().getItems().size(), 2);
     running.rolling().restart();
-    running.withTimeout(PATIENCE_MINUTES, MINUTES).delete();
+    running.withTimeout(TIMEOUT_MINUTES, MINUTES).delete();
     for (Pod left : pods.list().getItems()) {
-      client.pods().resource(left).waitUntilCondition(Objects::isNull, PATIENCE_MINUTES, MINUTES);
+      client.pods().resource(left).waitUntilCondition(Objects::isNull, TIMEOUT_MINUTES, MINUTES);
     }
   }
 
@@ -275,10 +275,10 @@ class Client {
     var oneLeads = new CompletableFuture<Void>();
     var twoLeads = new CompletableFuture<Void>();
     var one = campaign("one", oneLeads);
-    oneLeads.get(PATIENCE_MINUTES, MINUTES);
+    oneLeads.get(TIMEOUT_MINUTES, MINUTES);
     var two = campaign("two", twoLeads);
     one.cancel(true);
-    twoLeads.get(PATIENCE_MINUTES, MINUTES);
+    twoLeads.get(TIMEOUT_MINUTES, MINUTES);
     equal(client.leases().inNamespace(NAMESPACE).withName("leader").get().getSpec().getHolderIdentity(), "two");
     two.cancel(true);
   }

@@ -17,7 +17,7 @@ from kubernetes.leaderelection.resourcelock.leaselock import LeaseLock
 
 NAMESPACE = "python"
 # Long enough that only a real failure reaches it.
-PATIENCE_SECONDS = 120
+TIMEOUT_SECONDS = 120
 MERGE = "application/merge-patch+json"
 STRATEGIC = "application/strategic-merge-patch+json"
 APPLY = "application/apply-patch+yaml"
@@ -125,7 +125,7 @@ def watches():
     core.patch_namespaced_config_map("watched", NAMESPACE, {"data": {"a": "1"}}, _content_type=MERGE)
     core.delete_namespaced_config_map("watched", NAMESPACE)
     watcher, seen = watch.Watch(), []
-    since = {"resource_version": version, "timeout_seconds": PATIENCE_SECONDS}
+    since = {"resource_version": version, "timeout_seconds": TIMEOUT_SECONDS}
     for event in watcher.stream(core.list_namespaced_config_map, NAMESPACE, **since):
         seen.append((event["type"], event["object"].metadata.name, event["object"].data))
         if event["type"] == "DELETED":
@@ -140,7 +140,7 @@ def logs():
     """a deployment's pod runs, and its log is followed"""
     apps.create_namespaced_deployment(NAMESPACE, deployment("running"))
     watcher = watch.Watch()
-    selection = {"label_selector": "app=running", "timeout_seconds": PATIENCE_SECONDS}
+    selection = {"label_selector": "app=running", "timeout_seconds": TIMEOUT_SECONDS}
     for event in watcher.stream(core.list_namespaced_pod, NAMESPACE, **selection):
         pod = event["object"]
         if pod.status.phase == "Running":
@@ -161,12 +161,12 @@ def informers():
     for kind, event in heard.items():
         informer.add_event_handler(kind, lambda _, event=event: event.set())
     informer.start()
-    assert heard[ADDED].wait(PATIENCE_SECONDS)
+    assert heard[ADDED].wait(TIMEOUT_SECONDS)
     core.patch_namespaced_config_map("before", NAMESPACE, {"data": {"a": "1"}}, _content_type=MERGE)
-    assert heard[MODIFIED].wait(PATIENCE_SECONDS)
+    assert heard[MODIFIED].wait(TIMEOUT_SECONDS)
     equal(informer.cache.get_by_key(f"{NAMESPACE}/before").data, {"a": "1"})
     core.delete_namespaced_config_map("before", NAMESPACE)
-    assert heard[DELETED].wait(PATIENCE_SECONDS)
+    assert heard[DELETED].wait(TIMEOUT_SECONDS)
     equal(informer.cache.list(), [])
     # The informer breaks off its own watch, and tells of that as of an error.
     logging.getLogger("kubernetes.informer").setLevel(logging.CRITICAL)
@@ -192,7 +192,7 @@ def dynamic():
     maps.patch({"data": {"b": "3"}}, "dynamic", NAMESPACE, content_type=MERGE)
     equal(maps.get("dynamic", NAMESPACE).data.to_dict(), {"a": "2", "b": "3"})
     watcher = watch.Watch()
-    for event in maps.watch(NAMESPACE, name="dynamic", watcher=watcher, timeout=PATIENCE_SECONDS):
+    for event in maps.watch(NAMESPACE, name="dynamic", watcher=watcher, timeout=TIMEOUT_SECONDS):
         equal((event["type"], event["object"].data.b), ("ADDED", "3"))
         watcher.stop()
     maps.delete("dynamic", NAMESPACE)

@@ -30,7 +30,7 @@ export interface RuleBench {
 let count = 0;
 
 /** Nothing changes any more after this, milliseconds: then a wrong output is wrong. */
-const patienceMs = 25_000;
+const timeoutMs = 25_000;
 /** Each attempt starts kubectl, which takes a tenth of a second of CPU time. */
 const retryMs = 400;
 
@@ -64,7 +64,7 @@ export async function checkRule(
   if (objects !== undefined) t.match(await type('kubectl apply -f -', objects), { code: 0 }, name);
   for (const [line, printed] of steps) {
     let last: Output | undefined;
-    const deadline = performance.now() + patienceMs;
+    const deadline = performance.now() + timeoutMs;
     await until(
       line,
       async () => {

@@ -5,7 +5,7 @@ import { type Clock, OperatingError, sleep } from '@flotilla/base';
 
 const pollMs = 100;
 /** After this time the pod gets an event, and its start is tried again. */
-const patienceMs = 30_000;
+const timeoutMs = 30_000;
 
 /**
  * Returns a function that resolves once a pod's sandbox may start, and rejects with `POLICIES_NOT_LOADED` if that takes long.
@@ -14,7 +14,7 @@ const patienceMs = 30_000;
 export function createPolicyGate(file: string | undefined, clock: Clock) {
   return async (pod: Pod, signal: AbortSignal): Promise<void> => {
     if (file === undefined || pod.spec.hostNetwork === true) return;
-    const deadlineMs = clock.monotonicMs() + patienceMs;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
     while (!existsSync(file)) {
       if (clock.monotonicMs() > deadlineMs) {
         const message = "the node's proxy has not loaded the NetworkPolicies yet; if this lasts, read the agent's log";
