@@ -264,6 +264,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'conformance/etcd/http/gateway.test.ts': ['Gateway: one member'],
       'conformance/etcd/http/metrics.test.ts': ['Metrics: one member', 'Metrics of feature gates: one member'],
       'conformance/etcd/http/paths.test.ts': ['Paths: one member'],
+      'conformance/etcd/permissions.test.ts': ['Auth: one member'],
       'conformance/etcd/http/peer-metrics.test.ts': ['Metrics of peers: one member'],
       'conformance/etcd/http/web.test.ts': [
         'Websockets: one member',

@@ -5,6 +5,11 @@ import { type RuleOptions, type Setting, conformance } from './rules.ts';
 
 export const { READ, WRITE, READWRITE } = authpb.Permission.Type;
 
+/** The answers that many rules expect, as `refusal` returns them. */
+export const ok = 'answered';
+export const noUser = '3 etcdserver: user name is empty';
+export const denied = '7 etcdserver: permission denied';
+
 /** The metadata of a call: a token. */
 export interface As {
   readonly metadata: Readonly<Record<string, string>>;

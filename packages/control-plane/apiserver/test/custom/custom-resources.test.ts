@@ -1,89 +1,16 @@
 import t from 'tap';
-import { type Json, type RestClient, startCluster } from '../support/cluster.ts';
+import { type Json, startCluster } from '../support/cluster.ts';
+import { definition, definitions, ofSpec, schema, untilCondition } from '../support/definitions.ts';
 
 const cluster = await startCluster();
 t.teardown(() => cluster.stop());
 const client = cluster.client();
 
-const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
-
-const schema = {
-  type: 'object',
-  required: ['spec'],
-  properties: {
-    spec: {
-      type: 'object',
-      required: ['size'],
-      properties: {
-        size: { type: 'integer', minimum: 1, maximum: 100 },
-        color: { type: 'string', enum: ['red', 'green'], default: 'red' },
-        replicas: { type: 'integer', default: 1 },
-        ports: {
-          type: 'array',
-          'x-kubernetes-list-type': 'map',
-          'x-kubernetes-list-map-keys': ['port'],
-          items: {
-            type: 'object',
-            required: ['port'],
-            properties: { port: { type: 'integer' }, note: { type: 'string' } },
-          },
-        },
-      },
-    },
-    status: { type: 'object', properties: { replicas: { type: 'integer' }, phase: { type: 'string' } } },
-  },
-};
-
-function definition(plural: string, change: object = {}): object {
-  const kind = plural.charAt(0).toUpperCase() + plural.slice(1, -1);
-  return {
-    apiVersion: 'apiextensions.k8s.io/v1',
-    kind: 'CustomResourceDefinition',
-    metadata: { name: `${plural}.example.com` },
-    spec: {
-      group: 'example.com',
-      scope: 'Namespaced',
-      names: { plural, kind, shortNames: [plural.slice(0, 3)], categories: ['all'] },
-      versions: [
-        {
-          name: 'v1',
-          served: true,
-          storage: true,
-          schema: { openAPIV3Schema: schema },
-          subresources: {
-            status: {},
-            scale: { specReplicasPath: '.spec.replicas', statusReplicasPath: '.status.replicas' },
-          },
-          additionalPrinterColumns: [
-            { name: 'Size', type: 'integer', jsonPath: '.spec.size' },
-            { name: 'Port', type: 'integer', jsonPath: '.spec.ports[?(@.note=="main")].port', priority: 1 },
-          ],
-          selectableFields: [{ jsonPath: '.spec.color' }],
-        },
-      ],
-      ...change,
-    },
-  };
-}
-
-/** Resolves once a definition has a condition, as clients wait for it. */
-async function untilCondition(name: string, type: string, status = 'True', from: RestClient = client): Promise<Json> {
-  const path = `${definitions}?watch=true&fieldSelector=metadata.name=${name}`;
-  const stream = from.watch(path);
-  for (;;) {
-    const { object } = await stream.next();
-    const conditions = (object.status?.conditions ?? []) as readonly { type: string; status: string }[];
-    if (!conditions.some((one) => one.type === type && one.status === status)) continue;
-    stream.stop();
-    return object;
-  }
-}
-
 t.test('a definition is served by all API servers once it is established', async (t) => {
   const other = cluster.client(undefined, await cluster.another());
   const made = await client.create(definitions, definition('widgets'));
   t.equal(made.code, 201, made.text);
-  await untilCondition('widgets.example.com', 'Established');
+  await untilCondition(client, 'widgets.example.com', 'Established');
   const path = '/apis/example.com/v1/namespaces/default/widgets';
   const body = { apiVersion: 'example.com/v1', kind: 'Widget', metadata: { name: 'a' }, spec: { size: 3, colour: 1 } };
   const created = await client.create(path, body);
@@ -200,7 +127,7 @@ t.test('tables, selectors, discovery and OpenAPI follow the definition', async (
 t.test('a name that another definition has is not given twice, until it is free', async (t) => {
   const names = { plural: 'widgetries', kind: 'Widgetry', shortNames: ['wid'] };
   await client.create(definitions, definition('widgetries', { names }));
-  const refused = await untilCondition('widgetries.example.com', 'NamesAccepted', 'False');
+  const refused = await untilCondition(client, 'widgetries.example.com', 'NamesAccepted', 'False');
   t.match(refused.status?.conditions, [
     { type: 'NamesAccepted', reason: 'ShortNamesConflict', message: '"wid" is already in use' },
     { type: 'Established', status: 'False', reason: 'NotAccepted' },
@@ -215,10 +142,10 @@ t.test('a definition is established once its CA bundle is no placeholder, and ca
     return { conversion: { strategy: 'Webhook', webhook: { clientConfig, conversionReviewVersions: ['v1'] } } };
   };
   await client.create(definitions, definition('injecteds', withBundle('\n')));
-  const { status } = await untilCondition(name, 'NamesAccepted');
+  const { status } = await untilCondition(client, name, 'NamesAccepted');
   t.has(status?.conditions[1], { type: 'Established', status: 'False', reason: 'InvalidCABundle' });
   await client.patch(`${definitions}/${name}`, { spec: withBundle(cluster.authority.ca) });
-  await untilCondition(name, 'Established');
+  await untilCondition(client, name, 'Established');
   const back = await client.patch(`${definitions}/${name}`, { spec: withBundle('\n') });
   t.match(back.json, { code: 422, message: /caBundle: Invalid value: "Cg==": unable to load root certificates/u });
 });
@@ -242,150 +169,13 @@ t.test('a definition ends with its objects, which may take their time', async (t
   while ((await stream.next()).type !== 'DELETED');
   stream.stop();
   t.equal((await client.get(widgets)).code, 404);
-  const heir = await untilCondition('widgetries.example.com', 'Established');
+  const heir = await untilCondition(client, 'widgetries.example.com', 'Established');
   t.match(heir.status, { acceptedNames: { shortNames: ['wid'] } });
 });
 
 t.test('a server that starts serves all definitions from its first answer on', async (t) => {
   const newcomer = cluster.client(undefined, await cluster.another());
   t.equal((await newcomer.get('/apis/example.com/v1/widgetries')).code, 200);
-});
-
-const withRules = (...rules: readonly object[]) => ({ 'x-kubernetes-validations': rules });
-const ofSpec = (spec: object, more: object = {}) => ({
-  versions: [
-    {
-      name: 'v1',
-      served: true,
-      storage: true,
-      schema: { openAPIV3Schema: { type: 'object', ...more, properties: { spec: { type: 'object', ...spec } } } },
-    },
-  ],
-});
-const causesOf = ({ json }: { readonly json: Json }): readonly string[] =>
-  json.details.causes.map((cause) => {
-    const { field, message } = cause as unknown as { readonly field: string; readonly message: string };
-    return `${field}: ${message}`;
-  });
-
-t.test('rules judge an object and its parts, now and against what it was', async (t) => {
-  const text = { type: 'string', maxLength: 9 };
-  const isNotNo = (reason: string) => withRules({ rule: 'self != "no"', reason });
-  const spec = {
-    ...withRules(
-      { rule: 'self.a < 3' },
-      {
-        rule: 'self.a < 3',
-        fieldPath: '.a',
-        reason: 'FieldValueForbidden',
-        messageExpression: 'self.a > 4 ? "big" : ""',
-      },
-      { rule: 'self.m["x"] == "1"' },
-    ),
-    properties: {
-      a: {
-        type: 'integer',
-        ...withRules(
-          { rule: 'self < 3', message: 'leaf' },
-          { rule: 'self >= oldSelf' },
-          { rule: '!oldSelf.hasValue() || self > 0', optionalOldSelf: true },
-        ),
-      },
-      m: { type: 'object', maxProperties: 9, additionalProperties: { ...text, ...isNotNo('FieldValueDuplicate') } },
-      l: { type: 'array', maxItems: 9, items: { ...text, ...isNotNo('FieldValueRequired') } },
-    },
-  };
-  const name = withRules({ rule: 'self.metadata.name.startsWith("a")', message: 'name' });
-  const made = await client.create(definitions, definition('judgeds', ofSpec(spec, name)));
-  t.equal(made.code, 201, made.text);
-  await untilCondition('judgeds.example.com', 'Established');
-  const path = '/apis/example.com/v1/namespaces/default/judgeds';
-  const judged = (called: string, own: object) => ({
-    apiVersion: 'example.com/v1',
-    kind: 'Judged',
-    metadata: { name: called },
-    spec: own,
-  });
-  t.same(causesOf(await client.create(path, judged('bad', { a: 5, m: { y: 'no', x: '2' }, l: ['a', 'no'] }))), [
-    '<nil>: Invalid value: name',
-    'spec: Invalid value: failed rule: self.a < 3',
-    'spec.a: Forbidden: big',
-    'spec: Invalid value: failed rule: self.m["x"] == "1"',
-    'spec.a: Invalid value: 5: leaf',
-    'spec.m[y]: Duplicate value: "no"',
-    'spec.l[1]: Required value: failed rule: self != "no"',
-  ]);
-  const good = await client.create(path, judged('a', { a: 2, m: { x: '1' } }));
-  t.equal(good.code, 201, good.text);
-  t.same(causesOf(await client.patch(`${path}/a`, { spec: { a: 1 } })), [
-    'spec.a: Invalid value: 1: failed rule: self >= oldSelf',
-  ]);
-});
-
-t.test('rules that can not run, or might cost too much, are refused with their definition', async (t) => {
-  const list = { type: 'array', items: { type: 'string' } };
-  const item = { type: 'object', properties: { b: { type: 'integer' } }, ...withRules({ rule: 'self.b > oldSelf.b' }) };
-  const advice =
-    'try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared';
-  const at = 'spec.validation.openAPIV3Schema.properties[spec]';
-  const cases: readonly (readonly [object, readonly string[]])[] = [
-    [
-      { properties: { a: { type: 'string' } }, ...withRules({ rule: 'self.b == 1' }) },
-      [
-        `${at}.x-kubernetes-validations[0].rule: Invalid value: {"Rule":"self.b == 1","Message":"","MessageExpression":"","Reason":null,"FieldPath":"","OptionalOldSelf":null}: compilation failed: ERROR: <input>:1:5: undefined field 'b'\n | self.b == 1\n | ....^`,
-      ],
-    ],
-    [
-      { properties: { a: list }, ...withRules({ rule: 'self.a.all(x, self.a.all(y, x == y))' }) },
-      [
-        `${at}.x-kubernetes-validations[0].rule: Forbidden: estimated rule cost exceeds budget by factor of more than 100x (${advice})`,
-        `${at}.x-kubernetes-validations[0].rule: Forbidden: contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema`,
-        `spec.validation.openAPIV3Schema: Forbidden: x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema exceeds budget by factor of more than 100x (${advice})`,
-      ],
-    ],
-    [
-      {
-        ...withRules({ rule: 'true' }),
-        properties: {
-          a: {
-            'x-kubernetes-preserve-unknown-fields': true,
-            properties: { b: { type: 'string', ...withRules({ rule: 'true' }) } },
-          },
-        },
-      },
-      [
-        `${at}.properties[a].properties[b].x-kubernetes-validations[0].rule: Invalid value: {"Rule":"true","Message":"","MessageExpression":"","Reason":null,"FieldPath":"","OptionalOldSelf":null}: a part of a value of no declared type can not have rules`,
-      ],
-    ],
-    [
-      { properties: { a: { type: 'array', items: item } } },
-      [
-        `${at}.properties[a].items.x-kubernetes-validations[0].rule: Invalid value: "self.b > oldSelf.b": oldSelf cannot be used on the uncorrelatable portion of the schema within ${at}.properties[a]`,
-      ],
-    ],
-    [
-      { properties: { a: { type: 'integer', default: 3, ...withRules({ rule: 'self > 5' }) } } },
-      [`${at}.properties[a].default: Invalid value: 3: failed rule: self > 5`],
-    ],
-    [
-      {
-        default: {},
-        ...withRules({ rule: 'oldSelf.hasValue()', optionalOldSelf: true, reason: 'FieldValueDuplicate' }),
-      },
-      [`${at}.default: Duplicate value`],
-    ],
-    [
-      withRules({ rule: '' }, { rule: 'true ||\n true' }, { rule: 'true', fieldPath: '.b' }),
-      [
-        `${at}.x-kubernetes-validations[0].rule: Required value: rule is not specified`,
-        `${at}.x-kubernetes-validations[1].message: Required value: message must be specified if rule contains line breaks`,
-        `${at}.x-kubernetes-validations[2].fieldPath: Invalid value: ".b": must be a valid path`,
-      ],
-    ],
-  ];
-  for (const [spec, causes] of cases) {
-    t.same(causesOf(await client.create(definitions, definition('refuseds', ofSpec(spec)))), causes);
-  }
 });
 
 t.test('a definition with the name of a built-in resource neither serves nor deletes its objects', async (t) => {
@@ -398,7 +188,7 @@ t.test('a definition with the name of a built-in resource neither serves nor del
     metadata: { name, annotations: { 'api-approved.kubernetes.io': 'unapproved' } },
   });
   t.equal(made.code, 201, made.text);
-  await untilCondition(name, 'Established');
+  await untilCondition(client, name, 'Established');
   t.equal((await client.get(`/apis/${group}/v9/customresourcedefinitions`)).code, 404);
   await client.remove(`${definitions}/${name}`);
   while ((await client.get(`${definitions}/${name}`)).code !== 404);
@@ -407,38 +197,13 @@ t.test('a definition with the name of a built-in resource neither serves nor del
   t.notMatch(bystander.text, 'deletionTimestamp');
 });
 
-t.test('a large pattern and long texts are refused before they stop the server', async (t) => {
-  const versionsWith = (text: object) => {
-    const properties = { texts: { type: 'array', items: { type: 'string', ...text } }, other: { type: 'string' } };
-    return [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object', properties } } }];
-  };
-  const path = '/apis/example.com/v1/namespaces/default/riddles';
-  const make = (name: string, texts: readonly string[]) =>
-    client.create(path, { apiVersion: 'example.com/v1', kind: 'Riddle', metadata: { name }, texts });
-  await client.create(definitions, definition('riddles', { versions: versionsWith({}) }));
-  await untilCondition('riddles.example.com', 'Established');
-  const long = 'ab'.repeat(250_000);
-  t.equal((await make('old', [long])).code, 201);
-  // Within `not`, a match that merely failed would let the value pass.
-  const versions = versionsWith({ not: { pattern: 'a[ab]{1000}c|a[ab]{999}[cd]|^no$' } });
-  await client.patch(`${definitions}/riddles.example.com`, { spec: { versions } });
-  const probe = { apiVersion: 'example.com/v1', kind: 'Riddle', metadata: { name: 'probe' }, texts: ['no'] };
-  while ((await client.create(`${path}?dryRun=All`, probe)).code === 201);
-
-  t.equal((await make('short', ['abab'])).code, 201);
-  t.match((await make('long', [long])).json, { code: 422, message: /texts\[0\].*would cost too much/u });
-  const many = Array.from({ length: 30 }, () => 'x'.repeat(1000));
-  t.match((await make('many', many)).json, { code: 422, message: /texts\[24\].*would cost too much/u });
-  t.equal((await client.patch(`${path}/old`, { other: 'x' })).code, 200, 'a text that is stored already may stay');
-});
-
 t.test('an apply may have unknown fields anywhere below an object that preserves them', async (t) => {
   const closed = { type: 'object', properties: { size: { type: 'integer' } } };
   const open = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true, properties: { inner: closed } };
   const openAPIV3Schema = { type: 'object', properties: { spec: open, other: closed } };
   const versions = [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }];
   await client.create(definitions, definition('baskets', { versions }));
-  await untilCondition('baskets.example.com', 'Established');
+  await untilCondition(client, 'baskets.example.com', 'Established');
   const apply = (content: object) =>
     client.send('/apis/example.com/v1/namespaces/default/baskets/one?fieldManager=a', {
       method: 'PATCH',
@@ -454,7 +219,7 @@ t.test('an object without replicas can be scaled by a patch', async (t) => {
   const [version] = ofSpec({ properties: { replicas: { type: 'integer' } } }).versions;
   const scale = { specReplicasPath: '.spec.replicas', statusReplicasPath: '.status.replicas' };
   await client.create(definitions, definition('herds', { versions: [{ ...version, subresources: { scale } }] }));
-  await untilCondition('herds.example.com', 'Established');
+  await untilCondition(client, 'herds.example.com', 'Established');
   const path = '/apis/example.com/v1/namespaces/default/herds';
   await client.create(path, { apiVersion: 'example.com/v1', kind: 'Herd', metadata: { name: 'a' } });
   t.match((await client.patch(`${path}/a/scale`, {})).json, { code: 400, message: /cannot be empty/u });
@@ -471,7 +236,7 @@ t.test('an object without replicas can be scaled by a patch', async (t) => {
 
 t.test('a watch tells the end of each object of a deleted definition, and then ends', async (t) => {
   await client.create(definitions, definition('flocks', ofSpec({})));
-  await untilCondition('flocks.example.com', 'Established');
+  await untilCondition(client, 'flocks.example.com', 'Established');
   const path = '/apis/example.com/v1/namespaces/default/flocks';
   const made = await client.create(path, { apiVersion: 'example.com/v1', kind: 'Flock', metadata: { name: 'a' } });
   if (made.code !== 201) throw new Error(made.text);
@@ -513,7 +278,7 @@ t.test('an atomic map takes any keys, and has one owner', async (t) => {
   };
   const nested = { type: 'object', additionalProperties: typed };
   await client.create(definitions, definitionOf('atoms', { ...maps, nested, listed: { type: 'array', items: typed } }));
-  await untilCondition('atoms.example.com', 'Established');
+  await untilCondition(client, 'atoms.example.com', 'Established');
   for (const name of Object.keys(maps)) {
     const { json } = await applySpec('Atom', `${name}?fieldManager=a`, { [name]: { a: 'b' } });
     t.strictSame(ownedBy(json, 'a'), { 'f:spec': { [`f:${name}`]: {} } });
@@ -538,7 +303,7 @@ t.test('when a schema makes a value atomic, the owner of a part owns all of it',
     definitions,
     definitionOf('movers', { pair, list: { ...list, 'x-kubernetes-list-type': 'set' } }),
   );
-  await untilCondition('movers.example.com', 'Established');
+  await untilCondition(client, 'movers.example.com', 'Established');
   await applySpec('Mover', 'one?fieldManager=a', { pair: { a: 'a' }, list: ['a'] });
   const changed = definitionOf('movers', { pair: { ...pair, ...atomic }, list, added: text });
   await client.patch(`${definitions}/movers.example.com`, changed);
@@ -554,7 +319,7 @@ t.test('when a schema makes a value atomic, the owner of a part owns all of it',
 
 t.test('a definition ends while the admission webhook of its objects is gone', async (t) => {
   await client.create(definitions, definition('strays', ofSpec({})));
-  await untilCondition('strays.example.com', 'Established');
+  await untilCondition(client, 'strays.example.com', 'Established');
   const path = '/apis/example.com/v1/namespaces/default/strays';
   await client.create(path, { apiVersion: 'example.com/v1', kind: 'Stray', metadata: { name: 'a' } });
   const webhook = {
