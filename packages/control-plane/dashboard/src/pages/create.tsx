@@ -29,6 +29,11 @@ const columns: readonly Column<Outcome>[] = [
   { title: 'Result', cell: (outcome) => <State {...outcomeHealth(outcome)} /> },
 ];
 
+/** The reason for a rejection must be visible without scrolling. */
+function withRejectedFirst(outcomes: readonly Outcome[]): readonly Outcome[] {
+  return outcomes.toSorted((one, other) => Number(other.state === 'rejected') - Number(one.state === 'rejected'));
+}
+
 export function CreatePage({ namespace = 'default' }: Scope): VNode {
   const [text, setText] = useState(draft);
   const [outcomes, setOutcomes] = useState<readonly Outcome[]>([]);
@@ -70,7 +75,7 @@ export function CreatePage({ namespace = 'default' }: Scope): VNode {
     <section aria-label="Create" class="creation">
       <div>
         <h2>Create from YAML</h2>
-        <small>Objects that name no namespace are created in {namespace}.</small>
+        <small>Objects without a namespace are created in “{namespace}”.</small>
       </div>
       <Editor text={text} isReadOnly={false} hint="Paste YAML or JSON. Separate objects with ---" onEdit={edit} />
       <div class="bar">
@@ -81,7 +86,7 @@ export function CreatePage({ namespace = 'default' }: Scope): VNode {
           {isCreating ? 'Creating…' : 'Create'}
         </button>
       </div>
-      {outcomes.length > 0 && <Table columns={columns} rows={outcomes} keyOf={() => undefined} />}
+      {outcomes.length > 0 && <Table columns={columns} rows={withRejectedFirst(outcomes)} keyOf={() => undefined} />}
     </section>
   );
 }

@@ -131,7 +131,7 @@ export function summarizeOutcomes(outcomes: readonly Outcome[]): Pick<Health, 't
   const [created, rejected, planned] = [count('created'), count('rejected'), count('valid', 'deferred')];
   if (rejected > 0 && created > 0)
     return { tone: 'bad', text: `Created ${objects(created)}, then stopped. Correct the text, and create the rest.` };
-  if (rejected > 0) return { tone: 'bad', text: `Nothing is created while ${objects(rejected)} would be rejected.` };
+  if (rejected > 0) return { tone: 'bad', text: `The server rejects ${objects(rejected)}, so nothing is created.` };
   if (created > 0) return { tone: 'good', text: `Created ${objects(created)}.` };
   if (planned > 0) return { tone: 'good', text: `Ready to create ${objects(planned)}.` };
   return { tone: 'waiting', text: 'There is nothing new to create. To change an object, use its YAML tab.' };

@@ -87,7 +87,7 @@ void t.test('nothing is created while the dry run rejects an object', async (t) 
     'Rejected: it is invalid',
     'Rejected: object is being deleted: configmaps "leaving" already exists',
     'Rejected: The server does not have the kind Widget in example.com/v1.',
-    'Nothing is created while 3 objects would be rejected.',
+    'The server rejects 3 objects, so nothing is created.',
   ]);
   t.match(await run(createManifests, 'shop', ...configMaps('old')), [/^Already exists/, /^There is nothing new/]);
   t.strictSame(stored, []);
