@@ -1,9 +1,9 @@
 /** Decides what is wrong with each node, from its conditions and its kubelet's report. */
 import { type Finding, type FindingCode, type Node, findCondition, internalAddressOf, isReady } from '@flotilla/api';
+import { isStarved } from '@flotilla/api-client/renewal';
 import type { CheckContext } from './checks.ts';
 import { diskFindings } from './disks.ts';
 import { isMachineUp, networkFindings } from './network-findings.ts';
-import type { ProcessorReport } from './node-report.ts';
 import { type NodeSurvey, type SurveyedNode, kubeletPortOf } from './survey-nodes.ts';
 
 type ClusterType = CheckContext['clusterType'];
@@ -17,7 +17,9 @@ export function nodeFindings(survey: NodeSurvey, clusterType: ClusterType): read
   const alive = survey.nodes.filter((one) => !isGone(one));
   return [
     ...survey.nodes.filter(isGone).map((one) => silenceFinding(one.node, { isUp: isUp(one), clusterType })),
-    ...survey.nodes.flatMap(measuredFindings),
+    // A kubelet may answer although its node counts as silent, and its report then shows why.
+    ...survey.nodes.flatMap(reportedDiskFindings),
+    ...survey.nodes.filter((one) => one.answer.type === 'report' || isUp(one) !== false).flatMap(starvationFindings),
     ...alive.flatMap((one) => [...conditionFindings(one), ...kubeletFindings(one)]),
     ...networkFindings({ ...survey, nodes: alive.filter(({ node }) => isReady(node)) }, clusterType),
   ];
@@ -45,22 +47,20 @@ function silenceFinding(
     : about(node, 'node-silent', `node ${name} has stopped reporting`, remedy);
 }
 
-/** A kubelet may answer although its node counts as silent, and its report then shows why. */
-function measuredFindings({ node, answer }: SurveyedNode): readonly Finding[] {
-  if (answer.type !== 'report') return [];
-  const { name } = node.metadata;
-  const { disks, processor } = answer.report;
-  const ofDisks = disks.flatMap((disk) => diskFindings(name, disk));
-  if (!processor || !isStarved(processor)) return ofDisks;
-  const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
-  const cause = `node ${name} is starved of CPU time: in the last ${seconds(processor.periodMs)} its kubelet ran for ${seconds(processor.ranMs)}, and waited ${seconds(processor.waitedMs)} for a processor`;
-  const remedy = 'find what uses the processors there with `top`, and stop or limit it, or give the machine more CPU';
-  return [...ofDisks, about(node, 'node-starved', cause, remedy)];
+function reportedDiskFindings({ node, answer }: SurveyedNode): readonly Finding[] {
+  return answer.type === 'report' ? answer.report.disks.flatMap((disk) => diskFindings(node.metadata.name, disk)) : [];
 }
 
-/** A busy machine is not starved. This one gives the kubelet less than a fifteenth of a core when it has work, and often so. */
-function isStarved({ periodMs, ranMs, waitedMs }: ProcessorReport): boolean {
-  return waitedMs > periodMs / 5 && waitedMs > 14 * ranMs;
+function starvationFindings({ node, answer, notedStarvation }: SurveyedNode): readonly Finding[] {
+  const processor = answer.type === 'report' ? answer.report.processor : notedStarvation;
+  if (!processor || !isStarved(processor)) return [];
+  const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
+  const period = seconds(processor.periodMs);
+  const when =
+    answer.type === 'report' ? `in the last ${period}` : `in the ${period} before it last renewed its Lease,`;
+  const cause = `node ${node.metadata.name} is starved of CPU time: ${when} its kubelet ran for ${seconds(processor.ranMs)}, and waited ${seconds(processor.waitedMs)} for a processor`;
+  const remedy = 'find what uses the processors there with `top`, and stop or limit it, or give the machine more CPU';
+  return [about(node, 'node-starved', cause, remedy)];
 }
 
 const conditionRemedies: Readonly<Record<string, string>> = {
@@ -73,7 +73,7 @@ function conditionFindings(surveyed: SurveyedNode): readonly Finding[] {
   const { node } = surveyed;
   const { name } = node.metadata;
   const describe = `see \`kubectl describe node ${name}\`, and the log of its kubelet`;
-  const hasFullDisk = measuredFindings(surveyed).some(({ code }) => code === 'disk-full');
+  const hasFullDisk = reportedDiskFindings(surveyed).some(({ code }) => code === 'disk-full');
   // For every condition except Ready, the status True means a problem.
   const present = (node.status?.conditions ?? [])
     .filter(({ type, status }) => type !== 'Ready' && status === 'True' && !(type === 'DiskPressure' && hasFullDisk))

@@ -1,4 +1,5 @@
 /** The answer of a kubelet at `/flotilla/report`. The kubelet only measures; the one who asks decides what is wrong. */
+import type { ProcessorReport } from '@flotilla/api-client/renewal';
 import { isRecord } from '@flotilla/base';
 import type { ProbeFailure, ProbeTargets } from '@flotilla/network';
 
@@ -17,14 +18,6 @@ export interface DiskReport {
   /** The capacity is 0 on a file system without a limit. */
   readonly inodes: DiskAmount;
   readonly isReadOnly: boolean;
-}
-
-/** How the kubelet's thread has spent the last seconds. */
-export interface ProcessorReport {
-  readonly periodMs: number;
-  readonly ranMs: number;
-  /** The time for which it was ready to run and got no processor. */
-  readonly waitedMs: number;
 }
 
 export type NetworkReport =

@@ -1,14 +1,17 @@
 /** Asks every kubelet for its report, through the API server. */
 import {
+  type Lease,
   type Node,
   endpointSlices,
   internalAddressOf,
   isReady,
+  leases,
   networkPolicies,
   probeAddressIn,
   services,
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import { type ProcessorReport, parseStarvation, starvationAnnotation } from '@flotilla/api-client/renewal';
 import type { RestConnection } from '@flotilla/api-client/rest';
 import { dialTcp, errorCodeOf, errorMessageOf, ipFamilyOf, timeoutSignal } from '@flotilla/base';
 import type { CheckContext } from './checks.ts';
@@ -26,6 +29,8 @@ export interface SurveyedNode {
   readonly answer: KubeletAnswer;
   /** Why this server can't connect to the kubelet's port. Undefined if it can, or has not tried. */
   readonly portProblem?: string | undefined;
+  /** If the kubelet did not answer, the lack of CPU time that it has lately noted on its Lease. */
+  readonly notedStarvation?: ProcessorReport | undefined;
 }
 
 /** The addresses of the API, as `host:port`. */
@@ -42,6 +47,8 @@ export interface NodeSurvey {
 /** A node that is not Ready has probably died, and must not delay the answer for long. */
 const notReadyTimeoutMs = 2_500;
 const portTimeoutMs = 5_000;
+/** A kubelet that has noted its starvation longer ago may have been stopped since. */
+const starvationMaxAgeMs = 5 * 60_000;
 const reportMaxBytes = 256 << 10;
 const apiService = { namespace: 'default', name: 'kubernetes' };
 
@@ -80,7 +87,29 @@ export async function surveyNodes(all: readonly Node[], context: CheckContext): 
       timeoutMs: context.timeoutMs * 0.7,
     };
   };
-  return { nodes: await askAll(real, requestFor, context), api };
+  return { nodes: await addNotedStarvation(await askAll(real, requestFor, context), context), api };
+}
+
+/** Reads the Leases after the kubelets have had their time, because a starved kubelet renews its Lease late. */
+async function addNotedStarvation(
+  surveyed: readonly SurveyedNode[],
+  { api, clock, timeoutMs, signal }: CheckContext,
+): Promise<readonly SurveyedNode[]> {
+  if (surveyed.every(({ answer }) => answer.type !== 'failed')) return surveyed;
+  const limit = AbortSignal.any([signal, timeoutSignal(timeoutMs * 0.1)]);
+  // Each kubelet that did not answer is a finding already, which must not be lost if the Leases can't be read in time.
+  const [listed] = await Promise.allSettled([
+    api.resource(leases).list({ namespace: 'kube-node-lease', resourceVersion: '0', signal: limit }),
+  ]);
+  if (listed.status === 'rejected') return surveyed;
+  const noted = new Map(listed.value.items.map((one) => [one.metadata.name, readStarvation(one, clock.wallMs())]));
+  return surveyed.map((one) => ({ ...one, notedStarvation: noted.get(one.node.metadata.name) }));
+}
+
+/** Returns the lack of CPU time that a node's Lease notes, unless that is too long ago. */
+export function readStarvation({ metadata, spec }: Lease, nowMs: number): ProcessorReport | undefined {
+  const isRecent = nowMs - Date.parse(spec?.renewTime ?? '') < starvationMaxAgeMs;
+  return isRecent ? parseStarvation(metadata.annotations?.[starvationAnnotation]) : undefined;
 }
 
 async function readApiAddresses(api: ApiClient, signal: AbortSignal): Promise<ApiAddresses> {

@@ -1,5 +1,8 @@
 /** These tests check what is concluded from the nodes' conditions and their kubelets' reports. */
-import type { Node } from '@flotilla/api';
+import { writeFileSync } from 'node:fs';
+import type { Lease, Node } from '@flotilla/api';
+import { formatStarvation, startProcessorMeter } from '@flotilla/api-client/renewal';
+import { createManualClock } from '@flotilla/base';
 import { createDirectory } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { sortFindings } from '../../dist/status/checks.js';
@@ -12,7 +15,7 @@ import {
   isNodeReport,
   parseReportRequest,
 } from '../../dist/status/node-report.js';
-import type { KubeletAnswer, SurveyedNode } from '../../dist/status/survey-nodes.js';
+import { type KubeletAnswer, type SurveyedNode, readStarvation } from '../../dist/status/survey-nodes.js';
 
 const [mebibyte, gibibyte] = [1024 ** 2, 1024 ** 3];
 const names = ['a', 'b', 'w'] as const;
@@ -34,6 +37,7 @@ interface Facts {
   readonly report?: Partial<NodeReport>;
   readonly answer?: KubeletAnswer;
   readonly portProblem?: string;
+  readonly notedStarvation?: SurveyedNode['notedStarvation'];
 }
 
 function surveyed(name: string, index: number, facts: Facts = {}): SurveyedNode {
@@ -57,6 +61,7 @@ function surveyed(name: string, index: number, facts: Facts = {}): SurveyedNode 
     node: node as unknown as Node,
     answer: answer ?? { type: 'report', report: { disks: [], network, ...report } },
     portProblem,
+    notedStarvation: facts.notedStarvation,
   };
 }
 
@@ -69,6 +74,7 @@ void t.test('each fault is found once, and named after the node that has it', as
   const missW = { failed: [probeOf.w] };
   const silent = { conditions: { Ready: 'Unknown' }, answer: failed };
   const full = { disks: [disk(0, gibibyte)] };
+  const notedStarvation = { periodMs: 10_000, ranMs: 20, waitedMs: 9_000 };
   const waiting = (ranMs: number, waitedMs: number): Cluster => ({
     w: { report: { processor: { periodMs: 10_000, ranMs, waitedMs } } },
   });
@@ -87,6 +93,14 @@ void t.test('each fault is found once, and named after the node that has it', as
     ['DiskPressure lingers', { w: { conditions: { DiskPressure: 'True', PIDPressure: 'False' } } }, 'node-condition w'],
     ['a condition has an odd name', { w: { conditions: { constructor: 'True' } } }, 'node-condition w'],
     ['a node is starved', waiting(200, 4_000), 'node-starved w'],
+    [
+      'a kubelet is too starved to answer',
+      { w: { answer: failed, notedStarvation } },
+      'node-starved w, kubelet-unreachable w, not-checked w',
+    ],
+    ['starvation has silenced a node', { w: { ...silent, notedStarvation } }, 'node-starved w, node-silent w'],
+    ['a starved machine has died', { a: missW, b: missW, w: { ...silent, notedStarvation } }, 'node-down w'],
+    ['a kubelet is starved no more', { w: { notedStarvation } }, ''],
     ['a node is busy', waiting(2_000, 7_000), ''],
     ['an idle kubelet has waited once', waiting(10, 500), ''],
     ['tables are missing', { w: { missingTables: ['ip x'], failed: ['dns'] } }, 'rules-missing w, dns-unreachable w'],
@@ -133,6 +147,31 @@ void t.test('each fault is found once, and named after the node that has it', as
   t.match(judge({ w: { portProblem: 'timed out' } })[0]?.remedy, 'open TCP port 10250 of 192.0.2.2');
   t.match(judge({ w: silent }, 'local')[0]?.remedy, 'flotilla node start w');
   t.match(judge({ w: { failed: ['dns'] } }, 'local')[0]?.remedy, '`flotilla down`');
+});
+
+void t.test('a kubelet notes its starvation for as long as it lasts', async (t) => {
+  const [clock, file] = [createManualClock(), `${createDirectory(t)}/schedstat`];
+  writeFileSync(file, '0 0 0');
+  const meter = startProcessorMeter(clock, file);
+  t.teardown(meter.close);
+  writeFileSync(file, '40000000 3000000000 9');
+  t.equal(formatStarvation(meter.read()), undefined, 'it says nothing in its first seconds');
+  await clock.advance(6_000);
+  t.equal(formatStarvation(meter.read()), 'period=6000ms ran=40ms waited=3000ms');
+  await clock.advance(30_000);
+  t.equal(formatStarvation(meter.read()), undefined, 'it forgets a starvation that is over');
+});
+
+void t.test("the starvation that a node's Lease notes counts for five minutes", async (t) => {
+  const read = (note: string, ageMs: number) => {
+    const metadata = { name: 'w', annotations: { 'flotilla.dev/cpu-starvation': note } };
+    const lease = { metadata, spec: { renewTime: '1970-01-01T00:00:00.000000Z' } };
+    return readStarvation(lease as unknown as Lease, ageMs);
+  };
+  const note = 'period=12000ms ran=40ms waited=9000ms';
+  t.strictSame(read(note, 299_000), { periodMs: 12_000, ranMs: 40, waitedMs: 9_000 });
+  t.equal(read(note, 301_000), undefined);
+  t.equal(read('period=NaNms', 0), undefined);
 });
 
 void t.test('a disk is reported well before pods are evicted from it', async (t) => {

@@ -21,6 +21,14 @@ import {
 } from './renewal-order.ts';
 
 export type { GrpcAccess };
+export {
+  type ProcessorReport,
+  formatStarvation,
+  isStarved,
+  parseStarvation,
+  starvationAnnotation,
+  startProcessorMeter,
+} from './processor-time.ts';
 
 /** A lease is renewed after a third of its duration, so one of this duration outlasts every stall that does not count as a hang. */
 export const longLeaseSeconds = (1.5 * hungAfterMs) / 1000;

@@ -3,25 +3,36 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { connectService, flotillaLeaseService, fromId, openChannel, toSafeInteger } from '@flotilla/wire';
 import type { GrpcAccess } from '../transport/election-service.ts';
+import { type ProcessorReport, formatStarvation, starvationAnnotation } from './processor-time.ts';
 import type { RenewedLease } from './renewal-order.ts';
 
-interface Limits {
+interface Call {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
+  /** The main thread's CPU time, which a node's Lease notes if it is too little. */
+  readonly processor: ProcessorReport | undefined;
 }
 
 /** @returns false if the lease has ended for good. @throws if the server does not renew it */
-export function renewAt(server: GrpcAccess, lease: RenewedLease, limits: Limits): Promise<boolean> {
-  return lease.type === 'election' ? keepAlive(server, lease.id, limits) : patchRenewTime(server, lease, limits);
+export function renewAt(server: GrpcAccess, lease: RenewedLease, call: Call): Promise<boolean> {
+  return lease.type === 'election' ? keepAlive(server, lease.id, call) : patchRenewTime(server, lease, call);
 }
 
-async function keepAlive({ target, tls, metadata }: GrpcAccess, id: bigint, limits: Limits): Promise<boolean> {
+async function keepAlive(
+  { target, tls, metadata }: GrpcAccess,
+  id: bigint,
+  { signal, timeoutMs }: Call,
+): Promise<boolean> {
   const channel = openChannel({ target, engine: 'builtin', ...(tls && { tls }) });
   async function* oneRequest() {
     yield { ID: fromId(id) };
   }
   try {
-    const answers = connectService(channel, flotillaLeaseService).LeaseKeepAlive(oneRequest(), { ...limits, metadata });
+    const answers = connectService(channel, flotillaLeaseService).LeaseKeepAlive(oneRequest(), {
+      signal,
+      timeoutMs,
+      metadata,
+    });
     for await (const { TTL } of answers) return toSafeInteger(TTL) > 0;
     throw new Error(`${target} ended the call without an answer`);
   } finally {
@@ -33,7 +44,7 @@ async function keepAlive({ target, tls, metadata }: GrpcAccess, id: bigint, limi
 async function patchRenewTime(
   { target, tls, metadata }: GrpcAccess,
   { namespace, name, fieldManager }: Extract<RenewedLease, { type: 'object' }>,
-  { signal, timeoutMs }: Limits,
+  { signal, timeoutMs, processor }: Call,
 ): Promise<boolean> {
   const { request } = tls ? await import('node:https') : await import('node:http');
   const path = `/apis/coordination.k8s.io/v1/namespaces/${namespace}/leases/${name}?fieldManager=${fieldManager}`;
@@ -48,7 +59,9 @@ async function patchRenewTime(
   });
   call.on('timeout', () => call.destroy(new Error(`${target} did not answer`)));
   // A MicroTime has six decimals.
-  call.end(JSON.stringify({ spec: { renewTime: new Date().toISOString().replace('Z', '000Z') } }));
+  const renewTime = new Date().toISOString().replace('Z', '000Z');
+  const annotations = { [starvationAnnotation]: formatStarvation(processor) ?? null };
+  call.end(JSON.stringify({ metadata: { annotations }, spec: { renewTime } }));
   const [response] = (await once(call, 'response')) as [IncomingMessage];
   call.on('error', (error) => response.destroy(error));
   await once(response.resume(), 'end');

@@ -4,7 +4,7 @@ import type { GrpcAccess } from '../transport/election-service.ts';
 /** When each thread sent its last successful renewal, in nanoseconds of `process.hrtime`, which all threads share. */
 type RenewalTimes = BigInt64Array;
 
-/** The `flotilla.v1` lease of a leader, or a Lease object, such as a node's. */
+/** The `flotilla.v1` lease of a leader, or the Lease object of a node. */
 export type RenewedLease =
   | { readonly type: 'election'; readonly id: bigint }
   | { readonly type: 'object'; readonly namespace: string; readonly name: string; readonly fieldManager: string };

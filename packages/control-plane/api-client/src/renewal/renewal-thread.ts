@@ -7,6 +7,7 @@
  */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { errorMessageOf, sleep, systemClock as clock, watchProgress } from '@flotilla/base';
+import { type ProcessorMeter, startProcessorMeter } from './processor-time.ts';
 import { renewAt } from './renewal-calls.ts';
 import { type LeaseToRenew, type RenewalOrder, msSinceRenewal, recordRenewal } from './renewal-order.ts';
 
@@ -18,11 +19,14 @@ if (!parentPort) throw new Error('this module runs only as a worker thread');
 const parent = parentPort;
 const checkProgress = watchProgress(workerData as MessagePort, clock);
 const leases = new Map<number, LeaseToRenew>();
+/** Only a process with a node's Lease has one. */
+let meter: ProcessorMeter | undefined;
 
 parent.on('message', (order: RenewalOrder) => {
   if (order.type === 'forget') return void leases.delete(order.key);
   const isNew = !leases.has(order.key);
   leases.set(order.key, order);
+  if (order.lease.type === 'object') meter ??= startProcessorMeter(clock);
   if (isNew) void lookAfter(order.key);
 });
 
@@ -39,8 +43,8 @@ async function renew({ key, lease, ttlMs, times, servers }: LeaseToRenew): Promi
   const sentMs = clock.monotonicMs();
   const done = new AbortController();
   try {
-    const limits = { signal: done.signal, timeoutMs: ttlMs };
-    const isAlive = await Promise.any(servers.map((server) => renewAt(server, lease, limits)));
+    const call = { signal: done.signal, timeoutMs: ttlMs, processor: meter?.read() };
+    const isAlive = await Promise.any(servers.map((server) => renewAt(server, lease, call)));
     if (isAlive) recordRenewal(times, 'worker', clock.monotonicMs() - sentMs);
     else leases.delete(key);
   } catch (error) {

@@ -1,10 +1,19 @@
 /**
  * The node's heartbeat: its Lease in kube-node-lease, renewed every quarter of its duration. While the main thread is too busy for
- * that, the thread that renews leaders' leases does it, until the process counts as hung.
+ * that, the thread that renews leaders' leases does it, until the process counts as hung. A renewal also says whether the kubelet is
+ * starved of CPU time.
  */
 import { leases, microTimestamp, type Lease, type Node } from '@flotilla/api';
 import { isAlreadyExists, isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
-import { type BackupRenewal, type GrpcAccess, startBackupRenewal } from '@flotilla/api-client/renewal';
+import {
+  type BackupRenewal,
+  type GrpcAccess,
+  type ProcessorReport,
+  formatStarvation,
+  startBackupRenewal,
+  startProcessorMeter,
+  starvationAnnotation,
+} from '@flotilla/api-client/renewal';
 import { errorMessageOf, sleep, untilSharedMoment, type Clock, type Logger } from '@flotilla/base';
 
 export interface NodeLeaseOptions {
@@ -28,6 +37,7 @@ const retryMs = 500;
 export async function keepNodeLease(options: NodeLeaseOptions, signal: AbortSignal): Promise<void> {
   const { clock, logger, durationSeconds, nodeName } = options;
   const periodMs = (durationSeconds * 1000) / 4;
+  const meter = startProcessorMeter(clock);
   let held: Lease | undefined;
   let backup: BackupRenewal | undefined;
   let isFirst = true;
@@ -35,7 +45,7 @@ export async function keepNodeLease(options: NodeLeaseOptions, signal: AbortSign
     const sentMs = clock.monotonicMs();
     const dueMs = sentMs + untilSharedMoment(clock, periodMs);
     try {
-      held = await renew(options, { held, signal });
+      held = await renew(options, { held, processor: meter.read(), signal });
     } catch (error) {
       if (signal.aborted) break;
       // The renewal thread or someone else wrote it: read it again at once.
@@ -53,6 +63,7 @@ export async function keepNodeLease(options: NodeLeaseOptions, signal: AbortSign
     await sleep(clock, Math.max(0, dueMs - clock.monotonicMs()), signal);
   }
   backup?.close();
+  meter.close();
 }
 
 /** @param ageMs how long ago the last renewal was sent */
@@ -65,20 +76,21 @@ function renewWhileBusy(options: NodeLeaseOptions, ageMs: number): BackupRenewal
 
 interface Renewal {
   readonly held: Lease | undefined;
+  readonly processor: ProcessorReport | undefined;
   readonly signal: AbortSignal;
 }
 
-async function renew(options: NodeLeaseOptions, { held, signal }: Renewal): Promise<Lease> {
+async function renew(options: NodeLeaseOptions, { held, processor, signal }: Renewal): Promise<Lease> {
   const resource = options.client.resource(leases);
   const known = held ?? (await read(options, signal));
-  const lease = renewed(options, known);
+  const lease = renewed(options, known, processor);
   if (known) return resource.update(lease, { signal });
   try {
     return await resource.create(lease, { signal });
   } catch (error) {
     // Created by an attempt whose answer was lost.
     if (!isAlreadyExists(error)) throw error;
-    return resource.update(renewed(options, await read(options, signal)), { signal });
+    return resource.update(renewed(options, await read(options, signal), processor), { signal });
   }
 }
 
@@ -91,14 +103,18 @@ async function read({ client, nodeName }: NodeLeaseOptions, signal: AbortSignal)
   }
 }
 
-function renewed(options: NodeLeaseOptions, known: Lease | undefined): Lease {
+function renewed(options: NodeLeaseOptions, known: Lease | undefined, processor: ProcessorReport | undefined): Lease {
   const { nodeName: name, durationSeconds, clock } = options;
   const uid = options.node()?.metadata.uid ?? '';
   const owner = { apiVersion: 'v1', kind: 'Node', name, uid };
+  const { annotations: before = {}, ...metadata } = known?.metadata ?? { name, namespace: nodeLeaseNamespace };
+  const { [starvationAnnotation]: _, ...others } = before;
+  const starvation = formatStarvation(processor);
+  const annotations = { ...others, ...(starvation !== undefined && { [starvationAnnotation]: starvation }) };
   return {
     apiVersion: 'coordination.k8s.io/v1',
     kind: 'Lease',
-    metadata: { ...(known?.metadata ?? { name, namespace: nodeLeaseNamespace }), ownerReferences: [owner] },
+    metadata: { ...metadata, ...(Object.keys(annotations).length > 0 && { annotations }), ownerReferences: [owner] },
     spec: {
       ...known?.spec,
       holderIdentity: name,

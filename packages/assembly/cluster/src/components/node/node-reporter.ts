@@ -1,16 +1,8 @@
 /** Answers `/flotilla/report` on a kubelet: measures the node's disks, its share of the processors, and its pods' network. */
-import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { probeAddressIn } from '@flotilla/api';
-import {
-  type Clock,
-  type OptionValues,
-  type Timer,
-  errorMessageOf,
-  timeoutSignal,
-  unlessAborted,
-  untilSharedMoment,
-} from '@flotilla/base';
+import { startProcessorMeter } from '@flotilla/api-client/renewal';
+import { type Clock, type OptionValues, errorMessageOf, timeoutSignal, unlessAborted } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import { type KubeletOptions, amountIn, type kubeletOptions } from '@flotilla/kubelet';
 import {
@@ -26,7 +18,6 @@ import { type WatchedDirectory, measureDisks } from '../../status/disks.ts';
 import {
   type NetworkReport,
   type NodeReport,
-  type ProcessorReport,
   type ReportRequest,
   parseReportRequest,
 } from '../../status/node-report.ts';
@@ -50,7 +41,7 @@ export interface NodeReporter {
 }
 
 export function startNodeReporter(options: NodeReporterOptions): NodeReporter {
-  const processor = followProcessor(options.clock);
+  const processor = startProcessorMeter(options.clock);
   const prepareNamespace = createNamespacePreparer(options);
   return {
     async report(query) {
@@ -131,44 +122,4 @@ async function probe(
   // No other program can change the rules in the namespaces of a local cluster.
   const missingTables = network.routes?.isManaged === true ? await findMissingTables(request) : [];
   return { type: 'probed', failures, missingTables };
-}
-
-/** A report covers between one and two of these periods. */
-const samplePeriodMs = 10_000;
-const schedulerStatistics = '/proc/self/schedstat';
-
-function followProcessor(clock: Clock): { read(): ProcessorReport | undefined; readonly close: () => void } {
-  if (!existsSync(schedulerStatistics)) return { read: () => undefined, close: () => undefined };
-  // The file stays open, so that a sample can't fail while clients have used up the file descriptors.
-  let file: number | undefined = openSync(schedulerStatistics, 'r');
-  const buffer = Buffer.alloc(128);
-  const sample = () => {
-    const length = file === undefined ? 0 : readSync(file, buffer, 0, buffer.length, 0);
-    const [ranNs = 0, waitedNs = 0] = buffer.toString('latin1', 0, length).split(' ').map(Number);
-    return { atMs: clock.monotonicMs(), ranMs: ranNs / 1e6, waitedMs: waitedNs / 1e6 };
-  };
-  let newer = sample();
-  let older = newer;
-  let timer: Timer;
-  const schedule = (): void => {
-    const rotate = (): void => {
-      [older, newer] = [newer, sample()];
-      schedule();
-    };
-    timer = clock.after(untilSharedMoment(clock, samplePeriodMs), rotate, { unref: true });
-  };
-  schedule();
-  return {
-    read() {
-      const now = sample();
-      const periodMs = now.atMs - older.atMs;
-      if (periodMs < samplePeriodMs / 2) return undefined;
-      return { periodMs, ranMs: now.ranMs - older.ranMs, waitedMs: now.waitedMs - older.waitedMs };
-    },
-    close: () => {
-      timer.cancel();
-      if (file !== undefined) closeSync(file);
-      file = undefined;
-    },
-  };
 }
