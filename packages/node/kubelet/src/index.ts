@@ -33,5 +33,5 @@ export { CpuRates, type CpuRate, type CpuReading } from './stats/cpu-rate.ts';
 export { awaitPodCidr } from './node/pod-cidr.ts';
 export { keepNodeLease } from './node/node-lease.ts';
 export { allowedSysctlsProblem } from './pod/sysctls.ts';
-export { removePodLogs } from './pod/pod-logs.ts';
+export { removeLogsOfKubelet } from './pod/pod-logs.ts';
 export { csiRecordsIn } from './csi/layout.ts';

@@ -44,7 +44,7 @@ import { createNodeShutdown, type ShutdownPeriod } from './shutdown/node-shutdow
 import type { PodStopper } from './shutdown/stop-pods.ts';
 import { createPodManager, type PodManager } from './pod-manager.ts';
 import { podEventRecorder } from './pod/pod-events.ts';
-import { podIdentityOf } from './pod/pod-identity.ts';
+import { podIdentityOf, podsDirectoryIn } from './pod/pod-identity.ts';
 import { openPodLogs, type PodLogs } from './pod/pod-logs.ts';
 import { createAccess, type AuthorizationMode } from './server/access.ts';
 import { kubeletMetrics, type KubeletMetrics, volumeMetrics } from './stats/own-metrics.ts';
@@ -265,7 +265,7 @@ function directoriesOf({ dataDirectory, logDirectory, devicePluginDirectory }: K
   };
   return {
     nodeDirectories,
-    podsDirectory: join(dataDirectory, 'pods'),
+    podsDirectory: podsDirectoryIn(dataDirectory),
     logsDirectory: join(nodeDirectories.log, 'pods'),
     layersDirectory: join(dataDirectory, 'kept-layers'),
   };

@@ -1,6 +1,6 @@
 /** A kubelet as a whole: its node, the pods that it takes and gives up, and its server. `container-life.test.ts` looks inside a pod. */
 import { once } from 'node:events';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -151,8 +151,13 @@ t.test('a restarted kubelet adopts its pods and ends those that went away', linu
   await bench.kubelet.close();
   t.ok(processRuns(stays) && processRuns(leaves), 'closing leaves them running');
   await bench.deletePod('leaves', 0);
+  const logs = join(bench.directory, 'var-log/pods');
+  mkdirSync(join(logs, 'default_foreign_u1'));
   await bench.start({ stopPodsOnClose: true });
   await until(() => !processRuns(leaves));
+  const podsWithLogs = () => readdirSync(logs).map((name) => name.split('_')[1]);
+  await until(() => !podsWithLogs().includes('leaves'));
+  t.strictSame(podsWithLogs(), ['foreign', 'stays'], "the logs of another kubelet's pod stay");
   const pod = await bench.podUntil('stays', isReady);
   t.equal(pod.status?.containerStatuses?.[0]?.restartCount, 0);
   await bench.createPod('new', { containers: [main(sh('sleep 3600'))] });

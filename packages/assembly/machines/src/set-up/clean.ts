@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { errorCodeOf, sleep } from '@flotilla/base';
 import { type MachineRecord, type StateDirectory, machineRunDirectory } from '@flotilla/cluster';
 import { endPods } from '@flotilla/cluster/kubelet';
-import { csiRecordsIn, removePodLogs } from '@flotilla/kubelet';
+import { csiRecordsIn, removeLogsOfKubelet } from '@flotilla/kubelet';
 import { hasSystemd, removeTree, unmountBelow } from '@flotilla/linux';
 import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
 import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
@@ -44,7 +44,7 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
     // A volume may be a bind mount of the user's files, which must not be deleted through it.
     for (const directory of [node, ...csi]) await unmountBelow(directory);
     await cleanNodeNetwork();
-    removePodLogs(nodeLogDirectory, () => true);
+    removeLogsOfKubelet({ logDirectory: nodeLogDirectory, dataDirectory: node });
     for (const name of ['pods', 'containers']) removeIfEmpty(join(nodeLogDirectory, name));
     removePluginSockets();
   }

@@ -432,6 +432,7 @@ t.test("cleaning unmounts volumes first, so that the user's files stay", onOwnSy
     'kubeconfigs/node': '',
     'nodes/one/csi-volumes/': '',
     'nodes/one/mount/': '',
+    'nodes/one/pods/u1/': '',
     'volumes/': '',
     'restore.json': '',
   });
@@ -463,10 +464,13 @@ t.test("cleaning unmounts volumes first, so that the user's files stay", onOwnSy
   ];
   t.strictSame(paths.filter(existsSync), ['/run/user-files/photo']);
 
+  const foreignLog = '/var/log/pods/default_theirs_u2/main/0.log';
+  createFiles('/', { [foreignLog.slice(1)]: '' });
   sh(`umount ${plugins}/drivers; rmdir ${plugins}/drivers`);
   createFiles(context.state.root, { 'kubeconfigs/node': '', 'nodes/one/': '' });
   await cleanMachine(context, { ...serverRecord, runtime });
   t.notOk(existsSync(plugins), "the plugins' directory goes once it is empty");
+  t.ok(existsSync(foreignLog), "the log of another kubelet's pod stays");
 });
 
 t.test('cleaning keeps the images that were loaded here, and removes an empty image store', onOwnSystem, async (t) => {

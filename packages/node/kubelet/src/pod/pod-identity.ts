@@ -22,6 +22,11 @@ export function podLabels({ namespace, name, uid }: PodIdentity): Readonly<Recor
   return { [podNameLabel]: name, [podNamespaceLabel]: namespace, [podUidLabel]: uid };
 }
 
+/** Returns the directory in which a kubelet has a folder for each pod's uid. */
+export function podsDirectoryIn(dataDirectory: string): string {
+  return join(dataDirectory, 'pods');
+}
+
 export function podLogDirectory(logsDirectory: string, pod: Pick<Pod, 'metadata'>): string {
   const { namespace, name, uid } = podIdentityOf(pod);
   return join(logsDirectory, `${namespace}_${name}_${uid}`);

@@ -4,7 +4,8 @@
  *     pods/NAMESPACE_POD_UID/CONTAINER/0.log
  *     containers/POD_NAMESPACE_CONTAINER-ID.log → /var/log/pods/NAMESPACE_POD_UID/CONTAINER/0.log
  *
- * The runtime writes and rotates the files. The kubelet makes the links, and removes both.
+ * The runtime writes and rotates the files. The kubelet makes the links, and removes both. Another kubelet may have left logs in the
+ * same place, so a pod's logs count as ours only if the pod has a directory in our data directory.
  */
 import {
   existsSync,
@@ -20,7 +21,7 @@ import {
 import { dirname, join, relative } from 'node:path';
 import { type Logger, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { type RuntimeService, removeLog } from '@flotilla/cri';
-import { type PodIdentity, podLogDirectory } from './pod-identity.ts';
+import { type PodIdentity, podLogDirectory, podsDirectoryIn } from './pod-identity.ts';
 
 /** One start of a container. */
 interface LoggedContainer {
@@ -103,8 +104,19 @@ export function openPodLogs({ directory, pathInPods, formerDirectory, logger }: 
   };
 }
 
-/** Removes the logs of the chosen pods, with their links, from a node's /var/log. Files of other programs stay. */
-export function removePodLogs(directory: string, isChosen: (uid: string) => boolean): void {
+/** Removes the logs of all pods of a stopped kubelet, with their links, from its node's /var/log. Those of other kubelets stay. */
+export function removeLogsOfKubelet({
+  logDirectory,
+  dataDirectory,
+}: {
+  readonly logDirectory: string;
+  readonly dataDirectory: string;
+}): void {
+  const own = new Set(namesIn(podsDirectoryIn(dataDirectory)));
+  removePodLogs(logDirectory, (uid) => own.has(uid));
+}
+
+function removePodLogs(directory: string, isChosen: (uid: string) => boolean): void {
   if (removePodDirectories(join(directory, 'pods'), isChosen) > 0) removeDanglingLinks(directory);
 }
 

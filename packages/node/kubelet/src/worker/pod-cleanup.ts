@@ -60,14 +60,16 @@ export function createPodCleanup({
       const { uid } = podIdentityOf(pod);
       const { sandboxes } = await readPodView(runtime, uid);
       for (const { id } of sandboxes) await runtime.removePodSandbox({ pod_sandbox_id: id });
-      await directories.remove(uid);
       logs.removePod(podIdentityOf(pod));
+      await directories.remove(uid);
     },
     async removeOrphanedFiles(isOrphan) {
       devices.release(isOrphan);
       const mounted = await csi.tearDownOrphans(isOrphan);
-      for (const uid of directories.uids()) if (isOrphan(uid) && !mounted.has(uid)) await directories.remove(uid);
-      logs.removeOrphans(isOrphan);
+      // The logs of a pod that has no directory here are another kubelet's. So the logs go first, here and in `removePod`.
+      const orphans = new Set(directories.uids().filter(isOrphan));
+      logs.removeOrphans((uid) => orphans.has(uid));
+      for (const uid of orphans) if (isOrphan(uid) && !mounted.has(uid)) await directories.remove(uid);
       await keptLayers.removeUnwanted();
     },
   };

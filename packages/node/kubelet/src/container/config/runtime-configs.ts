@@ -2,6 +2,8 @@
  * Generates the CRI configs of sandboxes and containers. This is where a pod's spec meets the node: it resolves the
  * environment through the API server, and writes the files that the kubelet mounts into every container.
  */
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import type { ContainerConfig, Image, NodeRuntime, PodSandboxConfig } from '@flotilla/cri';
@@ -10,7 +12,7 @@ import type { DeviceManager } from '../../devices/device-manager.ts';
 import type { NodeDescription } from '../../node/node-description.ts';
 import { readConfigObject } from '../../pod/config-objects.ts';
 import { probesFromImageHealthcheck, isFirst, withoutStaleImageVolumes } from '../../pod/docker-annotations.ts';
-import { podLogDirectory } from '../../pod/pod-identity.ts';
+import { podIdentityOf, podLogDirectory } from '../../pod/pod-identity.ts';
 import type { SandboxView } from '../../pod/pod-view.ts';
 import { terminationMount } from '../../pod/termination-message.ts';
 import { prepareMountPoints } from '../../volume/mounts.ts';
@@ -83,6 +85,8 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
 
   return {
     forSandbox(pod, attempt) {
+      // The pod's directory marks its logs as this kubelet's, so it must exist before them.
+      mkdirSync(join(podsDirectory, podIdentityOf(pod).uid), { recursive: true });
       const logDirectory = podLogDirectory(logsDirectory, pod);
       return sandboxConfig({ pod, attempt, hostname: namesOf(pod).hostname, logDirectory, dns });
     },
