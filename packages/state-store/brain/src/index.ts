@@ -33,6 +33,7 @@ export type { FileWrite, Files, OpenFile } from './log/files.ts';
 export { DiskLatency } from './log/disk-latency.ts';
 export { Mailbox, mailboxBytes } from './log/mailbox.ts';
 export { createMemoryFiles } from './log/memory-files.ts';
+export { removeSpareSegments } from './log/segment-reserve.ts';
 export { createSystemFiles } from './log/system-files.ts';
 export { type Member, startMember } from './member/member.ts';
 export type { MemberEnvironment } from './member/environment.ts';

@@ -5,7 +5,7 @@
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
-import { snapshotStatus } from '@flotilla/brain';
+import { removeSpareSegments, snapshotStatus } from '@flotilla/brain';
 import { type MachineRecord, writeMachineRecord } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
 import { createStore, snapshotOfStopped } from '../backup/new-store.ts';
@@ -56,6 +56,7 @@ export async function recoverCluster({ snapshot, force }: RecoverRequest, contex
   if (keptIn !== undefined) renameSync(data, keptIn);
   renameSync(`${data}.new`, data);
   await syncDirectory(dirname(data));
+  if (keptIn !== undefined) removeSpareSegments(keptIn);
   report(`made a new store of revision ${revision}, with this server as its only member`);
   await service.start();
   await awaitProcesses(context);

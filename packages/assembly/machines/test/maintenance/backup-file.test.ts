@@ -1,6 +1,6 @@
 /** Snapshots, `recover`, and a backup file with its restore, on a real server. Each test begins where the one before has ended. */
 import { onOwnSystem } from '../support/own-system.ts';
-import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { addressSettings, configMaps, nodes } from '@flotilla/api';
 import { rememberApiServers } from '@flotilla/cluster';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
@@ -57,7 +57,9 @@ await t.test('a server that is backed up to files', { ...onOwnSystem, timeout: 6
       const readAuthority = () => readFileSync(`${one.state.storePki}/ca.crt`, 'utf8');
       const before = readAuthority();
       rememberApiServers(one.state.apiServers, ['192.0.2.2:6443']);
+      mkdirSync('/var/lib/one/brain/one/reserve', { recursive: true });
       const { revision, keptIn } = await recoverCluster({ snapshot: undefined, force: true }, one);
+      t.notOk(existsSync(`${keptIn}/reserve`), 'the old data keeps no spare segments');
       t.strictSame(one.said(), [
         'stopping Flotilla on this machine; its pods keep running',
         `made a new store of revision ${revision}, with this server as its only member`,

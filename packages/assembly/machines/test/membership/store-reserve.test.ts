@@ -48,8 +48,11 @@ t.test(
     process.kill(filler.pid, 'SIGKILL');
     await first.stop();
 
-    sh(`cat /dev/zero >>${disk}/filler || :`);
+    const segment = `${disk}/data/log/${readdirSync(`${disk}/data/log`).sort().at(-1)}`;
+    sh(`printf torn >>${segment}; cat /dev/zero >>${disk}/filler || :`);
     const second = await startMember(t);
+    t.ok(second.logger.lines.some(([, message]) => message === 'truncated the unsynced tail of the log'));
+    t.ok(512 * statSync(segment).blocks > segmentBytes, 'a segment whose torn tail is cut off keeps its reserve');
     await second.kv.put({ key: 'k/last', value });
     t.equal((await second.kv.range({ ...prefixRange('k/'), countOnly: true })).count, 29);
     sh(`rm ${disk}/filler`);

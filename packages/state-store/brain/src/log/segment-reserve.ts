@@ -54,6 +54,12 @@ export function reserveSegments(files: Files, options: SegmentReserveOptions): F
       void keepReserve(path, options, closed.signal);
       return {
         ...file,
+        async truncate(size) {
+          const reservedBytes = Math.min(allocatedBytes(path), bytesPerSegment(options));
+          await file.truncate(size);
+          // Cutting off a torn tail also frees the blocks beyond it, and on a full disk no refill would take them back.
+          if (reservedBytes > size) await allocate(path, reservedBytes).catch((error: unknown) => warn(options, error));
+        },
         close() {
           closed.abort();
           return file.close();
@@ -63,7 +69,20 @@ export function reserveSegments(files: Files, options: SegmentReserveOptions): F
   };
 }
 
-const spareDirectory = ({ directory }: SegmentReserveOptions): string => join(directory, 'reserve');
+/** Frees the spare files in a data directory that no member will use again. */
+export function removeSpareSegments(directory: string): void {
+  rmSync(spareDirectory({ directory }), { recursive: true, force: true });
+}
+
+const spareDirectory = ({ directory }: { readonly directory: string }): string => join(directory, 'reserve');
+const bytesPerSegment = ({ segmentBytes }: SegmentReserveOptions): number => Math.ceil(allocationFactor * segmentBytes);
+const allocatedBytes = (path: string): number => 512 * (statSync(path, { throwIfNoEntry: false })?.blocks ?? 0);
+const allocate = (path: string, bytes: number) =>
+  runProgram(['fallocate', '--keep-size', '--length', String(bytes), path]);
+
+function warn({ logger }: SegmentReserveOptions, error: unknown): void {
+  logger.warn('failed to reserve disk space for the log', { reason: errorMessageOf(error) });
+}
 
 function listSpares(options: SegmentReserveOptions): readonly string[] {
   const directory = spareDirectory(options);
@@ -94,24 +113,22 @@ async function keepReserve(segment: string, options: SegmentReserveOptions, sign
     while (!signal.aborted && !(await refill(segment, options, signal)))
       await sleep(options.clock, refillEveryMs, signal);
   } catch (error) {
-    if (!signal.aborted)
-      options.logger.warn('failed to reserve disk space for the log', { reason: errorMessageOf(error) });
+    if (!signal.aborted) warn(options, error);
   }
 }
 
 /** @returns false if the disk is too full for now. @throws Error if the file system can't reserve space */
 async function refill(segment: string, options: SegmentReserveOptions, signal: AbortSignal): Promise<boolean> {
-  const bytes = Math.ceil(allocationFactor * options.segmentBytes);
+  const bytes = bytesPerSegment(options);
   const count = Math.min(options.spares, Math.floor((maxDiskShare * measureDisk(options).sizeBytes) / bytes));
   const spares = Array.from({ length: count }, (_, i) => join(spareDirectory(options), `spare-${i}`));
-  const isAllocated = (path: string): boolean =>
-    512 * (statSync(path, { throwIfNoEntry: false })?.blocks ?? 0) >= bytes;
+  const isAllocated = (path: string): boolean => allocatedBytes(path) >= bytes;
   const isFull = (): boolean => measureDisk(options).freeBytes < bytes + 2 * workingBytes;
   for (const path of [segment, ...spares].filter((one) => !isAllocated(one))) {
     if (signal.aborted || isFull()) return false;
     mkdirSync(spareDirectory(options), { recursive: true, mode: 0o700 });
     if (path !== segment) closeSync(openSync(path, 'a', 0o600));
-    const { stderr } = await runProgram(['fallocate', '--keep-size', '--length', String(bytes), path]);
+    const { stderr } = await allocate(path, bytes);
     if (isAllocated(path)) continue;
     // The disk may have filled meanwhile.
     if (isFull()) return false;
