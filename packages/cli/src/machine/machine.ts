@@ -64,7 +64,13 @@ export function machineContext(
 ): MachineContext {
   const startedMs = systemClock.monotonicMs();
   const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
-  const report = (text: string): void => screen.write(`${seconds().padStart(6)} s  ${text}\n`);
+  const warnings = new Set<string>();
+  const report = (text: string): void => {
+    // With `--foreground`, the command and then its supervisor check the config, and find the same warnings.
+    if (warnings.has(text)) return;
+    if (text.startsWith('warning: ')) warnings.add(text);
+    screen.write(`${seconds().padStart(6)} s  ${text}\n`);
+  };
   return { state: stateDirectoryAt(resolve(stateDir)), clock: systemClock, env, signal, waits, report };
 }
 

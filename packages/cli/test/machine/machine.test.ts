@@ -10,7 +10,8 @@ import { emptyHome, home, write } from '../support/home.ts';
 
 const { describeRecovery, describeRestore } = await import('../../dist/backup/backup.js');
 const { describeOutcome, describeSchedule, formatBackups } = await import('../../dist/backup/repository-backups.js');
-const { createConfirmation, createInitRequest, nextSteps, withService } = await import('../../dist/machine/machine.js');
+const { createConfirmation, createInitRequest, machineContext, nextSteps, withService } =
+  await import('../../dist/machine/machine.js');
 const { renderMachines } = await import('../../dist/status/machines.js');
 
 t.afterEach(emptyHome);
@@ -97,6 +98,14 @@ void t.test('a command that starts the machine reports with the time, and then p
       { message: 'failed' },
     );
   }
+});
+
+void t.test('a warning is printed once, and other lines each time', async (t) => {
+  const printed: string[] = [];
+  const screen = { write: (text: string) => printed.push(text.replace(/^.*? s {2}/, '')) };
+  const { report } = machineContext({ stateDir: 'st' }, { screen } as never);
+  for (const line of ['warning: a', 'is back', 'warning: b', 'warning: a', 'is back']) report(line);
+  t.equal(printed.join(''), 'warning: a\nis back\nwarning: b\nis back\n');
 });
 
 void t.test('each command for a machine refuses a directory that is none', async (t) => {
