@@ -30,9 +30,10 @@ export function commonChecks(
     'the leaders': async (signal) =>
       electionFindings(((await readDocument(access, '/flotilla/elections', signal)) as ElectionReport).elections),
     'the nodes': async (signal) => {
+      const deadlineMs = clock.monotonicMs() + context.timeoutMs;
       const { items } = await api.resource(nodes).list({ signal });
       const found = [
-        ...nodeFindings(await surveyNodes(items, { ...context, signal }), clusterType),
+        ...nodeFindings(await surveyNodes(items, { ...context, signal }, deadlineMs), clusterType),
         ...checkNodes(items),
       ];
       return limitFindings(sortFindings(found), maxListed.nodes, 'nodes');

@@ -60,16 +60,25 @@ export function kubeletPortOf({ status }: Node): number {
   return status?.daemonEndpoints?.kubeletEndpoint?.Port ?? 10_250;
 }
 
-/** Simulated nodes have no kubelet, and are left out. */
-export async function surveyNodes(all: readonly Node[], context: CheckContext): Promise<NodeSurvey> {
+/**
+ * Simulated nodes have no kubelet, and are left out.
+ * @param deadlineMs the monotonic time at which the whole check counts as not made
+ */
+export async function surveyNodes(all: readonly Node[], given: CheckContext, deadlineMs: number): Promise<NodeSurvey> {
+  // The kubelets get only the time that a slow API server has left, so that one silent kubelet does not cost the findings of all nodes.
+  const withTimeLeft = (): CheckContext => ({
+    ...given,
+    timeoutMs: Math.max(1, deadlineMs - given.clock.monotonicMs()),
+  });
   const real = all.filter(({ metadata }) => metadata.annotations?.['kwok.x-k8s.io/node'] === undefined);
   const own = real.filter(hasOwnKubelet);
   if (own.length === 0)
-    return { nodes: await askAll(real, () => undefined, context), api: { service: '', servers: [] } };
+    return { nodes: await askAll(real, () => undefined, withTimeLeft()), api: { service: '', servers: [] } };
   const [addresses, policies] = await Promise.all([
-    readApiAddresses(context.api, context.signal),
-    context.api.resource(networkPolicies).list({ limit: 1, signal: context.signal }),
+    readApiAddresses(given.api, given.signal),
+    given.api.resource(networkPolicies).list({ limit: 1, signal: given.signal }),
   ]);
+  const context = withTimeLeft();
   const hasPolicies = policies.items.length > 0;
   const down = new Set(real.filter((node) => !isReady(node)).map(internalAddressOf));
   const api = { ...addresses, servers: addresses.servers.filter((server) => !down.has(server.split(':')[0])) };
