@@ -22,7 +22,7 @@ const repeatMs = 30_000;
 export function createCommandWaits(clock: Clock): CommandWaits {
   const timedOut = new AbortController();
   /** Waits may be nested. The last one is the most specific. */
-  const open: { readonly describe: () => string }[] = [];
+  const open: { readonly describe: () => string; readonly startedMs: number }[] = [];
   let timeout: Timer | undefined;
   let print = writeReport;
   let usage = performance.eventLoopUtilization();
@@ -34,7 +34,9 @@ export function createCommandWaits(clock: Clock): CommandWaits {
     startTimeout(timeoutMs) {
       timeout = clock.after(timeoutMs, () => {
         timeout = undefined;
-        const missing = open.at(-1)?.describe() ?? 'the command had not finished';
+        // A wait that polls has a short inner wait in each round, and that one is not what the command is missing.
+        const lasting = open.findLast(({ startedMs }) => clock.monotonicMs() - startedMs >= showPeriodMs);
+        const missing = (lasting ?? open.at(-1))?.describe() ?? 'the command had not finished';
         timedOut.abort(new OperatingError('TIMED_OUT', `timed out after ${timeoutMs / 1000} s: ${missing}`));
       });
     },
@@ -50,8 +52,8 @@ export function createCommandWaits(clock: Clock): CommandWaits {
       return isSelfBusy || pids.some((pid) => pid !== process.pid && isBusy(pid));
     },
     show(describe) {
-      const wait = { describe };
       const startedMs = clock.monotonicMs();
+      const wait = { describe, startedMs };
       let shown = { clause: '', atMs: startedMs };
       const tell = (): void => {
         const [clause, nowMs] = [describe(), clock.monotonicMs()];

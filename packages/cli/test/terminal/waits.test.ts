@@ -45,6 +45,23 @@ void t.test('a timeout names what was missing, unless it is canceled', async (t)
   t.strictSame([late.hasTimeout, done.timedOut.aborted], [false, false]);
 });
 
+void t.test('a timeout names an inner wait only if that has lasted', async (t) => {
+  for (const [innerMs, expected] of [
+    [1_000, 'no node'],
+    [6_000, 'no answer'],
+  ] as const) {
+    const clock = createManualClock();
+    const waits = createCommandWaits(clock);
+    waits.printWith(() => undefined);
+    waits.startTimeout(20_000);
+    waits.show(() => 'no node');
+    await clock.advance(20_000 - innerMs);
+    waits.show(() => 'no answer');
+    await clock.advance(innerMs);
+    t.match(waits.timedOut.reason, { message: `timed out after 20 s: ${expected}` });
+  }
+});
+
 void t.test('only commands that never wait, or that run until they are stopped, lack --timeout', async (t) => {
   const lacking = (command: Command, path: string): readonly string[] => {
     if (command.commands.length > 0) return command.commands.flatMap((one) => lacking(one, `${path} ${one.name()}`));

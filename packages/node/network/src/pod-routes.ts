@@ -143,7 +143,7 @@ function createProblemReport(options: PodRoutesOptions) {
   const isAdopted = options.isManaged && existsSync(`/run/netns/${probeNamespace}`);
   let problem = isAdopted
     ? undefined
-    : 'the other nodes are not known yet; the group system:nodes needs permission to list and watch nodes';
+    : 'the other nodes are not known yet; if that lasts, check that the group system:nodes may list and watch nodes';
   let tablesProblem: string | undefined;
   let lastFailure: string | undefined;
   /** A single failure is normal when a pod's link is deleted during a pass. */

@@ -20,7 +20,7 @@ import {
 
 const neighborRoute = '10.244.2.0/24 via 192.0.2.12 dev uplink';
 const unknownNodes =
-  'the other nodes are not known yet; the group system:nodes needs permission to list and watch nodes';
+  'the other nodes are not known yet; if that lasts, check that the group system:nodes may list and watch nodes';
 
 /** The kernel announces nothing, so that only the test decides when a pass is due. */
 const silenceMonitor = (t: Test) => standIn(t, 'setpriv', 'exec sleep 1000');
