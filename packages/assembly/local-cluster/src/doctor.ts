@@ -122,7 +122,7 @@ function withoutSandbox({ reason, remedy }: SandboxUnavailable): Finding {
   ];
   const cost =
     "Images do not run. Pods with `image: none` are plain processes that share this machine's ports and files.";
-  return lacking(reason, cost, commands.length > 0 ? commands : [`# ${remedy}`]);
+  return lacking(reason, cost, commands.length > 0 ? commands : [`# ${remedy}`.replace(/^# run: /, '')]);
 }
 
 function subordinateIds(namespaces: OwnedNamespaces | undefined): Finding {

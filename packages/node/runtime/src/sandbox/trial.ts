@@ -54,7 +54,8 @@ export async function tryClusterNamespaces({ startsPod = true } = {}): Promise<
     return { works: true, namespaces: await (startsPod ? openTestedNamespaces() : openClusterNamespaces()) };
   } catch (error) {
     if (errorCodeOf(error) === undefined) throw error;
-    return { works: false, reason: errorMessageOf(error), remedy: remedyFor(readSetting) };
+    const reason = errorMessageOf(error);
+    return { works: false, reason, remedy: remedyFor(readSetting, reason) };
   }
 }
 
@@ -133,8 +134,11 @@ export function missingSysctls(read: ReadSetting): readonly string[] {
   return forbidding.flatMap(([path, value, assignment]) => (read(path) === value ? assignment : []));
 }
 
-/** Returns the remedy for a failed trial pod, based on the sysctls that are known to forbid user namespaces. */
-export function remedyFor(read: ReadSetting): string {
+/** Returns the remedy for a failed trial pod, based on its error and on the sysctls that are known to forbid user namespaces. */
+export function remedyFor(read: ReadSetting, reason = ''): string {
+  // `ip link add` says this when the kernel can't load the link's module.
+  if (reason.includes('Unknown device type'))
+    return 'run: sudo modprobe -a veth bridge    # if that fails, reboot after a kernel upgrade, or install its modules';
   const missing = missingSysctls(read);
   if (missing.length > 0) return `run: sudo sysctl -w ${missing.join(' ')}`;
   return (

@@ -272,6 +272,10 @@ t.test('a failed trial names its reason, and the sysctls that forbid user namesp
     remedyFor(() => undefined),
     /^if this is a container, start it with --security-opt /,
   );
+  t.match(
+    remedyFor(() => undefined, 'Error: Unknown device type.'),
+    /^run: sudo modprobe -a veth bridge /,
+  );
   t.strictSame(
     [readSetting('kernel/ostype'), readSetting('kernel/missing')],
     [process.platform === 'linux' ? 'Linux' : undefined, undefined],
