@@ -22,6 +22,8 @@ export interface MachineRecord {
   readonly backupId?: string | undefined;
   /** False until that command has succeeded. */
   readonly isComplete: boolean;
+  /** When that command first ran, in milliseconds since the epoch. Absent in the records of earlier versions. */
+  readonly setUpAtMs?: number | undefined;
   readonly nodeName: string;
   readonly address: string;
   /** The interface of `address`. A new address is looked for there first. */

@@ -63,13 +63,15 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
 /**
  * Root's image store lies in the default state directory, and local clusters use it too. The pulled images go when the machine
  * leaves, so that its next cluster can't run private images of this one. Those that were built or loaded here are the user's
- * data, and stay. A set-up that is undone keeps all images from before.
+ * data, and stay. A set-up that is undone removes only what was pulled since it began.
  */
-async function removeImages({ state, clock, report }: MachineContext, { isComplete }: MachineRecord): Promise<void> {
+async function removeImages({ state, clock, report }: MachineContext, record: MachineRecord): Promise<void> {
   const directory = defaultImageDirectory();
   if (dirname(directory) !== state.root || !existsSync(directory)) return;
   const { store, list, remove } = openImageLibrary({ directory, clock });
-  const pulled = isComplete ? list().filter(({ pinned, isLocal }) => !pinned && isLocal !== true) : [];
+  const keptBeforeMs = record.isComplete ? -Infinity : (record.setUpAtMs ?? Infinity);
+  const earlier = new Set(store.list().flatMap(({ id, createdAtMs }) => (createdAtMs < keptBeforeMs ? [id] : [])));
+  const pulled = list().filter(({ id, pinned, isLocal }) => !pinned && isLocal !== true && !earlier.has(id));
   for (const { id } of pulled) await remove(id);
   const isNeeded = store.heldImages().size > 0 || list().length > 0;
   if (isNeeded) report(`the images in ${directory} are kept: \`flotilla image rm\` removes them`);

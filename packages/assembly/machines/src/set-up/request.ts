@@ -72,7 +72,7 @@ function withExternalAddresses(record: MachineRecord, { externalAddresses }: Mac
 /** @param peer the address of the server through which the machine joins */
 export async function newRecord(
   request: MachineRequest,
-  { report }: MachineContext,
+  { clock, report }: MachineContext,
   peer?: string,
 ): Promise<MachineRecord> {
   const { why, ...own } = await chooseAddress({ given: request.address, peer });
@@ -82,6 +82,7 @@ export async function newRecord(
     origin: request.type,
     backupId: request.type === 'init' ? request.backup?.id : undefined,
     isComplete: false,
+    setUpAtMs: clock.wallMs(),
     nodeName: chooseNodeName(request),
     ...own,
     tlsSans: request.tlsSans ?? [],

@@ -489,6 +489,13 @@ t.test('cleaning keeps the images that were loaded here, and removes an empty im
   await library.close();
   await cleanMachine(context, serverRecord);
   t.strictSame(context.said(), ['the images in /var/lib/flotilla/images are kept: `flotilla image rm` removes them']);
+
+  const { store } = library;
+  for (const image of store.list()) await store.name({ ...image, isPulled: true, createdAtMs: 2_000 });
+  await cleanMachine(context, { ...serverRecord, isComplete: false, setUpAtMs: 3_000 });
+  t.ok(existsSync(directory), 'a set-up that is undone keeps an image that was pulled before it');
+  await cleanMachine(context, { ...serverRecord, isComplete: false, setUpAtMs: 1_000 });
+  t.notOk(existsSync(directory), 'it removes an image that it has pulled itself');
 });
 
 t.test(
