@@ -52,7 +52,7 @@ type Environment = Parameters<typeof proxyFor>[1];
 
 export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
   // `up` does the same.
-  await enterUserScope(systemClock);
+  const scope = await enterUserScope(systemClock);
   const logout = await findLogoutProblem();
   const trial = await tryClusterNamespaces();
   const namespaces = trial.works ? trial.namespaces : undefined;
@@ -61,10 +61,9 @@ export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
       'user namespaces': trial.works ? { found: 'a trial pod ran' } : withoutSandbox(trial),
       ...(process.platform === 'linux' && {
         'subordinate ids': subordinateIds(namespaces),
-        cgroups: cgroups(namespaces),
+        cgroups: cgroups(namespaces, scope.type === 'refused' ? scope.reason : undefined),
         ...(logout && { logout: lacking(logout.cause, 'A cluster stops when you log out.', [logout.remedy]) }),
-        nft: await nftables(namespaces),
-        'pasta or slirp4netns': await egress(namespaces),
+        ...(await networkFindings(namespaces)),
         'ports below 1024': privilegedPorts(),
       }),
       ports: await fixedPorts(),
@@ -139,7 +138,8 @@ function subordinateIds(namespaces: OwnedNamespaces | undefined): Finding {
   ]);
 }
 
-function cgroups(namespaces: OwnedNamespaces | undefined): Finding {
+/** @param scopeRefusal why the user's systemd gave this process no scope */
+function cgroups(namespaces: OwnedNamespaces | undefined, scopeRefusal: string | undefined): Finding {
   const cgroup = namespaces?.cgroup ?? delegatedCgroup();
   const missing = ['cpu', 'memory', 'pids'].filter((one) => !cgroupControllers(cgroup).includes(one));
   if (missing.length === 0) return { found: 'cpu, memory and pids are delegated' };
@@ -148,7 +148,8 @@ function cgroups(namespaces: OwnedNamespaces | undefined): Finding {
     ...(missing.includes('cpu') ? ['CPU limits are not enforced.'] : []),
     ...(polled.length > 0 ? [`Limits on ${polled.join(' and ')} are polled, so a pod can exceed them briefly.`] : []),
   ].join(' ');
-  const found = `not delegated to you: ${missing.join(', ')}`;
+  const why = scopeRefusal === undefined ? '' : ` (your systemd gave no scope: ${scopeRefusal})`;
+  const found = `not delegated to you: ${missing.join(', ')}${why}`;
   if (!hasSystemd())
     return lacking(found, cost, [
       'sudo flotilla up    # without systemd only root has them; a container needs --privileged',
@@ -169,6 +170,7 @@ function delegationRemedy(missing: readonly string[]): readonly string[] {
     return [
       ...(isInstalled('apt-get') ? [install('dbus-user-session')] : []),
       '# log out, and log in as yourself without su or sudo, so that systemd and D-Bus run for you',
+      'systemctl status user@$(id -u)    # if that does not help, this says why',
     ];
   const dropIns = '/etc/systemd/system/user@.service.d';
   return [
@@ -178,6 +180,12 @@ function delegationRemedy(missing: readonly string[]): readonly string[] {
 }
 
 const untried: Finding = { found: 'installed, but not tried' };
+
+async function networkFindings(namespaces: OwnedNamespaces | undefined): Promise<Record<string, Finding>> {
+  const nft = await nftables(namespaces);
+  // Egress needs rules, so without them it would fail for a reason that is not its own.
+  return { nft, 'pasta or slirp4netns': await egress(nft.lack ? undefined : namespaces) };
+}
 
 async function nftables(namespaces: OwnedNamespaces | undefined): Promise<Finding> {
   const cost = 'Pods reach nothing outside the cluster, NetworkPolicies are not enforced, and Services are slower.';
@@ -195,7 +203,7 @@ async function egress(namespaces: OwnedNamespaces | undefined): Promise<Finding>
   const cost = "Egress goes through a built-in proxy, so pods can't ping hosts outside the cluster.";
   const candidates = (['slirp4netns', 'pasta'] as const).filter(isInstalled);
   if (candidates.length === 0) return lacking('neither is installed', cost, [install('slirp4netns')]);
-  if (!namespaces || !isInstalled('nft')) return untried;
+  if (!namespaces) return untried;
   try {
     const running = await startEgress({
       gateway: toEgressGateway(namespaces),

@@ -170,10 +170,14 @@ void t.test(
       ports: { found: 'those of `--config local` are free' },
       proxy: { found: 'none is used' },
     });
+    for (const program of ['slirp4netns', 'pasta']) standIn(t, program, 'echo broken >&2; exit 1');
+    t.match((await diagnoseMachine({})).findings, {
+      'pasta or slirp4netns': lack(/^neither starts \(/, noPing, 'sudo modprobe tun; sudo chmod 666 /dev/net/tun'),
+    });
     standIn(t, 'nft', 'echo broken >&2; exit 1');
     t.match((await diagnoseMachine({})).findings, {
       nft: lack(/broken/, noNft, 'sudo modprobe -a nf_tables nft_chain_nat'),
-      'pasta or slirp4netns': lack(/^neither starts \(/, noPing, 'sudo modprobe tun; sudo chmod 666 /dev/net/tun'),
+      'pasta or slirp4netns': { found: 'installed, but not tried' },
     });
   },
 );
