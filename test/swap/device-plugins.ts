@@ -1,4 +1,4 @@
-/** Kubernetes' kubelet passes the first part of our kubelet's device plugin test, so the calls that it expects are Kubernetes' own. */
+/** Kubernetes' kubelet passes the scenario of our kubelet's device plugin test, so the calls that it expects are Kubernetes' own. */
 import { checkPluginCalls } from '@flotilla/kubelet/test/support/device-plugin';
 import type { Test } from 'tap';
 import { busyboxImage } from '../hosts/containers.ts';
@@ -7,10 +7,12 @@ import { startMixedCluster, workerName } from './cluster.ts';
 
 export async function compareDevicePlugins(t: Test): Promise<void> {
   const { plane, worker } = await startMixedCluster(t, { ...allOurs, ...withoutAddOns, kubelet: 'real' });
-  await checkPluginCalls(t, {
+  const node = {
     client: plane.api,
     nodeName: workerName,
     directory: worker.host.path('/var/lib/kubelet/device-plugins'),
     image: busyboxImage,
-  });
+  };
+  const restart = () => worker.restart(() => Promise.resolve());
+  await checkPluginCalls(t, node, { restart, failsPodsWithInitDevices: true });
 }

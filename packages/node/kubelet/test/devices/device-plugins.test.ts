@@ -30,15 +30,10 @@ const waitingOf = async (bench: KubeletBench, name: string) =>
 t.test("the kubelet makes the calls of Kubernetes' kubelet, and knows its allocations after a restart", async (t) => {
   const bench = await openKubelet(t, { stopPodsOnClose: false });
   await bench.kubelet.registered;
-  const restartKubelet = () => bench.kubelet.close().then(() => bench.start({ stopPodsOnClose: true }));
+  const restart = () => bench.kubelet.close().then(() => bench.start({ stopPodsOnClose: true }));
   const directory = join(bench.directory, 'device-plugins');
-  const checkRestart = await checkPluginCalls(t, {
-    client: bench.client,
-    nodeName: 'node-1',
-    directory,
-    image: 'none',
-  });
-  await checkRestart(restartKubelet);
+  const node = { client: bench.client, nodeName: 'node-1', directory, image: 'none' };
+  await checkPluginCalls(t, node, { restart, failsPodsWithInitDevices: false });
 });
 
 t.test('a pod that has ended gives its devices back, and one that asks for too many is rejected', async (t) => {

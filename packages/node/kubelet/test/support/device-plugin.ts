@@ -107,11 +107,17 @@ export async function untilCounted(
   });
 }
 
-/** @param restartKubelet leaves the pods running */
-type RestartCheck = (restartKubelet: () => Promise<unknown>) => Promise<void>;
+interface KubeletUnderTest {
+  /** Restarts the kubelet, and leaves the pods running. */
+  restart(): Promise<unknown>;
+  /**
+   * True for Kubernetes' kubelet. After a restart it admits each pod again, before any plugin has registered, and excuses only running
+   * containers from needing healthy devices. So it fails a pod whose init container had devices (Kubernetes' issue 138446).
+   */
+  readonly failsPodsWithInitDevices: boolean;
+}
 
-/** Returns the rest of the scenario, which is for our kubelet only: after a restart, Kubernetes' gave the first pod's devices away. */
-export async function checkPluginCalls(t: Test, node: PluginNode): Promise<RestartCheck> {
+export async function checkPluginCalls(t: Test, node: PluginNode, kubelet: KubeletUnderTest): Promise<void> {
   const { client, nodeName, directory, image } = node;
   const plugin = createTestPlugin(t, directory, (ids) => ({ envs: { WIDGETS: ids } }));
   const using = (name: string, count: number, script = 'exec sleep 3600'): Container => {
@@ -155,21 +161,30 @@ export async function checkPluginCalls(t: Test, node: PluginNode): Promise<Resta
     'a pod gets healthy devices that the plugin prefers, and reuses those of its init container',
   );
 
-  return async (restartKubelet) => {
-    await restartKubelet();
-    await until(() => !existsSync(join(directory, 'widget.sock')));
-    (await until(() => connectIfListening(join(directory, 'kubelet.sock')))).destroy();
-    await untilCounted(node, '0/0');
-    await plugin.register();
-    await untilCounted(node, '5/4');
-    await run('second', { containers: [using('main', 1)] });
-    t.strictSame(
-      plugin.takeCalls(),
-      [...greeting, 'GetPreferredAllocation 1 of ab with none', 'Allocate b', 'PreStartContainer b'],
-      'the next kubelet knows which devices are in use',
-    );
+  await run('plain', { containers: [using('main', 1)] });
+  t.strictSame(plugin.takeCalls(), ['GetPreferredAllocation 1 of ab with none', 'Allocate b', 'PreStartContainer b']);
 
-    await plugin.stop();
-    await untilCounted(node, '5/0');
+  await kubelet.restart();
+  await until(() => !existsSync(join(directory, 'widget.sock')));
+  (await until(() => connectIfListening(join(directory, 'kubelet.sock')))).destroy();
+  await untilCounted(node, '0/0');
+  const stateOf = async (name: string): Promise<string | undefined> => {
+    const { status } = await client.resource(pods).get({ name, namespace: 'default' });
+    return status?.reason ?? status?.phase;
   };
+  const [firstState, free] = kubelet.failsPodsWithInitDevices ? ['UnexpectedAdmissionError', 'acd'] : ['Running', 'a'];
+  await until(async () => (await stateOf('first')) === firstState);
+  await plugin.register();
+  await untilCounted(node, '5/4');
+  await run('second', { containers: [using('main', 1)] });
+  const chosen = free.at(-1);
+  t.strictSame(
+    plugin.takeCalls(),
+    [...greeting, `GetPreferredAllocation 1 of ${free} with none`, `Allocate ${chosen}`, `PreStartContainer ${chosen}`],
+    'the next kubelet knows which devices are in use',
+  );
+  t.strictSame([await stateOf('first'), await stateOf('plain')], [firstState, 'Running']);
+
+  await plugin.stop();
+  await untilCounted(node, '5/0');
 }
