@@ -54,7 +54,7 @@ interface AddressChoice {
 /** @param present all addresses that the machine has now */
 export function chooseAddresses(
   present: readonly string[],
-  settings: Omit<AddressSettings, 'problems'>,
+  settings: Pick<AddressSettings, 'loadBalancers' | 'nodePorts'>,
   { nodePortAddresses, clusterRanges, externalAddresses, virtualAddress }: MachineAddresses,
 ): AddressChoice {
   const further = [...new Set(present)]

@@ -5,7 +5,7 @@
 import { ipv4Number, isForbiddenTarget, isInRanges, parseIpv4Range } from '@flotilla/base';
 import type { ConfigMap, Node } from '../object.ts';
 
-/** The administrator's choice. Each of its keys has the value `cluster`, `all`, or a list of IPv4 CIDRs. */
+/** The administrator's choice. Each of its keys has the value `cluster`, `all`, or a list of IPv4 CIDRs. `loadBalancers` may also be `none`. */
 export const addressSettings = { namespace: 'kube-system', name: 'flotilla-addresses' } as const;
 
 /** Lists the addresses at which clients outside reach a node's LoadBalancers, separated by commas. The node's proxy writes it. */
@@ -18,6 +18,8 @@ export const publicAddressesMax = 16;
 export interface AddressSettings {
   readonly loadBalancers: readonly string[];
   readonly nodePorts: readonly string[];
+  /** True for `loadBalancers: none`, which leaves all LoadBalancers to another controller, such as MetalLB. */
+  readonly areLoadBalancersOff: boolean;
   /** One sentence for each unknown key and each malformed value. Such a value selects no address. */
   readonly problems: readonly string[];
 }
@@ -31,10 +33,17 @@ export function parseAddressSettings(configMap: Pick<ConfigMap, 'data'> | undefi
     if (text.trim() === 'all') return ['0.0.0.0/0'];
     const cidrs = text.match(/[^\s,]+/gu) ?? [];
     if (cidrs.length > 0 && cidrs.every((cidr) => parseIpv4Range(cidr))) return cidrs;
-    problems.push(`${key} must be "cluster", "all", or IPv4 CIDRs such as "192.0.2.0/24, 198.51.100.7/32"`);
+    const words = key === 'loadBalancers' ? '"cluster", "all", "none"' : '"cluster", "all"';
+    problems.push(`${key} must be ${words}, or IPv4 CIDRs such as "192.0.2.0/24, 198.51.100.7/32"`);
     return [];
   };
-  return { loadBalancers: parse('loadBalancers', loadBalancers), nodePorts: parse('nodePorts', nodePorts), problems };
+  const areLoadBalancersOff = loadBalancers.trim() === 'none';
+  return {
+    loadBalancers: areLoadBalancersOff ? [] : parse('loadBalancers', loadBalancers),
+    nodePorts: parse('nodePorts', nodePorts),
+    areLoadBalancersOff,
+    problems,
+  };
 }
 
 /** The ranges of RFC 1918, of carrier-grade NAT, and of benchmarks. VPNs use the last two. */

@@ -71,7 +71,9 @@ t.test('a malformed allow list is rejected', async (t) => {
 t.test('malformed settings for addresses are rejected', async (t) => {
   const cases = [
     [{ loadBalancers: 'all', nodePorts: '192.0.2.0/24, 198.51.100.7/32' }, /^accepted$/],
-    [{ loadBalancers: '' }, /^403 .*loadBalancers must be "cluster", "all", or IPv4 CIDRs/],
+    [{ loadBalancers: 'none' }, /^accepted$/],
+    [{ loadBalancers: '' }, /^403 .*loadBalancers must be "cluster", "all", "none", or IPv4 CIDRs/],
+    [{ nodePorts: 'none' }, /^403 .*nodePorts must be "cluster", "all", or IPv4 CIDRs/],
     [{ nodePorts: '192.0.2.0/24, 2001:db8::/64' }, /^403 .*nodePorts must be/],
     [{ loadbalancers: 'all' }, /^403 .*the key "loadbalancers" is neither/],
   ] as const;

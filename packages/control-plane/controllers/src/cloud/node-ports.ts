@@ -22,14 +22,23 @@ import type { CloudProvider, ClusterView, LoadBalancers } from './provider.ts';
 export function nodePortsCloud(reservedPorts: readonly string[], virtualAddress?: string): CloudProvider {
   // In mode VIP, every proxy would also catch its own machine's traffic to these ports of the other nodes.
   return {
-    loadBalancers: (cluster) =>
-      sharedAddressBalancers(cluster, {
+    loadBalancers: (cluster) => ({
+      ...sharedAddressBalancers(cluster, {
         reservedPorts,
         ipMode: 'Proxy',
         addressesOf: (service, nodes) =>
           addressesFor(service, servingNodes(service, nodes, cluster.slicesOf(service)), virtualAddress),
       }),
+      ownsStatus: (service, nodes) => listsNodeAddress(service, nodes, virtualAddress),
+    }),
   };
+}
+
+/** True if the status has an entry as `nodePortsCloud` writes them. */
+function listsNodeAddress({ status }: Service, nodes: readonly Node[], virtualAddress: string | undefined): boolean {
+  const own = new Set([virtualAddress, ...nodes.map(internalAddressOf), ...nodes.flatMap(publicAddressesOf)]);
+  const entries = status?.loadBalancer?.ingress ?? [];
+  return entries.some(({ ip = '', ipMode, ports = [] }) => ipMode === 'Proxy' && ports.length > 0 && own.has(ip));
 }
 
 interface SharedAddresses {

@@ -43,4 +43,9 @@ export interface LoadBalancers {
   remove(key: string, signal: AbortSignal): Promise<void>;
   /** Whether the Service's addresses can change by themselves, so that `ensure` is repeated periodically. Default: false. */
   needsResync?(service: Service): boolean;
+  /**
+   * Whether this provider has written the Service's status, and not another controller. Only a provider that can tell may be switched
+   * off with `loadBalancers: none`.
+   */
+  ownsStatus?(service: Service, nodes: readonly Node[]): boolean;
 }

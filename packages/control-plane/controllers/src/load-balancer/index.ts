@@ -1,11 +1,14 @@
 /**
  * Gives each service of type LoadBalancer a load balancer of the cloud provider, and writes its addresses into the service's status.
  * Services get no finalizer. Instead the provider's list shows the load balancers whose services were deleted while no controller ran.
+ * While the administrator has switched the load balancers off, the controller only withdraws the addresses that it has given.
  */
 import {
   type EndpointSlice,
   type Node,
   type Service,
+  addressSettings,
+  configMaps,
   type coreV1,
   deepEqual,
   endpointSlices,
@@ -13,10 +16,11 @@ import {
   internalAddressOf,
   isTerminating,
   nodes,
+  parseAddressSettings,
   publicAddressesOf,
   services,
 } from '@flotilla/api';
-import { keyOf } from '@flotilla/api-client';
+import { keyOf, nameKey } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
 import type { LoadBalancers } from '../cloud/provider.ts';
@@ -26,6 +30,7 @@ import { type ControllerContext, type ControllerDefinition, nothingToDo } from '
 const retryMs = 10_000;
 /** The key that stands for all load balancers. */
 const everyBalancer = '*';
+const settingsKey = nameKey(addressSettings);
 const excludedLabel = 'node.kubernetes.io/exclude-from-external-load-balancers';
 const byType: Index<Service> = { name: 'type', valuesOf: ({ spec }) => [spec.type ?? ''] };
 const byService: Index<EndpointSlice> = {
@@ -39,7 +44,7 @@ export const loadBalancerController: ControllerDefinition = {
   serviceAccount: 'service-controller',
   // The provider's interface guarantees one call at a time.
   workers: 1,
-  reads: [services, nodes, endpointSlices],
+  reads: [services, nodes, endpointSlices, configMaps],
   register(context) {
     const { caches, settings, queue, enqueueOn, atEnd } = context;
     const balancers = settings.cloud?.loadBalancers?.({
@@ -48,6 +53,9 @@ export const loadBalancerController: ControllerDefinition = {
     });
     if (!balancers) return nothingToDo;
     const lookAtAll = (): void => queue.add(everyBalancer);
+    const isSwitchedOff = (): boolean =>
+      balancers.ownsStatus !== undefined &&
+      parseAddressSettings(caches.of(configMaps).get(settingsKey)).areLoadBalancersOff;
     const updated = (old: Node, node: Node): void => {
       if (!deepEqual(backendOf(old), backendOf(node))) lookAtAll();
     };
@@ -55,6 +63,7 @@ export const loadBalancerController: ControllerDefinition = {
     enqueueOn(endpointSlices, (slice) =>
       byService.valuesOf(slice).filter((key) => caches.of(services).get(key)?.spec.externalTrafficPolicy === 'Local'),
     );
+    enqueueOn(configMaps, (map) => (keyOf(map) === settingsKey ? [everyBalancer] : []));
     atEnd(caches.of(nodes).onChange({ added: lookAtAll, updated, deleted: lookAtAll }));
     lookAtAll();
 
@@ -67,6 +76,7 @@ export const loadBalancerController: ControllerDefinition = {
       const service = caches.of(services).get(key);
       // The API server itself clears the status of a service that changes its type.
       if (!service || !needsBalancer(service)) return await balancers.remove(key, signal);
+      if (isSwitchedOff()) return await withdraw(context, balancers, service, signal);
       const isEnsured = await ensure(context, balancers, service, signal);
       return isEnsured && balancers.needsResync?.(service) !== true ? undefined : { requeueAfterMs: retryMs };
     };
@@ -92,6 +102,21 @@ async function ensure(
   if (!ingress) return false;
   recorder.record(service, { type: 'Normal', reason: 'EnsuredLoadBalancer', message: 'Ensured load balancer' });
   return true;
+}
+
+/** Removes the service's load balancer, and leaves a status that another controller has written as it is. */
+async function withdraw(
+  { caches, client, recorder }: ControllerContext,
+  balancers: LoadBalancers,
+  service: Service,
+  signal: AbortSignal,
+): Promise<void> {
+  await balancers.remove(keyOf(service), signal);
+  if (balancers.ownsStatus?.(service, caches.of(nodes).list()) !== true) return;
+  const status = { ...service.status, loadBalancer: { ingress: [] } };
+  await client.resource(services).updateStatus({ ...service, status }, { signal });
+  const message = `Deleted load balancer, because the ConfigMap ${settingsKey} has "loadBalancers: none"`;
+  recorder.record(service, { type: 'Normal', reason: 'DeletedLoadBalancer', message });
 }
 
 /** The status without the ports that the spec no longer has. They are then free for other Services, even if the new ones are refused. */

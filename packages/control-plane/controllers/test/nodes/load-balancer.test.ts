@@ -1,6 +1,6 @@
-import { type Service, endpointSlices, events, nodes, services } from '@flotilla/api';
+import { type Service, addressSettings, configMaps, endpointSlices, events, nodes, services } from '@flotilla/api';
 import { localCloud, nodePortsCloud } from '@flotilla/controllers';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { type Cluster, startCluster } from '../support/cluster.ts';
 
 async function create(cluster: Cluster, name: string, spec: Partial<Service['spec']> = {}): Promise<void> {
@@ -78,7 +78,8 @@ t.test('without a range load balancers are left to others', async (t) => {
   await cluster.close();
 });
 
-t.test("without a cloud, a load balancer is its ports on the nodes' addresses, and a clash is told", async (t) => {
+/** Starts the controller as a cluster of machines has it, with two nodes at 192.0.2.1 and 192.0.2.2. */
+async function startWithoutCloud(t: Test): Promise<Cluster> {
   const cluster = await startCluster({ nodes: 2 });
   t.teardown(() => cluster.close());
   const { client } = cluster;
@@ -88,6 +89,47 @@ t.test("without a cloud, a load balancer is its ports on the nodes' addresses, a
     await client.resource(nodes).updateStatus({ ...node, status });
   }
   await cluster.startControllers({ controllers: ['service-lb-controller'], cloud: nodePortsCloud(['6443/TCP']) });
+  return cluster;
+}
+
+t.test('with `loadBalancers: none`, the addresses are withdrawn and those of another controller stay', async (t) => {
+  const cluster = await startWithoutCloud(t);
+  const { client } = cluster;
+  await create(cluster, 'web');
+  await cluster.run(1000);
+  const data = { loadBalancers: 'none' };
+  await client.resource(configMaps).create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: addressSettings, data });
+  await cluster.run(1000);
+  const foreign = [
+    { ip: '192.0.2.240', ipMode: 'VIP' },
+    { ip: '192.0.2.241', ipMode: 'Proxy', ports: [{ port: 82, protocol: 'TCP' }] },
+    { ip: '192.0.2.1', ipMode: 'VIP', ports: [{ port: 83, protocol: 'TCP' }] },
+  ];
+  for (const [i, entry] of foreign.entries()) {
+    await create(cluster, `other-${i}`, { ports: [{ port: 81 + i }] });
+    await cluster.run(500);
+    const service = await client.resource(services).get({ namespace: 'default', name: `other-${i}` });
+    t.same(service.status?.loadBalancer?.ingress ?? [], [], 'a new Service is left pending');
+    await client.resource(services).updateStatus({ ...service, status: { loadBalancer: { ingress: [entry] } } });
+  }
+  await cluster.run(11_000, 1000);
+  t.hasStrict(await addresses(cluster), {
+    web: undefined,
+    'other-0': '192.0.2.240',
+    'other-1': '192.0.2.241',
+    'other-2': '192.0.2.1',
+  });
+  const reasons = (await client.resource(events).list()).items.map(({ reason }) => reason);
+  t.same(reasons.toSorted(), ['DeletedLoadBalancer', 'EnsuredLoadBalancer']);
+
+  await client.resource(configMaps).delete(addressSettings);
+  await cluster.run(1000);
+  t.hasStrict(await addresses(cluster), { web: '192.0.2.1', 'other-0': '192.0.2.1' }, 'they can be switched on again');
+});
+
+t.test("without a cloud, a load balancer is its ports on the nodes' addresses, and a clash is told", async (t) => {
+  const cluster = await startWithoutCloud(t);
+  const { client } = cluster;
   const ingressOf = async (name: string) =>
     (await client.resource(services).get({ namespace: 'default', name })).status?.loadBalancer?.ingress ?? [];
   await create(cluster, 'web');
