@@ -194,6 +194,12 @@ t.test('a client that misbehaves in a pod harms nobody else', async (t) => {
     t.equal(await text(streams[2] as Duplex), 'early\n');
   });
 
+  await t.test('a client that asks for a terminal may open stderr in the place of resize', async (t) => {
+    const path = exec('echo served; exit 3', ['output', 'error', 'tty']);
+    const { streams } = await overRawSpdy(path, 'v4.channel.k8s.io', ['error', 'stdout', 'stderr']);
+    t.match(await Promise.all(streams.map((stream) => text(stream))), [/exit status 3/, /^served\r\n$/, /^$/]);
+  });
+
   await t.test('sizes after the end of their stream end nothing', async (t) => {
     const path = exec('echo begun; read line', ['input', 'output', 'tty']);
     const { socket, streams } = await overRawSpdy(path, 'v4.channel.k8s.io', ['error', 'stdin', 'stdout', 'resize']);

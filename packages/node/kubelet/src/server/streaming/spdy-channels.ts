@@ -12,7 +12,14 @@ const streamCreationTimeoutMs = 30_000;
 /** A line with a size is much shorter. */
 const sizeMaxLength = 256;
 
-/** Undefined when the client does not open the streams that it asked for. */
+const streamNames: ReadonlySet<string> = new Set(['error', 'stdin', 'stdout', 'stderr', 'resize']);
+
+/**
+ * Returns undefined if the client opens fewer streams than its request asks for.
+ *
+ * As in Kubernetes, only their number must be right. Many Go programs ask for a terminal in the request and not in their
+ * `StreamOptions`, and so open `stderr` in the place of `resize`.
+ */
 export async function spdyChannels(
   session: SpdySession,
   wanted: WantedStreams,
@@ -27,7 +34,7 @@ export async function spdyChannels(
       for await (const stream of session.streams) {
         const name = stream.headers.get('streamtype') ?? '';
         // Nobody would read any other stream, and each would keep a buffer.
-        if (names.includes(name) && !streams.has(name)) streams.set(name, stream);
+        if (streamNames.has(name) && !streams.has(name) && streams.size < names.length) streams.set(name, stream);
         else stream.destroy();
         if (streams.size === names.length) resolve();
       }
@@ -38,17 +45,20 @@ export async function spdyChannels(
   await Promise.race([opened, sleep(clock, streamCreationTimeoutMs, over.signal)]);
   over.abort();
   const error = streams.get('error');
-  if (!error || !names.every((name) => streams.has(name))) {
+  if (!error || streams.size < names.length) {
     session.close();
     return undefined;
   }
   error.once('close', () => gone.abort());
   error.resume();
-  const resize = streams.get('resize');
+  for (const [name, stream] of streams) if (!names.includes(name)) stream.resume();
+  const [stdin, stdout, stderr, resize] = ['stdin', 'stdout', 'stderr', 'resize'].map((name) =>
+    names.includes(name) ? streams.get(name) : undefined,
+  );
   return {
-    stdin: streams.get('stdin'),
-    stdout: streams.get('stdout'),
-    stderr: streams.get('stderr'),
+    stdin,
+    stdout,
+    stderr,
     onResize(listener) {
       let unfinished = '';
       resize?.on('data', (bytes: Buffer) => {
