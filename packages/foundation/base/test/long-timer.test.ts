@@ -47,6 +47,12 @@ t.test('a timer of sixty days fires after sixty days, once, and can be cancelled
   t.end();
 });
 
+t.test('a timer whose time has passed fires without a warning from Node', async (t) => {
+  const warnings = t.capture(process, 'emitWarning');
+  await new Promise<void>((resolve) => systemClock.after(-300, resolve));
+  t.same(warnings(), []);
+});
+
 t.test('an interval of thirty days comes every thirty days until it is cancelled', (t) => {
   const pass = ownTimers(t);
   let count = 0;

@@ -17,7 +17,8 @@ export function startTimer(delayMs: number, callback: () => void, options?: { re
       : setTimeout(callback, remainingMs);
     if (options?.unref === true) handle.unref();
   };
-  wait(delayMs);
+  // A deadline that has passed gives a negative delay, for which Node prints a warning.
+  wait(Math.max(0, delayMs));
   return { cancel: () => clearTimeout(handle) };
 }
 
