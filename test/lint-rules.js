@@ -97,9 +97,15 @@ const startsScenario = (node) =>
   (node.type === 'CallExpression' && ['test', 'spawn'].includes(assertionOf(node)));
 const asserts = (node) =>
   node.type === 'CallExpression' && ![undefined, 'comment', 'teardown', 'plan'].includes(assertionOf(node));
+const passesTest = (node) => node.type === 'CallExpression' && node.arguments[0]?.name === 't';
 const printsSkip = (node) => calls(node, /^(plan|skip)$/) || (node.type === 'Property' && lastName(node) === 'skip');
 const leavesEarly = (node) =>
-  node.type === 'ContinueStatement' || (node.type === 'ReturnStatement' && node.argument === null);
+  node.type === 'ContinueStatement' ||
+  (node.type === 'ReturnStatement' && (node.argument === null || node.argument.name === 'undefined'));
+/** Returns the value of `skip` in an object literal, or its variable in a destructuring pattern. */
+const findSkip = (node) => node?.properties?.find((one) => lastName(one) === 'skip')?.value;
+const readsVariable = (node, name) =>
+  lastName(node.object) === 'env' && (node.property.name ?? node.property.value) === name;
 
 /** True for a value that says "nothing", or that can only choose between two pieces of code. */
 const isSwitch = (node) =>
@@ -121,19 +127,26 @@ const hiddenScenarios = {
       'controlPlaneMissing',
       'postgresMissing',
     ]);
+    const byCi = new Set();
+    const isSource = (node, names) =>
+      (node.type === 'Identifier' && names.has(node.name)) || (names === byCi && readsVariable(node, 'CI'));
     // A table of scenarios may have sizes in its rows.
-    const uses = (node, names) =>
-      contains(node, ({ type, name }) => type === 'Identifier' && names.has(name), /Function|Object/);
+    const uses = (node, names) => contains(node, (one) => isSource(one, names), /Function|Object/);
 
     function checkBranches(condition, branches) {
       const hides = (isLeftOut) => contains(branches, isLeftOut) || contains(branches, leavesEarly, /Function/);
-      if (uses(condition, bySize) && hides((node) => startsScenario(node) || asserts(node)))
+      const tests = (node) => startsScenario(node) || asserts(node) || passesTest(node);
+      if (uses(condition, bySize) && hides(tests))
         report(condition, 'The size decides here whether something is tested.');
+      else if (uses(condition, byCi) && hides(tests) && !contains(branches, printsSkip))
+        report(condition, 'The variable CI decides here whether something is tested.');
       else if (uses(condition, byProgram) && hides(startsScenario) && !contains(branches, printsSkip))
         report(condition, 'Without the program, nothing says that a scenario did not run.');
     }
     function checkList(list, body) {
-      if (uses(list, bySize) && contains(body, startsScenario)) report(list, 'The size decides which scenarios exist.');
+      const isFiltered = (node) => calls(node, /^filter$/) && uses(node.arguments[0]?.body, bySize);
+      if ((uses(list, bySize) || contains(list, isFiltered)) && contains(body, startsScenario))
+        report(list, 'The size decides which scenarios exist.');
     }
 
     return {
@@ -141,15 +154,18 @@ const hiddenScenarios = {
         if (node.name === 'isFullSize') report(node, 'Tests do not ask for the size.');
       },
       MemberExpression(node) {
-        if (lastName(node.object) === 'env' && (node.property.name ?? node.property.value) === 'SIZE')
-          report(node, 'Tests do not ask for the size.');
+        if (readsVariable(node, 'SIZE')) report(node, 'Tests do not ask for the size.');
+      },
+      ImportSpecifier({ imported, local }) {
+        for (const names of [bySize, byProgram]) if (names.has(imported.name)) names.add(local.name);
       },
       VariableDeclarator({ id, init }) {
         if (lastName(init) === 'env' && id.properties?.some((one) => lastName(one) === 'SIZE'))
           report(id, 'Tests do not ask for the size.');
         // The result of an awaited call, such as a cluster of a certain size, says nothing about the size.
-        if (id.type !== 'Identifier' || init?.type === 'AwaitExpression') return;
-        for (const names of [bySize, byProgram]) if (uses(init, names)) names.add(id.name);
+        if (init?.type === 'AwaitExpression') return;
+        const { name } = findSkip(id) ?? id;
+        for (const names of [bySize, byProgram, byCi]) if (name && uses([init, findSkip(init)], names)) names.add(name);
       },
       CallExpression({ callee, arguments: given }) {
         if (['map', 'flatMap', 'forEach'].includes(lastName(callee))) checkList(callee.object, given);
@@ -162,6 +178,7 @@ const hiddenScenarios = {
       IfStatement: ({ test, consequent, alternate }) => checkBranches(test, [consequent, alternate]),
       ConditionalExpression: ({ test, consequent, alternate }) => checkBranches(test, [consequent, alternate]),
       LogicalExpression: ({ left, right }) => checkBranches(left, right),
+      SwitchStatement: ({ discriminant, cases }) => checkBranches(discriminant, cases),
       ForOfStatement: ({ right, body }) => checkList(right, body),
     };
   },

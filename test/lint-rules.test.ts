@@ -24,6 +24,16 @@ const refused = {
   'a scenario that depends on a size': "const n = sized({ small: 1, full: 3 }); if (n > 1) t.test('a', run);",
   'an assertion that depends on a size': 'sized({ small: 1, full: 3 }) > 1 && t.equal(a, b);',
   'an early return at the small size': 'function run() { if (fullSizeOnly.skip) return; more(); }',
+  'an early return of undefined': 'function run() { if (fullSizeOnly.skip) return undefined; more(); }',
+  'a scenario in another function': 'if (!fullSizeOnly.skip) await failOver(t, cluster);',
+  'a renamed import': "import { fullSizeOnly as costly } from './test-run.ts'; if (!costly.skip) t.test('a', run);",
+  'a destructured skip': "const { skip } = fullSizeOnly; if (!skip) t.test('a', run);",
+  'a skip within options': "const options = { skip: fullSizeOnly.skip }; if (!options.skip) t.test('a', run);",
+  'a switch on a size': "switch (sized({ small: 1, full: 3 })) { case 3: t.test('a', run); }",
+  'a table that is filtered by the size':
+    'for (const row of rows.filter((row) => row.isCheap || !fullSizeOnly.skip)) t.test(row.title, run);',
+  'a scenario that runs only outside CI': "if (process.env['CI'] !== 'true') t.test('a', run);",
+  'an early return in CI': "const isCi = process.env.CI === 'true'; function run() { if (isCi) return; more(); }",
   'a scenario that needs a program': "if (!missingTools('nft')) t.test('a', run);",
   'an early return without a program': "const skip = skipWithout('helm'); function run() { if (skip) return; more(); }",
 };
