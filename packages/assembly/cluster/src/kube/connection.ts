@@ -5,8 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import { type ApiClientOptions, loadKubeconfig } from '@flotilla/api-client';
 import { type RestRequest, openRestConnection, readText } from '@flotilla/api-client/rest';
-import { OperatingError, errorMessageOf, isRecord } from '@flotilla/base';
-import { stringOrEmpty } from './fields.ts';
+import { OperatingError, errorMessageOf, isRecord, stringOrEmpty } from '@flotilla/base';
 
 export interface KubeRequest extends Pick<RestRequest, 'method' | 'path' | 'signal'> {
   readonly accept?: string;

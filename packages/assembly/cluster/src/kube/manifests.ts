@@ -3,9 +3,16 @@
  * items.
  */
 import { readFileSync } from 'node:fs';
-import { OperatingError, errorMessageOf, isRecord, kubernetesYaml } from '@flotilla/base';
+import {
+  type JsonObject,
+  OperatingError,
+  errorMessageOf,
+  isRecord,
+  kubernetesYaml,
+  recordsInList,
+  stringOrEmpty,
+} from '@flotilla/base';
 import { type Document, parseAllDocuments } from 'yaml';
-import { type Fields, recordsInList, stringOrEmpty } from './fields.ts';
 import { manifestFiles } from './manifest-files.ts';
 
 export interface Manifest {
@@ -13,7 +20,7 @@ export interface Manifest {
   readonly kind: string;
   readonly name: string;
   readonly namespace: string | undefined;
-  readonly object: Fields;
+  readonly object: JsonObject;
 }
 
 /**

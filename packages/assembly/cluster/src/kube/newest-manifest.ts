@@ -3,10 +3,9 @@
  * from. A server does not overwrite it with a different and older file, so one that missed an edit undoes nothing when it restarts.
  */
 import { createHash } from 'node:crypto';
-import { OperatingError, isRecord } from '@flotilla/base';
+import { type JsonObject, OperatingError, isRecord } from '@flotilla/base';
 import { type KubeConnection, successful } from './connection.ts';
 import { findKind, resourcePath } from './discovery.ts';
-import type { Fields } from './fields.ts';
 import type { Manifest } from './manifests.ts';
 import { type ApplyOptions, serverSideApply } from './server-side-apply.ts';
 
@@ -59,7 +58,7 @@ export async function applyUnlessOutdated(
   await serverSideApply(connection, { ...manifest, object: marked }, options);
 }
 
-function fieldsAt(parent: unknown, key: string): Fields {
+function fieldsAt(parent: unknown, key: string): JsonObject {
   const value = isRecord(parent) ? parent[key] : undefined;
   return isRecord(value) ? value : {};
 }

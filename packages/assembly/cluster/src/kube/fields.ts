@@ -1,2 +1,0 @@
-/** Reads untyped JSON. */
-export { type JsonObject as Fields, recordsInList, stringOrEmpty } from '@flotilla/base';
