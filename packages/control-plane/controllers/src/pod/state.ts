@@ -1,5 +1,5 @@
 /** The state of a pod, as controllers need it. */
-import { type Pod, deepEqual, findCondition, isFinished, isTerminating } from '@flotilla/api';
+import { type Pod, deepEqual, findCondition, isFinished, isReady, isTerminating } from '@flotilla/api';
 
 export function isActive(pod: Pod): boolean {
   return !isTerminating(pod) && !isFinished(pod);
@@ -7,9 +7,9 @@ export function isActive(pod: Pod): boolean {
 
 /** The time at which the pod became ready, milliseconds since the epoch. */
 export function readySinceMs(pod: Pod): number | undefined {
-  const condition = findCondition(pod, 'Ready');
-  if (condition?.status !== 'True') return undefined;
-  return condition.lastTransitionTime === undefined ? 0 : Date.parse(condition.lastTransitionTime);
+  if (!isReady(pod)) return undefined;
+  const since = findCondition(pod, 'Ready')?.lastTransitionTime;
+  return since === undefined ? 0 : Date.parse(since);
 }
 
 /** For `sort`. Names decide between pods of the same second. */
