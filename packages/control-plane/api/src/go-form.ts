@@ -64,15 +64,18 @@ export function inStoredForm<T>(schema: Schema, value: T, stored: unknown): T {
 }
 
 /** Returns `stored` with each quantity spelled as in `value`, if both are the same amount: `1Gi` and `1073741824`. */
-export function respelled<T>(schema: Schema | undefined, stored: T, value: unknown): T {
+export function respellQuantities<T>(schema: Schema | undefined, stored: T, value: unknown): T {
   if (!schema || deepEqual(stored, value)) return stored;
   if (schema.type === 'quantity' && typeof stored === 'string' && typeof value === 'string')
     return parseQuantity(stored).nanos === parseQuantity(value).nanos ? (value as T) : stored;
   if (schema.type === 'list' && Array.isArray(stored) && Array.isArray(value))
-    return stored.map((item: unknown, index) => respelled(schema.items, item, value[index])) as T;
+    return stored.map((item: unknown, index) => respellQuantities(schema.items, item, value[index])) as T;
   if ((schema.type !== 'model' && schema.type !== 'map') || !isRecord(stored) || !isRecord(value)) return stored;
   const schemaAt = (key: string) => (schema.type === 'map' ? schema.values : getOwnEntry(schema.fields, key)?.schema);
-  const entries = Object.entries(stored).map(([key, inner]) => [key, respelled(schemaAt(key), inner, value[key])]);
+  const entries = Object.entries(stored).map(([key, inner]) => [
+    key,
+    respellQuantities(schemaAt(key), inner, value[key]),
+  ]);
   return Object.fromEntries(entries) as T;
 }
 

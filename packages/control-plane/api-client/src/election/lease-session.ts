@@ -127,7 +127,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
     backup?.close();
     await running;
     // The server may still hold a lease that counts as lost here. Its keys would keep all candidates waiting until it expires.
-    await farewell(elections.revoke(lease, { signal: timeoutSignal(revokeTimeoutMs) }), logger);
+    await awaitBestEffort(elections.revoke(lease, { signal: timeoutSignal(revokeTimeoutMs) }), logger);
   };
   let closing: Promise<void> | undefined;
 
@@ -149,7 +149,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
 }
 
 /** Awaits a best-effort call. If it fails, the lease expires by itself. */
-export async function farewell(call: Promise<void>, logger: Logger): Promise<void> {
+export async function awaitBestEffort(call: Promise<void>, logger: Logger): Promise<void> {
   try {
     await call;
   } catch (error) {

@@ -7,7 +7,7 @@ import { parseResourceVersion } from '../client/keys.ts';
 import { isForbidden } from '../transport/errors.ts';
 import { type Election, type ElectionOptions, type Leadership, leaseSecondsFor, untilReplicated } from './election.ts';
 import { type Acquisition, type LeaseLock, createLeaseLock } from './lease-object.ts';
-import { farewell, revokeTimeoutMs } from './lease-session.ts';
+import { awaitBestEffort, revokeTimeoutMs } from './lease-session.ts';
 
 export function plainElection(options: ElectionOptions): Election {
   const { client, name, ttlSeconds, clock, randomness, logger } = options;
@@ -28,7 +28,7 @@ export function plainElection(options: ElectionOptions): Election {
       async release() {
         stop.abort();
         await held;
-        await farewell(lock.release(timeoutSignal(revokeTimeoutMs)), logger);
+        await awaitBestEffort(lock.release(timeoutSignal(revokeTimeoutMs)), logger);
       },
     };
   };

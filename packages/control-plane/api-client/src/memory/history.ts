@@ -70,7 +70,7 @@ export function createHistory(): History {
       revision++;
       const objects = collectionOf(collection);
       const old = objects.get(key);
-      const written = object && versioned(object, revision);
+      const written = object && withResourceVersion(object, revision);
       if (written) objects.set(key, written);
       else objects.delete(key);
       const change = { revision, collection, key, old, object: written };
@@ -121,6 +121,6 @@ export function createHistory(): History {
   };
 }
 
-export function versioned(object: KubeObject, revision: number): KubeObject {
+export function withResourceVersion(object: KubeObject, revision: number): KubeObject {
   return { ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } };
 }

@@ -31,7 +31,7 @@ import type {
   WriteOptions,
 } from '../transport/transport.ts';
 import { type MemoryElections, createMemoryElections } from './elections.ts';
-import { type History, type HistoryEvent, createHistory, versioned } from './history.ts';
+import { type History, type HistoryEvent, createHistory, withResourceVersion } from './history.ts';
 import { collectionName, memoryRegistry } from './memory-registry.ts';
 
 export type MemoryVerb = 'get' | 'list' | 'watch' | 'create' | 'update' | 'patch' | 'delete';
@@ -219,5 +219,7 @@ function eventOf(kind: Kind, change: HistoryEvent, selected: Selected): WatchEve
   if (object && selected(object)) {
     return { type: before ? 'MODIFIED' : 'ADDED', object: kind.fromStored(object) };
   }
-  return before ? { type: 'DELETED', object: kind.fromStored(versioned(object ?? old, revision)) } : undefined;
+  return before
+    ? { type: 'DELETED', object: kind.fromStored(withResourceVersion(object ?? old, revision)) }
+    : undefined;
 }

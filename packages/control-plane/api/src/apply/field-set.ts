@@ -75,12 +75,12 @@ export function difference(a: FieldSet, b: FieldSet): FieldSet {
 }
 
 /** Returns the paths in `a` that are neither in `b` nor inside a member of `b`. */
-export function outside(a: FieldSet, b: FieldSet): FieldSet {
+export function fieldsOutside(a: FieldSet, b: FieldSet): FieldSet {
   if (b.member) return emptySet;
   let children: Map<string, FieldSet> | undefined;
   for (const [element, taken] of b.children) {
     const child = a.children.get(element);
-    if (child) (children ??= new Map(a.children)).set(element, outside(child, taken));
+    if (child) (children ??= new Map(a.children)).set(element, fieldsOutside(child, taken));
   }
   return children ? buildFieldSet(a.member, children) : a;
 }

@@ -5,7 +5,7 @@ import type { Steps } from '../steps.ts';
 import { compare } from './compare.ts';
 import { type FieldSet, difference, emptySet, intersection, isEmptySet, union, unionOfAll } from './field-set.ts';
 import type { Manager } from './managers.ts';
-import { without } from './merge-configuration.ts';
+import { removeFields } from './merge-configuration.ts';
 import { setOfValue, withNamedFields } from './set-of-value.ts';
 import { rootPlace } from './shape.ts';
 
@@ -62,7 +62,7 @@ function translated(
   const { modified, removed } = compare(
     rootPlace(kind),
     back(there),
-    back(without(rootPlace(version), there, foreign)),
+    back(removeFields(rootPlace(version), there, foreign)),
   );
   return [modified, removed].reduce(union, set);
 }

@@ -16,22 +16,22 @@ import { type Steps, atOnce } from '../steps.ts';
 import { type Comparison, compare, isSame } from './compare.ts';
 import {
   type FieldSet,
+  buildFieldSet,
   countMembers,
   difference,
   emptySet,
+  fieldSetMembers,
+  fieldsOutside,
   intersection,
   isEmptySet,
   memberAlone,
-  fieldSetMembers,
-  outside,
   pathText,
-  buildFieldSet,
   union,
 } from './field-set.ts';
 import { givenUp } from './given-up.ts';
 import { kubectl, lastAppliedFields, withLastApplied } from './last-applied.ts';
-import { type Manager, type Writer, capped, isSameWriter, parseManagedFields, withManagers } from './managers.ts';
-import { merged, without } from './merge-configuration.ts';
+import { type Manager, type Writer, capManagers, isSameWriter, parseManagedFields, withManagers } from './managers.ts';
+import { mergeConfiguration, removeFields } from './merge-configuration.ts';
 import { setOfValue, withAtomicValues } from './set-of-value.ts';
 import { rootPlace } from './shape.ts';
 
@@ -96,9 +96,9 @@ function comparisons(
     // For a custom resource, Kubernetes knows the reset fields in the request's version only.
     const ignored = kind.conversion && version !== kind ? emptySet : setOfPaths(resetFields);
     const left = all && {
-      added: outside(all.added, ignored),
-      modified: outside(all.modified, ignored),
-      removed: outside(all.removed, ignored),
+      added: fieldsOutside(all.added, ignored),
+      modified: fieldsOutside(all.modified, ignored),
+      removed: fieldsOutside(all.removed, ignored),
     };
     known.set(apiVersion, left);
     return left;
@@ -140,7 +140,7 @@ export function* trackInSteps(
   if (isEmptySet(changed)) return withManagers(object, others);
   const before = others.find((manager) => isSameWriter(manager, writer));
   const after = { ...writer, set: before ? union(before.set, changed) : changed };
-  return withManagers(object, capped([...others.filter((manager) => manager !== before), after]));
+  return withManagers(object, capManagers([...others.filter((manager) => manager !== before), after]));
 }
 
 /** Records the writer of an object that is answered and never stored, such as a review. */
@@ -183,15 +183,15 @@ export function* applyInSteps(write: TrackedWrite, { fields, force }: Configurat
   const managers = reconciled(kind, managersBefore(write));
   const last = managers.find((manager) => isSameWriter(manager, writer));
   const others = managers.filter((manager) => !isSameWriter(manager, writer));
-  const wanted = difference(outside(setOfValue(place, fields), setOfPaths(resetFields)), unmanaged);
+  const wanted = difference(fieldsOutside(setOfValue(place, fields), setOfPaths(resetFields)), unmanaged);
 
   yield;
-  const all = merged(place, live ? bare(live) : {}, fields) as KubeObject;
+  const all = mergeConfiguration(place, live ? bare(live) : {}, fields) as KubeObject;
   yield;
   const owners = [...others, { apiVersion: kind.apiVersion, set: union(wanted, unmanaged) }];
   const removed = last ? yield* givenUp(kind, { all, last, owners }) : emptySet;
   yield;
-  const object = without(place, all, removed);
+  const object = removeFields(place, all, removed);
   const result = { apiVersion: kind.apiVersion, kind: kind.kind, ...(object as object) } as KubeObject;
 
   yield;

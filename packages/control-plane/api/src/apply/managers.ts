@@ -86,7 +86,7 @@ const updatersMax = 10;
 const ancientName = 'ancient-changes';
 
 /** Limits the number of entries of an object, however many writers it has. */
-export function capped(managers: readonly Manager[]): readonly Manager[] {
+export function capManagers(managers: readonly Manager[]): readonly Manager[] {
   const updaters = managers.filter(({ operation }) => operation === 'Update').toSorted(byOrder);
   let excess = updaters.length - updatersMax;
   if (excess <= 0) return managers;

@@ -5,7 +5,7 @@ import { type Place, itemElement, splitIntoParts, resolveShape } from './shape.t
 import { innerPlace } from './set-of-value.ts';
 
 /** The object with what the configuration says; lists and maps with owners of their own are merged, all else is replaced. */
-export function merged(place: Place, live: unknown, configuration: unknown): unknown {
+export function mergeConfiguration(place: Place, live: unknown, configuration: unknown): unknown {
   if (configuration === undefined) return live;
   const shape = resolveShape(place);
   const old = splitIntoParts(shape, live);
@@ -13,7 +13,7 @@ export function merged(place: Place, live: unknown, configuration: unknown): unk
   if (!old || !given || old.size + given.size === 0) return configuration;
   const mergedPart = (element: string): unknown => {
     const one = given.get(element) ?? old.get(element);
-    return one && merged(one.place, old.get(element)?.value, given.get(element)?.value);
+    return one && mergeConfiguration(one.place, old.get(element)?.value, given.get(element)?.value);
   };
   if (shape.type === 'set' || shape.type === 'items') {
     const items: readonly unknown[] = Array.isArray(live) ? live : [];
@@ -65,7 +65,7 @@ function mergedOrder(live: readonly string[], given: readonly string[]): readonl
 }
 
 /** The value without the members of the set and all that is in them; null when that was everything. */
-export function without(place: Place, value: unknown, set: FieldSet): unknown {
+export function removeFields(place: Place, value: unknown, set: FieldSet): unknown {
   if (set.children.size === 0) return value;
   const shape = resolveShape(place);
   const parts = splitIntoParts(shape, value);
@@ -77,7 +77,7 @@ export function without(place: Place, value: unknown, set: FieldSet): unknown {
   for (const [element, inner] of entries) {
     const child = set.children.get(element);
     if (child?.member) continue;
-    const left = child ? without(innerPlace(shape, element) ?? inner.place, inner.value, child) : inner.value;
+    const left = child ? removeFields(innerPlace(shape, element) ?? inner.place, inner.value, child) : inner.value;
     kept.push([element, left]);
   }
   if (kept.length === 0) return null;

@@ -1,7 +1,7 @@
 /** Merges a configuration into an object without recording owners, as admission policies do. */
 import { isRecord } from '@flotilla/base';
 import type { KubeObject } from '../object.ts';
-import { merged } from './merge-configuration.ts';
+import { mergeConfiguration } from './merge-configuration.ts';
 import { innerPlace } from './set-of-value.ts';
 import { type Place, fieldPlace, rootPlace, resolveShape } from './shape.ts';
 
@@ -29,5 +29,5 @@ export function withFields(kind: { readonly model: Place['schema'] }, object: ob
     const text = `may not mutate atomic arrays, maps or structs: ${wholes.join(', ')}`;
     throw new Error(`error applying patch: invalid ApplyConfiguration: ${text}`);
   }
-  return merged(place, object, fields) as KubeObject;
+  return mergeConfiguration(place, object, fields) as KubeObject;
 }

@@ -30,12 +30,12 @@ import { pullPolicies } from './validate-container.ts';
 import { fileFieldPaths, validateFieldRef, validateResourceRef } from './validate-env.ts';
 import { validateClaimSpec } from '../volume/claim-spec.ts';
 import {
+  type SourceChecks,
   driverNameErrors,
   hostPathErrors,
-  needs,
   nfsErrors,
+  requireSourceFields,
   sourceErrors,
-  type SourceChecks,
 } from '../volume/sources.ts';
 import { iscsiInterfaceErrors, vendorChecks } from '../volume/vendor-sources.ts';
 
@@ -165,7 +165,7 @@ function sourceChecks(isPod: boolean): SourceChecks<VolumeSource> {
     ],
     secret: (source, path) => [...notEmpty(`${path}.secretName`, source.secretName), ...itemErrors(source, path)],
     nfs: nfsErrors,
-    persistentVolumeClaim: needs('claimName'),
+    persistentVolumeClaim: requireSourceFields('claimName'),
     downwardAPI: fieldVolumeErrors,
     configMap: (source, path) => [...notEmpty(`${path}.name`, source.name), ...itemErrors(source, path)],
     projected: projectedErrors,

@@ -26,7 +26,9 @@ export function sourceErrors<Sources extends object>(
 }
 
 /** The check of a source with no other rule than that some fields are there. */
-export function needs<Source extends object>(...fields: readonly (keyof Source & string)[]): Check<Source> {
+export function requireSourceFields<Source extends object>(
+  ...fields: readonly (keyof Source & string)[]
+): Check<Source> {
   return (source, path) =>
     fields.flatMap((field) => {
       const value = source[field];

@@ -6,7 +6,7 @@ import { type FieldError, collect, invalid, missing, notSupported } from '../fie
 import type { SecretReference, VolumeSource } from '../object.ts';
 import { formatted, givenFormatted, knownValue, notEmpty, optionalFormatted, within } from '../validation/checks.ts';
 import { dnsLabelProblems } from '../validation/names.ts';
-import { needs } from './sources.ts';
+import { requireSourceFields } from './sources.ts';
 
 type Source<Name extends keyof VolumeSource> = NonNullable<VolumeSource[Name]>;
 
@@ -134,12 +134,12 @@ export function vendorChecks({ isPersistent }: { readonly isPersistent: boolean 
       ...givenFormatted(`${at}.endpointsNamespace`, source.endpointsNamespace, dnsLabelProblems),
     ],
     flocker: flockerErrors,
-    rbd: needs<Source<'rbd'>>('monitors', 'image'),
+    rbd: requireSourceFields<Source<'rbd'>>('monitors', 'image'),
     cinder: ({ volumeID, secretRef }: Source<'cinder'>, at: string) => [
       ...notEmpty(`${at}.volumeID`, volumeID),
       ...secretErrors(secretRef, at, isPersistent),
     ],
-    cephfs: needs<Source<'cephfs'>>('monitors'),
+    cephfs: requireSourceFields<Source<'cephfs'>>('monitors'),
     quobyte: quobyteErrors,
     fc: fibreChannelErrors,
     flexVolume: flexErrors,
@@ -148,15 +148,15 @@ export function vendorChecks({ isPersistent }: { readonly isPersistent: boolean 
       ...notEmpty(`${at}.shareName`, source.shareName),
       ...(source.secretNamespace === '' ? [missing(`${at}.secretNamespace`)] : []),
     ],
-    vsphereVolume: needs<Source<'vsphereVolume'>>('volumePath'),
-    photonPersistentDisk: needs<Source<'photonPersistentDisk'>>('pdID'),
-    portworxVolume: needs<Source<'portworxVolume'>>('volumeID'),
+    vsphereVolume: requireSourceFields<Source<'vsphereVolume'>>('volumePath'),
+    photonPersistentDisk: requireSourceFields<Source<'photonPersistentDisk'>>('pdID'),
+    portworxVolume: requireSourceFields<Source<'portworxVolume'>>('volumeID'),
     azureDisk: azureDiskErrors,
     storageos: ({ volumeName, volumeNamespace, secretRef }: Source<'storageos'>, at: string) => [
       ...formatted(`${at}.volumeName`, volumeName, dnsLabelProblems),
       ...optionalFormatted(`${at}.volumeNamespace`, volumeNamespace, dnsLabelProblems),
       ...secretErrors(secretRef, at, isPersistent),
     ],
-    scaleIO: needs<Source<'scaleIO'>>('gateway', 'system', 'volumeName'),
+    scaleIO: requireSourceFields<Source<'scaleIO'>>('gateway', 'system', 'volumeName'),
   };
 }

@@ -16,7 +16,7 @@ import type { FieldError } from '../field-error.ts';
 import type { KubeObject, NamedMeta } from '../object.ts';
 import { withMetadata } from '../object-rules.ts';
 import { generatedName } from '../random-name.ts';
-import { inStoredForm, respelled } from '../go-form.ts';
+import { inStoredForm, respellQuantities } from '../go-form.ts';
 import { alreadyExists, badRequest, conflict, invalidObject, methodNotAllowed, notFound } from '../status.ts';
 import { type Steps, atOnce, noSteps } from '../steps.ts';
 import { timestamp } from '../units/time.ts';
@@ -244,7 +244,7 @@ function replacement(
   /** Another spelling of a quantity neither raises the generation nor changes an immutable field. */
   function comparable(stored: KubeObject, object: KubeObject): KubeObject {
     if (part.rules !== 'object' || !storage?.codec.isCompiled) return stored;
-    return respelled(storage.model, stored, { ...object, metadata: undefined, status: undefined });
+    return respellQuantities(storage.model, stored, { ...object, metadata: undefined, status: undefined });
   }
 
   function defaulted(object: KubeObject): KubeObject {

@@ -28,7 +28,7 @@ import type { PublishedElsewhere } from './merged-openapi-v2.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 import { type AggregatedVersion, type ApiView, emptyView } from './api-view.ts';
-import { examine, groupVersionPath } from './availability.ts';
+import { checkAvailability, groupVersionPath } from './availability.ts';
 import { type AggregationNetwork, type ServerAccess, serverAccess } from './server-access.ts';
 
 export interface AggregatedApi {
@@ -196,7 +196,7 @@ async function follow(examiner: Examiner, one: Followed, context: WriteContext):
     const changed = changes.next();
     let waitMs = examineEveryMs;
     try {
-      const { verdict, resources, openApiUrl } = await examine(one.api, one.access, network.reader);
+      const { verdict, resources, openApiUrl } = await checkAvailability(one.api, one.access, network.reader);
       if (signal.aborted) break;
       const isCurrent = resources !== undefined;
       const next = { ...one.version, isCurrent, ...(resources && { resources, openApiUrl }) };

@@ -31,7 +31,7 @@ export function groupVersionPath({ group = '', version = '' }: Pick<APIService['
   return group === '' ? `/api/${version}` : `/apis/${group}/${version}`;
 }
 
-export async function examine(
+export async function checkAvailability(
   { spec }: APIService,
   access: ServerAccess,
   reader: AggregationNetwork['reader'],

@@ -5,7 +5,7 @@ import type { Program } from '@flotilla/cel';
 import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../egress/review-webhook.ts';
 import type { Attributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
-import { evaluated } from '../config/expressions.ts';
+import { evaluateWithVariable } from '../config/expressions.ts';
 import { type AuthorizationMode, type Decision, unknown } from './authorizer.ts';
 import { toAccessReviewAttributes, wholeQuestion } from './access-review.ts';
 
@@ -93,7 +93,7 @@ function matches(
   const problems: string[] = [];
   for (const condition of conditions) {
     try {
-      const holds = evaluated(condition, 'request', request);
+      const holds = evaluateWithVariable(condition, 'request', request);
       if (holds === false) return false;
       if (holds !== true) problems.push(`expression '${condition.source}' must evaluate to bool`);
     } catch (error) {

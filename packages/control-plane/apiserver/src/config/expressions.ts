@@ -17,7 +17,7 @@ export function expression(scope: Scope, kinds: readonly string[]): Schema<Progr
 }
 
 /** Evaluates an expression with one variable. @throws Error if it fails. */
-export function evaluated(program: Program, name: string, variable: Value): Value {
+export function evaluateWithVariable(program: Program, name: string, variable: Value): Value {
   const { value } = program.evaluate((asked) => (asked === name ? variable : undefined));
   const isFailure = typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'failure';
   if (isFailure) throw new Error(`expression '${program.source}' resulted in error: ${value.message}`);

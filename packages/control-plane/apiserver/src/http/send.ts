@@ -149,7 +149,7 @@ function waiter(response: HttpResponse, clock: Clock): (event: 'drain' | 'finish
 const minBytes = 128 * 1024;
 
 /** Compresses large answers for clients that accept it, as kube-apiserver does. */
-export function compressed({ headers }: HttpRequest, answer: Answer): Answer | Promise<Answer> {
+export function compressIfAccepted({ headers }: HttpRequest, answer: Answer): Answer | Promise<Answer> {
   if (answer.code !== 200 || bodyByteLength(answer.body) < minBytes) return answer;
   return /(?:^|,)\s*gzip\s*(?:,|$)/.test(headers['accept-encoding']?.toString() ?? '') ? gzipped(answer) : answer;
 }

@@ -16,7 +16,7 @@ import { readBody } from '../http/body.ts';
 import type { Answer, Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
 import { failureFormat } from '../http/negotiate.ts';
 import { parseTimeoutMs } from '../http/query.ts';
-import { compressed, ownBytes, sendStream, sendWhole, bodyByteLength } from '../http/send.ts';
+import { bodyByteLength, compressIfAccepted, ownBytes, sendStream, sendWhole } from '../http/send.ts';
 import { isTakenOver } from '../http/upgrade.ts';
 import { toFailure, plainFailure } from '../request/failure.ts';
 import type { KnownHosts } from './known-hosts.ts';
@@ -161,7 +161,7 @@ async function handle(
   const limitMs = route.isLongRunning ? undefined : Math.min(requestTimeoutMs, parseTimeoutMs(url.searchParams));
   const work = route.answer(exchange);
   const answer = await (limitMs === undefined ? work : withTimeout(work, { clock, limitMs, controller }));
-  return 'body' in answer ? compressed(request, answer) : answer;
+  return 'body' in answer ? compressIfAccepted(request, answer) : answer;
 }
 
 function misdirected(host: string | undefined): ApiError {

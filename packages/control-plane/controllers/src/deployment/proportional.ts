@@ -32,7 +32,7 @@ export async function resizeAll(step: Step): Promise<void> {
   } else if (newest && isSaturated(newest, wanted)) {
     for (const replicaSet of activeReplicaSets(rollout.old)) await resize(step, replicaSet, 0);
   } else if (deployment.spec.strategy.type !== 'Recreate') {
-    for (const [replicaSet, size] of shares(rollout)) await resize(step, replicaSet, size);
+    for (const [replicaSet, size] of proportionalSizes(rollout)) await resize(step, replicaSet, size);
   }
 }
 
@@ -47,7 +47,7 @@ function isSaturated(newest: ReplicaSet, wanted: number): boolean {
 }
 
 /** The new size of each active ReplicaSet; what rounding leaves over goes to the largest. */
-export function shares(rollout: Rollout): ReadonlyMap<ReplicaSet, number> {
+export function proportionalSizes(rollout: Rollout): ReadonlyMap<ReplicaSet, number> {
   const { deployment } = rollout;
   const wanted = desiredReplicas(deployment.spec);
   const maxReplicas = wanted > 0 ? wanted + rollingUpdateBounds(deployment).maxSurge : 0;

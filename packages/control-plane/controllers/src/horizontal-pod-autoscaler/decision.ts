@@ -1,7 +1,7 @@
 /** The size that an autoscaler wants now, and the conditions that explain it. */
 import type { autoscalingV2 } from '@flotilla/api';
 import type { Proposal, Unmeasured } from './proposals.ts';
-import { type Scaling, rateLimit, stabilized } from './scaling-rules.ts';
+import { type Scaling, rateLimit, stabilizeRecommendation } from './scaling-rules.ts';
 
 type Spec = autoscalingV2.HorizontalPodAutoscalerSpec;
 export type Condition = Pick<autoscalingV2.HorizontalPodAutoscalerCondition, 'type' | 'status' | 'reason' | 'message'>;
@@ -64,7 +64,7 @@ export function decisionByLoad(
       ],
     };
   }
-  const steady = stabilized(largest.replicas, scaling);
+  const steady = stabilizeRecommendation(largest.replicas, scaling);
   const [replicas, limit] = limited(steady, { minReplicas, maxReplicas }, scaling);
   const valid = `the HPA was able to successfully calculate a replica count from ${largest.name}`;
   return {

@@ -43,7 +43,7 @@ export interface Scaling {
 }
 
 /** The size nearest to the current one on which the recommendations of both windows agree. */
-export function stabilized(desired: number, { current, history, behavior, nowMs }: Scaling): number {
+export function stabilizeRecommendation(desired: number, { current, history, behavior, nowMs }: Scaling): number {
   const within = ({ stabilizationWindowSeconds: seconds = 0 }: Rules): readonly number[] =>
     history.recommendations.filter(({ atMs }) => atMs > nowMs - seconds * 1000).map(({ replicas }) => replicas);
   const lowest = Math.min(desired, ...within(behavior.scaleUp));

@@ -28,7 +28,7 @@ import { publicKeyHash } from '@flotilla/base';
 import { askAgainMs, grantedRight, isUndecided, writeVerdict } from '../certificate-approving/index.ts';
 import { kubeletClientSigner, kubeletServingSigner } from '../certificate-signing/signers.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { type NodeState, judge } from './judge.ts';
+import { type NodeState, judgeNodeRequest } from './judge.ts';
 
 /** An identity whose node has not registered by then is deleted, so a token leaves no credential that nobody sees. */
 const registrationTimeoutMs = 10 * 60_000;
@@ -84,7 +84,7 @@ async function decide(
   const name = asked.commonName.slice('system:node:'.length);
   const state = nodeNameForm.test(name) ? await stateOf(name, context, signal) : undefined;
   const keyHash = publicKeyHash(createPublicKey({ key: Buffer.from(asked.publicKey), format: 'der', type: 'spki' }));
-  const verdict = judge({ use, spec, asked, keyHash }, state, caches.of(nodes).list());
+  const verdict = judgeNodeRequest({ use, spec, asked, keyHash }, state, caches.of(nodes).list());
   if (!verdict) return undefined;
   if (state && verdict.type === 'Approved') {
     // The key that asked stays, however many requests follow.

@@ -35,7 +35,11 @@ const denied = (reason: string, message: string): Verdict => ({ type: 'Denied', 
  * @param state undefined if the request names no valid node
  * @returns undefined if the request must wait
  */
-export function judge(request: NodeRequest, state: NodeState | undefined, nodes: readonly Node[]): Verdict | undefined {
+export function judgeNodeRequest(
+  request: NodeRequest,
+  state: NodeState | undefined,
+  nodes: readonly Node[],
+): Verdict | undefined {
   if (!state) return denied('InvalidNodeName', 'A node name must be a DNS subdomain of at most 239 characters.');
   const { use, spec, asked, keyHash } = request;
   const { name, node, identity } = state;

@@ -17,7 +17,7 @@ export function requestTarget(url: string): RequestTarget {
 }
 
 /** Decodes the characters that mean the same with and without an escape: `/%61dmin` is `/admin`, but `%2F` is no slash. */
-export function unescaped(path: string): string {
+export function decodeUnreserved(path: string): string {
   return path.replace(/%[\da-f]{2}/giu, (escape) => {
     const character = String.fromCodePoint(Number.parseInt(escape.slice(1), 16));
     return /[\w.~-]/u.test(character) ? character : escape.toUpperCase();
@@ -28,7 +28,7 @@ function withoutDots(path: string): string {
   const [root = '', ...parts] = path.split('/');
   const kept: string[] = [];
   for (const [index, part] of parts.entries()) {
-    const plain = unescaped(part);
+    const plain = decodeUnreserved(part);
     if (plain === '..') kept.pop();
     if (plain !== '.' && plain !== '..') kept.push(part);
     else if (index === parts.length - 1) kept.push('');

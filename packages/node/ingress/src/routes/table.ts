@@ -11,7 +11,7 @@ import { isIP } from 'node:net';
 import { type HTTPIngressPath, type Ingress, type IngressBackend, deepEqual } from '@flotilla/api';
 import { anyHost, byAge, orderedClaims, wildcardFor } from '../hosts/claims.ts';
 import { type HostOwners, hostOwners } from '../hosts/owners.ts';
-import { unescaped } from './request-target.ts';
+import { decodeUnreserved } from './request-target.ts';
 
 export interface Backend {
   readonly namespace: string;
@@ -95,7 +95,7 @@ export function routeTable(
     find({ host, path: written }) {
       const found = findHost(host);
       if (!found) return fallback ?? lastResort;
-      const path = unescaped(written);
+      const path = decodeUnreserved(written);
       const parts = partsOf(path);
       return found.routes.find((one) => matches(one, path, parts)) ?? found.fallback;
     },
@@ -158,7 +158,7 @@ function namedRoutes(ingress: Ingress): readonly NamedRoute[] {
 }
 
 function routeOf({ path: written = '/', pathType, backend }: HTTPIngressPath, ingress: Ingress): Route {
-  const path = unescaped(written);
+  const path = decodeUnreserved(written);
   const { namespace = '' } = ingress.metadata;
   return { namespace, backend, ingress, parts: partsOf(path), exact: pathType === 'Exact' ? path : undefined };
 }

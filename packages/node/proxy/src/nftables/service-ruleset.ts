@@ -13,7 +13,7 @@
 import { createHash } from 'node:crypto';
 import { type IpFamily, ipFamilyOf, memoizedWeakly } from '@flotilla/base';
 import { firewallMarks } from '@flotilla/linux';
-import { addressRanges, addressText, merged } from '../table/ranges.ts';
+import { addressRanges, addressText, mergeRanges } from '../table/ranges.ts';
 import { type Endpoint, type Route, type RouteTable, placeText } from '../table/route.ts';
 import { hasChoiceMark } from './dead-endpoints.ts';
 import type { NftTableOptions } from './nft-table.ts';
@@ -114,7 +114,7 @@ export interface ServiceRulesetOptions {
 
 export function serviceRuleset(table: RouteTable, options: ServiceRulesetOptions): readonly Part[] {
   const { family, clusterRanges, onAffinityDropped } = options;
-  const ranges = merged(clusterRanges.flatMap((cidr) => addressRanges(cidr, family)));
+  const ranges = mergeRanges(clusterRanges.flatMap((cidr) => addressRanges(cidr, family)));
   const elements = ranges.map((range) => ['cluster', addressText(range, family), ''] as const);
   const parts: Part[] = [{ sets: new Map(), chains: new Map(), elements }];
   const affinitySets = new Map<string | undefined, number>();
@@ -147,7 +147,7 @@ export function serviceRuleset(table: RouteTable, options: ServiceRulesetOptions
 const sourceCheckOf = memoizedWeakly((cidrs: readonly string[]) => {
   const checkFor = (family: IpFamily): { readonly chain: string; readonly part: Part } => {
     const { ip, address } = familySyntax[family];
-    const ranges = merged(cidrs.flatMap((cidr) => addressRanges(cidr, family))).map((range) =>
+    const ranges = mergeRanges(cidrs.flatMap((cidr) => addressRanges(cidr, family))).map((range) =>
       addressText(range, family),
     );
     const id = createHash('sha256').update(ranges.join()).digest('hex').slice(0, 32);

@@ -7,7 +7,7 @@ import {
   compileLabelSelector,
 } from '@flotilla/api';
 import type { IpFamily } from '@flotilla/base';
-import { type Range, addressRanges, merged, without } from '../table/ranges.ts';
+import { type Range, addressRanges, mergeRanges, subtractRanges } from '../table/ranges.ts';
 
 export const directions = ['ingress', 'egress'] as const;
 export type Direction = (typeof directions)[number];
@@ -64,10 +64,10 @@ function parseRule(
   const blocks = peers.flatMap(({ ipBlock }) => {
     if (!ipBlock) return [];
     const excepted = (ipBlock.except ?? []).flatMap((cidr) => addressRanges(cidr, family));
-    return addressRanges(ipBlock.cidr, family).flatMap((whole) => without(whole, excepted));
+    return addressRanges(ipBlock.cidr, family).flatMap((whole) => subtractRanges(whole, excepted));
   });
   return {
-    blocks: peers.length === 0 ? undefined : merged(blocks),
+    blocks: peers.length === 0 ? undefined : mergeRanges(blocks),
     selectors: peers
       .filter(({ ipBlock }) => !ipBlock)
       .map(({ namespaceSelector, podSelector }) => ({
@@ -91,7 +91,7 @@ function parsePorts(ports: readonly NetworkPolicyPort[]): ParsedPorts {
     ranges.push({ first: BigInt(port ?? 0), last: BigInt(endPort ?? port ?? 65_535) });
   }
   return {
-    numbered: new Map([...numbered].map(([protocol, ranges]) => [protocol, merged(ranges)])),
+    numbered: new Map([...numbered].map(([protocol, ranges]) => [protocol, mergeRanges(ranges)])),
     named: [...named],
   };
 }

@@ -9,7 +9,7 @@ import { type IpFamily, ipText } from '@flotilla/base';
 import type { TableKeeper } from '@flotilla/linux';
 import { type NftTable, createNftTable } from '../nftables/nft-table.ts';
 import { type FamilySyntax, type Part, familySyntax } from '../nftables/ruleset.ts';
-import { addressRanges, addressText, allAddresses, includes, merged } from '../table/ranges.ts';
+import { addressRanges, addressText, allAddresses, includes, mergeRanges } from '../table/ranges.ts';
 import type { CompiledPolicies, CompiledPolicy } from './compile-policies.ts';
 import { type Direction, directions, isolates } from './parsed-policy.ts';
 import type { Selection } from './pod-index.ts';
@@ -89,7 +89,7 @@ export function policyRuleset(
   const { family } = input;
   const parts = new Map<string, Part>();
   const builder = createRuleBuilder(family, (key, make) => void parts.set(key, make()));
-  const ranges = merged(podCidrs.flatMap((cidr) => addressRanges(cidr, family)));
+  const ranges = mergeRanges(podCidrs.flatMap((cidr) => addressRanges(cidr, family)));
   const probe = family === 'IPv4' ? probeAddressIn(podCidrs) : undefined;
   const chains = new Map<string, readonly string[]>();
   const elements: [string, string, string][] = [];

@@ -14,7 +14,7 @@
 import { createHash } from 'node:crypto';
 import type { IpFamily } from '@flotilla/base';
 import { type Part, familySyntax } from '../nftables/ruleset.ts';
-import { type Range, addressText, allAddresses, merged, portText, without } from '../table/ranges.ts';
+import { type Range, addressText, allAddresses, mergeRanges, portText, subtractRanges } from '../table/ranges.ts';
 
 /** One line of a chain. */
 export interface Rule {
@@ -87,14 +87,14 @@ export function createRuleBuilder(family: IpFamily, need: PartSink): RuleBuilder
   const rangeList = (ranges: readonly Range[]): AddressList => {
     const matches = ranges.map((range) => addressText(range, family));
     if (matches.length > inlineMax) return setList(declareSet(`type ${addressType}; flags interval;`, matches));
-    const misses = () => without(allAddresses[family], ranges).map((range) => addressText(range, family));
+    const misses = () => subtractRanges(allAddresses[family], ranges).map((range) => addressText(range, family));
     return { key: matches.join(), matches, misses };
   };
 
   return {
     rangeList,
     podList(addresses, identity) {
-      if (addresses.length <= inlineMax) return rangeList(merged(addresses.map(single)));
+      if (addresses.length <= inlineMax) return rangeList(mergeRanges(addresses.map(single)));
       const elements = addresses.map((address) => addressText(single(address), family));
       return setList(declareSet(`type ${addressType};`, elements, identity));
     },

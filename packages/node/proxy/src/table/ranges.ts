@@ -12,7 +12,7 @@ export const allAddresses: Readonly<Record<IpFamily, Range>> = {
 };
 
 /** The same numbers as ranges that neither overlap nor touch, in order. */
-export function merged(ranges: readonly Range[]): readonly Range[] {
+export function mergeRanges(ranges: readonly Range[]): readonly Range[] {
   const result: Range[] = [];
   for (const { first, last } of [...ranges].sort((a, b) => (a.first < b.first ? -1 : 1))) {
     const before = result.at(-1);
@@ -24,10 +24,10 @@ export function merged(ranges: readonly Range[]): readonly Range[] {
 }
 
 /** The numbers of `whole` that lie in none of the others. */
-export function without(whole: Range, others: readonly Range[]): readonly Range[] {
+export function subtractRanges(whole: Range, others: readonly Range[]): readonly Range[] {
   const left: Range[] = [];
   let from = whole.first;
-  for (const { first, last } of merged(others)) {
+  for (const { first, last } of mergeRanges(others)) {
     if (from > whole.last) break;
     if (first > from) left.push({ first: from, last: first <= whole.last ? first - 1n : whole.last });
     if (last >= from) from = last + 1n;

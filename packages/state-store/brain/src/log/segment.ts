@@ -15,7 +15,7 @@
  */
 import { crc32 } from '@flotilla/base';
 import type { FileWrite } from './files.ts';
-import { type MemberIdentity, corrupt, foreign, unknownFormat } from './startup-errors.ts';
+import { type MemberIdentity, corrupt, foreignDirectoryError, unknownFormat } from './startup-errors.ts';
 
 /** The offset of the first record. */
 export const recordsOffset = 12_288;
@@ -79,7 +79,7 @@ export function decodeSegmentHeader(
   if (version !== formatVersion) throw unknownFormat(path, version);
   const found = { clusterId: bytes.readBigUInt64LE(16), memberId: bytes.readBigUInt64LE(24) };
   if (found.clusterId !== identity.clusterId || found.memberId !== identity.memberId) {
-    throw foreign(path, found, identity);
+    throw foreignDirectoryError(path, found, identity);
   }
   const header = {
     number: Number(bytes.readBigUInt64LE(32)),

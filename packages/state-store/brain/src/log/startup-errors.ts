@@ -29,7 +29,7 @@ export function missing(path: string, why: string): OperatingError {
 }
 
 /** The error for a directory of another member or cluster. */
-export function foreign(path: string, found: MemberIdentity, wanted: MemberIdentity): OperatingError {
+export function foreignDirectoryError(path: string, found: MemberIdentity, wanted: MemberIdentity): OperatingError {
   const [subject, foundId, wantedId] =
     found.clusterId === wanted.clusterId
       ? ['member', found.memberId, wanted.memberId]

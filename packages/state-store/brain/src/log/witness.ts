@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { allEnded, crc32 } from '@flotilla/base';
 import type { EntryId } from '@flotilla/raft';
 import type { Files, OpenFile } from './files.ts';
-import { type MemberIdentity, corrupt, foreign, unknownFormat } from './startup-errors.ts';
+import { type MemberIdentity, corrupt, foreignDirectoryError, unknownFormat } from './startup-errors.ts';
 
 const slotBytes = 96;
 /** Apart, so that no disk block holds both. */
@@ -68,7 +68,7 @@ export async function openWitness(
   if (!newest) return undefined;
   const found = newest.identity;
   if (found.clusterId !== identity.clusterId || found.memberId !== identity.memberId) {
-    throw foreign(path, found, identity);
+    throw foreignDirectoryError(path, found, identity);
   }
   const file = await files.open(path, 'existing');
   // A process that was killed may have left a write without a sync; what is answered from here on must be durable.

@@ -6,7 +6,7 @@ import { type AuthEntryType, type Caller, toWirePermissions, toRpcError } from '
 import { type CallContext, type Handlers, type authService, etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { requireLeader } from './require-leader.ts';
-import { type ResponseHeader, answered, createHeaderMaker } from './response-header.ts';
+import { type ResponseHeader, createHeaderMaker, requireAnswer } from './response-header.ts';
 
 interface Headed {
   readonly header: ResponseHeader;
@@ -18,7 +18,7 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
 
   async function change(type: AuthEntryType, context: CallContext, body: Uint8Array): Promise<Headed> {
     const caller = await authentication.callerOf(context);
-    return { header: header(answered(await proposals.submit(type, body, caller)).revision) };
+    return { header: header(requireAnswer(await proposals.submit(type, body, caller)).revision) };
   }
 
   /** Proposes the request's own bytes. */

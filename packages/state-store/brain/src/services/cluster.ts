@@ -6,7 +6,7 @@ import { addedMemberId, byId } from '../cluster/membership.ts';
 import { urlProblem } from '../cluster/urls.ts';
 import type { Member } from '../member/member.ts';
 import { requireLeader } from './require-leader.ts';
-import { answered, createHeaderMaker } from './response-header.ts';
+import { createHeaderMaker, requireAnswer } from './response-header.ts';
 
 export function clusterHandlers(
   member: Member,
@@ -24,7 +24,7 @@ export function clusterHandlers(
       const id = addedMemberId(peerUrls, clock.wallMs());
       const body = encodeMemberAdd({ id, peerUrls, isLearner, maxLearners: settings.maxLearners });
       const change = { type: isLearner ? 'learner' : 'voter', id } as const;
-      answered(await reconfiguration.submit({ type: 'memberAdd', body, member: change }));
+      requireAnswer(await reconfiguration.submit({ type: 'memberAdd', body, member: change }));
       const added = { ID: fromUnsignedId(id), peerURLs: [...peerUrls], isLearner };
       return { header: header(0), member: added, members: listMembers(member) };
     },
@@ -34,7 +34,7 @@ export function clusterHandlers(
       const rejected = rules.rejectedRemoval(id);
       if (rejected) throw toRpcError(rejected);
       const body = etcdserverpb.MemberRemoveRequest.encode({ ID: request.ID }).finish();
-      answered(await reconfiguration.submit({ type: 'memberRemove', body, member: { type: 'remove', id } }));
+      requireAnswer(await reconfiguration.submit({ type: 'memberRemove', body, member: { type: 'remove', id } }));
       return { header: header(0), members: listMembers(member) };
     },
     async MemberUpdate(request, context) {
@@ -45,14 +45,14 @@ export function clusterHandlers(
       ];
       const body = etcdserverpb.MemberUpdateRequest.encode({ ID: request.ID, peerURLs }).finish();
       const change = { type: 'update', id } as const;
-      answered(await reconfiguration.submit({ type: 'memberUpdate', body, member: change }));
+      requireAnswer(await reconfiguration.submit({ type: 'memberUpdate', body, member: change }));
       return { header: header(0), members: listMembers(member) };
     },
     async MemberPromote(request, context) {
       requireLeader(member, context);
       const body = etcdserverpb.MemberPromoteRequest.encode({ ID: request.ID }).finish();
       const change = { type: 'voter', id: idOf(request) } as const;
-      answered(await reconfiguration.submit({ type: 'memberPromote', body, member: change }));
+      requireAnswer(await reconfiguration.submit({ type: 'memberPromote', body, member: change }));
       return { header: header(0), members: listMembers(member) };
     },
     async MemberList(request, context) {

@@ -29,7 +29,7 @@ export function contenderKey(prefix: Uint8Array, lease: bigint): Uint8Array {
 }
 
 /** The request for the oldest key under a prefix. */
-export function oldest(prefix: Uint8Array): etcdserverpb.RangeRequest.$Properties {
+export function oldestKeyRequest(prefix: Uint8Array): etcdserverpb.RangeRequest.$Properties {
   return {
     key: prefix,
     range_end: prefixRangeEnd(prefix),

@@ -15,11 +15,11 @@ import {
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import {
-  createdAt,
-  prefixRangeEnd,
   contenderKey,
-  oldest,
   contenderPrefix,
+  createdAt,
+  oldestKeyRequest,
+  prefixRangeEnd,
   sessionLease,
   unknownError,
   waitForOlder,
@@ -54,7 +54,7 @@ export function electionHandlers(member: Member, clientOf: LocalClientOf): Handl
       requireLeader(member, context);
       const client = clientOf(context);
       return await withoutStatus(async () => {
-        const { header, response } = await client.range(oldest(contenderPrefix(name)));
+        const { header, response } = await client.range(oldestKeyRequest(contenderPrefix(name)));
         const kv = response.kvs?.[0];
         if (!kv) throw unknownError('election: no leader');
         return { header, kv };
@@ -147,7 +147,7 @@ async function* observe(
   signal: AbortSignal,
 ): AsyncGenerator<LeaderResponse, void> {
   while (!signal.aborted) {
-    const { header, response } = await client.range(oldest(prefix));
+    const { header, response } = await client.range(oldestKeyRequest(prefix));
     const leader = response.kvs?.[0];
     const first = leader ? { header, kv: leader } : await firstPut(client, prefix, header, signal);
     if (!first) continue;

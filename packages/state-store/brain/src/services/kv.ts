@@ -26,7 +26,7 @@ import {
 import type { Member } from '../member/member.ts';
 import { rangeStream } from './range-stream.ts';
 import { requireLeader } from './require-leader.ts';
-import { answered, createHeaderEncoder, createHeaderMaker } from './response-header.ts';
+import { createHeaderEncoder, createHeaderMaker, requireAnswer } from './response-header.ts';
 
 export function kvHandlers(member: Member): Handlers<typeof kvService> {
   const header = createHeaderMaker(member);
@@ -39,7 +39,7 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
   async function write(type: AnsweredType, context: CallContext): Promise<Encoded> {
     const asking = member.authentication.callerOf(context);
     const outcome = await member.proposals.submit(type, context.requestBytes, asking && (await asking));
-    const { response, revision } = answered(outcome);
+    const { response, revision } = requireAnswer(outcome);
     return new Encoded(encodeAnswer(type, response, encodedHeader(revision)));
   }
 
@@ -48,10 +48,10 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
     const caller = asking && (await asking);
     // A single key needs no slices.
     if (request.range_end.length === 0) {
-      return new Encoded(answered(member.machine.store.encodedRange(request, encodedHeader, caller)).response);
+      return new Encoded(requireAnswer(member.machine.store.encodedRange(request, encodedHeader, caller)).response);
     }
     const outcome = await answerRange(member, encodedHeader, { request, context, caller });
-    return new Encoded(...answered(outcome).response);
+    return new Encoded(...requireAnswer(outcome).response);
   }
 
   return {
@@ -94,12 +94,12 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
       const asking = member.authentication.callerOf(context);
       const outcome = member.machine.store.readOnlyTxn(request, asking && (await asking));
       durations.answered.add('readOnlyTxn', { success: outcome.ok, ms: performance.now() - beganMs });
-      const { response, revision } = answered(outcome);
+      const { response, revision } = requireAnswer(outcome);
       return { ...response, header: header(revision) };
     },
     async Compact({ revision, physical }, context) {
       requireLeader(member, context);
-      const compacted = answered(await member.proposals.submit('compact', context.requestBytes));
+      const compacted = requireAnswer(await member.proposals.submit('compact', context.requestBytes));
       if (physical) await member.machine.state.compacted(clampInteger(revision));
       return { header: header(compacted.revision) };
     },

@@ -10,7 +10,7 @@ import {
 import { type CallContext, type Handlers, etcdserverpb, fromId, type leaseService, pushed, toId } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { endWithoutLeader, requireLeader } from './require-leader.ts';
-import { answered, createHeaderMaker } from './response-header.ts';
+import { createHeaderMaker, requireAnswer } from './response-header.ts';
 
 type KeepAliveResponse = etcdserverpb.LeaseKeepAliveResponse.$Properties;
 
@@ -50,14 +50,14 @@ export function leaseHandlers(
       const isTaken = (id: bigint): boolean => member.machine.store.leases.get(id) !== undefined;
       const complete = completeLeaseGrant(request, { minTtlSeconds, randomness, isTaken });
       const body = etcdserverpb.LeaseGrantRequest.encode(complete).finish();
-      const { response, revision } = answered(await member.proposals.submit('leaseGrant', body));
+      const { response, revision } = requireAnswer(await member.proposals.submit('leaseGrant', body));
       return { ...response, header: header(revision) };
     },
     async LeaseRevoke(_request, context) {
       requireLeader(member, context);
       const caller = await member.authentication.callerOf(context);
       const outcome = await member.proposals.submit('leaseRevoke', context.requestBytes, caller);
-      return { header: header(answered(outcome).revision) };
+      return { header: header(requireAnswer(outcome).revision) };
     },
     LeaseKeepAlive: pushed(async (requests, sink, context) => {
       requireLeader(member, context);

@@ -14,7 +14,7 @@ import {
   toId,
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
-import { type ResponseHeader, answered, createHeaderMaker } from './response-header.ts';
+import { type ResponseHeader, createHeaderMaker, requireAnswer } from './response-header.ts';
 import { messageOverheadBytes } from './watch.ts';
 
 /** From so many unread answers on, a watch pauses. */
@@ -71,7 +71,9 @@ function clientOf(
       if (authentication.state.enabled && !caller) throw toRpcError('userNameEmpty');
       const isTaken = (id: bigint): boolean => member.machine.store.leases.get(id) !== undefined;
       const request = completeLeaseGrant({ TTL: ttlSeconds }, { minTtlSeconds, randomness, isTaken });
-      answered(await member.proposals.submit('leaseGrant', etcdserverpb.LeaseGrantRequest.encode(request).finish()));
+      requireAnswer(
+        await member.proposals.submit('leaseGrant', etcdserverpb.LeaseGrantRequest.encode(request).finish()),
+      );
       return toId(request.ID);
     },
     async txn(request) {
@@ -79,19 +81,19 @@ function clientOf(
       if (rejected) throw toRpcError(rejected.code);
       const caller = await authentication.callerOf(context);
       const outcome = await member.proposals.submit('txn', etcdserverpb.TxnRequest.encode(request).finish(), caller);
-      const { response, revision } = answered(outcome);
+      const { response, revision } = requireAnswer(outcome);
       return { header: header(revision), response };
     },
     async delete(key) {
       if (key.length === 0) throw toRpcError('keyNotProvided');
       const body = etcdserverpb.DeleteRangeRequest.encode({ key }).finish();
       const caller = await authentication.callerOf(context);
-      return header(answered(await member.proposals.submit('deleteRange', body, caller)).revision);
+      return header(requireAnswer(await member.proposals.submit('deleteRange', body, caller)).revision);
     },
     async range(request) {
       await member.reads.confirm();
       const caller = await authentication.callerOf(context);
-      const { response, revision } = answered(member.machine.store.range(request, caller));
+      const { response, revision } = requireAnswer(member.machine.store.range(request, caller));
       return { header: header(revision), response };
     },
     async *watch(request, signal) {

@@ -2,10 +2,10 @@
 import { type CallContext, type Handlers, clampInteger, fromId, type lockService, toId } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import {
-  createdAt,
   contenderKey,
-  oldest,
   contenderPrefix,
+  createdAt,
+  oldestKeyRequest,
   sessionLease,
   unknownError,
   waitForOlder,
@@ -45,7 +45,7 @@ async function lock(
 ): Promise<Held> {
   const prefix = contenderPrefix(name);
   const key = contenderKey(prefix, session);
-  const owner = { request_range: oldest(prefix) };
+  const owner = { request_range: oldestKeyRequest(prefix) };
   const { header, response } = await client.txn({
     compare: [createdAt(key, 0)],
     success: [{ request_put: { key, lease: fromId(session) } }, owner],

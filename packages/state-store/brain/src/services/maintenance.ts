@@ -16,7 +16,7 @@ import type { Member } from '../member/member.ts';
 import { snapshotBlobs } from '../member/snapshot-file.ts';
 import { isLearner } from './learner-rules.ts';
 import { requireLeader } from './require-leader.ts';
-import { answered, createHeaderMaker } from './response-header.ts';
+import { createHeaderMaker, requireAnswer } from './response-header.ts';
 
 type AlarmMember = etcdserverpb.AlarmMember.$Properties;
 
@@ -58,7 +58,7 @@ export function maintenanceHandlers(member: Member): Handlers<typeof maintenance
           alarms: machine.store.alarms.list(request.alarm).map(toMessage),
         };
       }
-      const { response, revision } = answered(await proposals.submit('alarm', context.requestBytes));
+      const { response, revision } = requireAnswer(await proposals.submit('alarm', context.requestBytes));
       return { ...response, header: header(revision) };
     },
     async Defragment(_request, context) {
@@ -70,7 +70,7 @@ export function maintenanceHandlers(member: Member): Handlers<typeof maintenance
       requireLeader(member, context);
       const { store, state } = member.machine;
       const outcome = await timed(member.metrics.hashSeconds, () => state.hash({ upTo: store.revision }));
-      return { header: header(store.revision), hash: answered(outcome).response.everything };
+      return { header: header(store.revision), hash: requireAnswer(outcome).response.everything };
     },
     async HashKV(request, context) {
       requireLeader(member, context);
@@ -81,7 +81,7 @@ export function maintenanceHandlers(member: Member): Handlers<typeof maintenance
       const outcome = await timed(member.metrics.revisionsHashSeconds, () =>
         state.hash({ upTo: revision, isCompacted: true }),
       );
-      const { response } = answered(outcome);
+      const { response } = requireAnswer(outcome);
       return {
         header: header(store.revision),
         hash: response.revisions,

@@ -6,7 +6,7 @@ import { checkRange, toRpcError } from '@flotilla/store';
 import { type CallContext, clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { requireLeader } from './require-leader.ts';
-import { answered, createHeaderMaker } from './response-header.ts';
+import { createHeaderMaker, requireAnswer } from './response-header.ts';
 
 type RangeRequest = etcdserverpb.RangeRequest.$Properties;
 type KeyValues = NonNullable<etcdserverpb.RangeResponse.$Properties['kvs']>;
@@ -31,7 +31,7 @@ export async function* rangeStream(
   const asked = clampInteger(request.revision);
   const revision = asked > 0 ? asked : member.machine.store.revision;
   const limit = Math.max(0, clampInteger(request.limit));
-  const read: Read = (range) => answered(member.machine.store.range({ ...range, revision }, caller)).response;
+  const read: Read = (range) => requireAnswer(member.machine.store.range({ ...range, revision }, caller)).response;
   const nextPage =
     (request.sort_target ?? SortTarget.KEY) === SortTarget.KEY ? byKey(read, request) : sorted(read, request);
   let sent = 0;

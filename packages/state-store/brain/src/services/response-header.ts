@@ -34,7 +34,7 @@ export function createHeaderEncoder(member: Member): (revision: number) => Uint8
 }
 
 /** The response of a request that was answered. @throws RpcError when it was refused. */
-export function answered<R>(outcome: Outcome<R>): Answer<R> {
+export function requireAnswer<R>(outcome: Outcome<R>): Answer<R> {
   if (!outcome.ok) throw toRpcError(outcome.error.code);
   return outcome;
 }

@@ -13,7 +13,7 @@ import { type ApiClient, type ResourceClient, type ResourceType, discoverResourc
 import { type Clock, createTtlCache } from '@flotilla/base';
 import { type Feed, shortDigest, formatGroupKind } from '../kinds/feed.ts';
 import type { Workload } from '../kinds/objects.ts';
-import { portable } from '../templates/manifest.ts';
+import { stripClusterFields } from '../templates/manifest.ts';
 
 /** Returns undefined for a kind that the child does not serve. */
 export type TypeFinder = (feed: Pick<Feed, 'apiVersion' | 'kind'>) => Promise<ResourceType | undefined>;
@@ -32,7 +32,7 @@ export function typeFinder(child: ApiClient, clock: Clock): TypeFinder {
 
 /** Changes when anything but the status does. */
 export const fingerprintWithoutStatus = (live: KubeObject | undefined): string =>
-  live ? shortDigest([live.metadata.uid, portable(live)]) : '';
+  live ? shortDigest([live.metadata.uid, stripClusterFields(live)]) : '';
 
 /** Such an object is not created again when it is deleted, as it may be by its own TTL. */
 export const runsOnce = (object: Pick<Feed, 'apiVersion' | 'kind'>): boolean => formatGroupKind(object) === 'batch/Job';

@@ -21,7 +21,7 @@ import {
 import { inOverrideOrder } from '../plan/overrides.ts';
 import type { Content } from '../plan/rollout.ts';
 import type { Site } from '../plan/schedule.ts';
-import { portable } from '../templates/manifest.ts';
+import { stripClusterFields } from '../templates/manifest.ts';
 
 /** The key of the Subscription, on Bases and releases. An owner reference can't cross namespaces. */
 export const subscriptionAnnotation = 'multicluster.flotilla.dev/subscription';
@@ -58,7 +58,7 @@ export function createCaches(term: ControllerTerm) {
     manifests: term.informer(manifests, {
       namespace: reservedNamespace,
       indexers: { feed: ({ template }) => [feedId(toFeed(template))] },
-      transform: (manifest) => ({ ...withoutManagedFields(manifest), template: portable(manifest.template) }),
+      transform: (manifest) => ({ ...withoutManagedFields(manifest), template: stripClusterFields(manifest.template) }),
     }),
     charts: term.informer(helmCharts),
     localizations: term.informer(localizations, overriding),
@@ -103,7 +103,7 @@ export function findFeedTemplate(caches: Caches, feed: Feed): KubeObject | undef
 const digests = new WeakMap<KubeObject, string>();
 
 function contentDigest(object: KubeObject): string {
-  const digest = digests.get(object) ?? shortDigest(portable(object));
+  const digest = digests.get(object) ?? shortDigest(stripClusterFields(object));
   digests.set(object, digest);
   return digest;
 }

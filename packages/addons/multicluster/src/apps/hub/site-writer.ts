@@ -19,7 +19,7 @@ import {
 import { applyOverrides } from '../plan/overrides.ts';
 import { type Content, type Delivery, type SitePlan, revisionAnnotation, stepAnnotation } from '../plan/rollout.ts';
 import type { Site } from '../plan/schedule.ts';
-import { checkedJson, portable, storedBytes } from '../templates/manifest.ts';
+import { checkedJson, storedBytes, stripClusterFields } from '../templates/manifest.ts';
 import { baseName, bytesAnnotation, feedAnnotation, subscriptionAnnotation } from './caches.ts';
 
 /** Returns the written object, or nothing after a deletion. */
@@ -128,7 +128,7 @@ function renderRelease(
   { template, overrides, revision, pullSecret }: Content,
   { namespace, key, step, recorder }: RenderOptions,
 ) {
-  const { object, values, failures } = applyOverrides(portable(template), overrides);
+  const { object, values, failures } = applyOverrides(stripClusterFields(template), overrides);
   for (const { set, message, isSkipped } of failures) {
     recorder.record(set, { type: 'Warning', reason: isSkipped ? 'OverrideSkipped' : 'OverrideFailed', message });
     if (!isSkipped) throw new Error(message);
@@ -145,7 +145,7 @@ function renderRelease(
     const spec = {
       deployer: 'Generic',
       feed: toFeed(object),
-      raw: [checkedJson(portable(object)).toString('base64')],
+      raw: [checkedJson(stripClusterFields(object)).toString('base64')],
     };
     return { apiVersion, kind: descriptions.kind, metadata: { namespace, name, annotations }, spec };
   }

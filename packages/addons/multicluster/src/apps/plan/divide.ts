@@ -67,7 +67,7 @@ export function byCapacity(
 }
 
 /** Reaches the total of `ideal` by only adding or only removing replicas, where `present` differs from it. */
-export function towards(ideal: readonly number[], present: readonly number[]): readonly number[] {
+export function moveTowardsIdeal(ideal: readonly number[], present: readonly number[]): readonly number[] {
   const change = sum(ideal) - sum(present);
   const gaps = present.map((count, i) => Math.max(0, Math.sign(change) * ((ideal[i] ?? 0) - count)));
   const steps = apportion(Math.abs(change), gaps);

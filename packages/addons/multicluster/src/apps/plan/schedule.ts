@@ -18,7 +18,7 @@ import {
   noShare,
   replicasIn,
 } from '../kinds/objects.ts';
-import { byCapacity, byWeight, sum, towards } from './divide.ts';
+import { byCapacity, byWeight, moveTowardsIdeal, sum } from './divide.ts';
 import { growFirst } from './grow-first.ts';
 import { type RemainderTurns, remainderTurns } from './remainder-turns.ts';
 
@@ -241,7 +241,7 @@ function divide(
     // Only a change of the subscribers takes a stateful replica from one cluster to another.
     const staysPut =
       !isStateless(feed) && members.every(({ site }) => (site.base?.dividedFor ?? dividedFor) === dividedFor);
-    return staysPut ? towards(ideal, present) : ideal;
+    return staysPut ? moveTowardsIdeal(ideal, present) : ideal;
   };
   const own = ownShares();
 

@@ -19,7 +19,7 @@ export function manifestName(plural: string, { namespace, name }: ObjectName): O
 }
 
 /** The object without its status, and without the metadata that belongs to one cluster. */
-export function portable(object: KubeObject): KubeObject {
+export function stripClusterFields(object: KubeObject): KubeObject {
   const { status: _, ...rest } = object as KubeObject & { readonly status?: unknown };
   const { name, namespace, labels, annotations, finalizers } = object.metadata;
   return { ...rest, metadata: { name, namespace, labels, annotations, finalizers } };
@@ -43,7 +43,7 @@ export function storedBytes(template: KubeObject): number {
 }
 
 export function buildManifest(plural: string, object: KubeObject): Manifest {
-  const template = portable(object);
+  const template = stripClusterFields(object);
   checkedJson(template);
   const { name, namespace = '', managedFields } = object.metadata;
   const parts = Object.entries({ ...parseApiVersion(object.apiVersion), kind: object.kind, namespace, name });

@@ -4,7 +4,7 @@ import { seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type Feed, feedId } from '../../../dist/apps/kinds/feed.js';
 import type { BaseSpec, SubscriptionSpec } from '../../../dist/apps/kinds/objects.js';
-import { byCapacity, byWeight, sum, towards } from '../../../dist/apps/plan/divide.js';
+import { byCapacity, byWeight, moveTowardsIdeal, sum } from '../../../dist/apps/plan/divide.js';
 import { type Site, schedule } from '../../../dist/apps/plan/schedule.js';
 import {
   type SiteFields,
@@ -126,11 +126,11 @@ t.test('capacity divides only the change, and never beyond what is free', async 
 });
 
 t.test('a stateful feed approaches its ideal division without moving a replica', async (t) => {
-  t.strictSame(towards([2, 2, 2], [3, 3, 0]), [3, 3, 0]);
-  t.strictSame(towards([3, 3, 2], [3, 3, 0]), [3, 3, 2]);
-  t.strictSame(towards([2, 1, 1], [3, 3, 0]), [2, 2, 0]);
-  t.strictSame(towards([1, 5, 2], [0, 0, 6]), [0, 2, 6]);
-  t.strictSame(towards([2, 6, 0], [0, 0, 5]), [1, 2, 5]);
+  t.strictSame(moveTowardsIdeal([2, 2, 2], [3, 3, 0]), [3, 3, 0]);
+  t.strictSame(moveTowardsIdeal([3, 3, 2], [3, 3, 0]), [3, 3, 2]);
+  t.strictSame(moveTowardsIdeal([2, 1, 1], [3, 3, 0]), [2, 2, 0]);
+  t.strictSame(moveTowardsIdeal([1, 5, 2], [0, 0, 6]), [0, 2, 6]);
+  t.strictSame(moveTowardsIdeal([2, 6, 0], [0, 0, 5]), [1, 2, 5]);
 });
 
 t.test('selectors, taints and subgroups choose the clusters', async (t) => {

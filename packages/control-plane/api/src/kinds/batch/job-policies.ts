@@ -79,13 +79,17 @@ function failureRuleErrors(
     ...(onExitCodes ? exitCodeErrors(onExitCodes, `${path}.onExitCodes`, names) : []),
     ...tooManyErrors(`${path}.onPodConditions`, onPodConditions.length, conditionsMax),
     ...each(onPodConditions, `${path}.onPodConditions`, conditionErrors),
-    ...(count === 2 ? [wrong(path, 'specifying both OnExitCodes and OnPodConditions is not supported')] : []),
-    ...(count === 0 ? [wrong(path, 'specifying one of OnExitCodes and OnPodConditions is required')] : []),
+    ...(count === 2
+      ? [invalidWithoutValue(path, 'specifying both OnExitCodes and OnPodConditions is not supported')]
+      : []),
+    ...(count === 0
+      ? [invalidWithoutValue(path, 'specifying one of OnExitCodes and OnPodConditions is required')]
+      : []),
   ];
 }
 
 /** An invalid value that is not shown. */
-export function wrong(field: string, detail: string): FieldError {
+export function invalidWithoutValue(field: string, detail: string): FieldError {
   return { type: 'FieldValueInvalid', field, message: `Invalid value: ${detail}` };
 }
 

@@ -3,16 +3,16 @@ import { type FieldError, duplicate, invalid, missing } from '../../field-error.
 import type { Job } from '../../object.ts';
 import { each, nonNegative } from '../../validation/checks.ts';
 import { firstCommonIndex, indexCount } from './job-indexes.ts';
-import { wrong } from './job-policies.ts';
+import { invalidWithoutValue } from './job-policies.ts';
 
 type JobCondition = 'Complete' | 'Failed' | 'FailureTarget' | 'SuccessCriteriaMet' | 'Suspended';
 
-export function holds({ status }: Job, type: JobCondition): boolean {
+export function hasJobCondition({ status }: Job, type: JobCondition): boolean {
   return status?.conditions?.some((condition) => condition.type === type && condition.status === 'True') === true;
 }
 
 function isFinished(job: Job): boolean {
-  return holds(job, 'Complete') || holds(job, 'Failed');
+  return hasJobCondition(job, 'Complete') || hasJobCondition(job, 'Failed');
 }
 
 const conditions = 'status.conditions';
@@ -33,20 +33,22 @@ const final = ['Failed', 'Complete', 'FailureTarget', 'SuccessCriteriaMet'] as c
 /** Checked only when a condition changes, so that a status from an older controller can still be updated. */
 function conditionErrors(job: Job, old: Job): readonly FieldError[] {
   const changes = (...types: readonly JobCondition[]): boolean =>
-    types.some((type) => holds(job, type) !== holds(old, type));
+    types.some((type) => hasJobCondition(job, type) !== hasJobCondition(old, type));
   return [
     ...excluded.flatMap(([one, other, detail]) =>
-      changes(one, other) && holds(job, one) && holds(job, other) ? [wrong(conditions, detail)] : [],
+      changes(one, other) && hasJobCondition(job, one) && hasJobCondition(job, other)
+        ? [invalidWithoutValue(conditions, detail)]
+        : [],
     ),
     ...needed.flatMap(([type, before]) =>
-      changes(type) && holds(job, type) && !holds(job, before)
-        ? [wrong(conditions, `cannot set ${type}=True condition without the ${before}=true condition`)]
+      changes(type) && hasJobCondition(job, type) && !hasJobCondition(job, before)
+        ? [invalidWithoutValue(conditions, `cannot set ${type}=True condition without the ${before}=true condition`)]
         : [],
     ),
     ...final.flatMap((type) =>
-      holds(old, type) && !holds(job, type)
+      hasJobCondition(old, type) && !hasJobCondition(job, type)
         ? [
-            wrong(
+            invalidWithoutValue(
               conditions,
               `cannot disable the ${type === 'SuccessCriteriaMet' ? '' : 'terminal '}${type}=True condition`,
             ),
@@ -58,7 +60,7 @@ function conditionErrors(job: Job, old: Job): readonly FieldError[] {
 
 function timeErrors(job: Job, old: Job): readonly FieldError[] {
   const { startTime, completionTime } = job.status ?? {};
-  const isComplete = holds(job, 'Complete');
+  const isComplete = hasJobCondition(job, 'Complete');
   const ended = 'status.completionTime';
   const isEarly = startTime !== undefined && completionTime !== undefined && completionTime < startTime;
   return [
@@ -109,7 +111,7 @@ function countErrors(job: Job, old: Job): readonly FieldError[] {
 function startErrors(job: Job, old: Job): readonly FieldError[] {
   const [now, before] = [job.status?.startTime, old.status?.startTime];
   const isResumed =
-    holds(old, 'Suspended') &&
+    hasJobCondition(old, 'Suspended') &&
     job.status?.conditions?.some(({ type, status }) => type === 'Suspended' && status === 'False') === true;
   if (before === undefined || now === before || job.spec.suspend === true || isResumed) return [];
   return [invalid('status.startTime', now, 'field is immutable for unsuspended job once set')];

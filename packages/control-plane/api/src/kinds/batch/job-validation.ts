@@ -10,7 +10,7 @@ import { immutable } from '../../validation/metadata.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
 import { labelsOfPods } from './job-defaults.ts';
 import { validateJobPolicies } from './job-policies.ts';
-import { holds } from './job-status.ts';
+import { hasJobCondition } from './job-status.ts';
 
 const parallelismMax = 100_000;
 const failedIndexesMax = 100_000;
@@ -159,7 +159,7 @@ function waitingWork({ containers, initContainers, affinity = {}, ...spec }: Pod
 
 function templateErrors({ spec: { template } }: Job, old: Job): readonly FieldError[] {
   const { suspend, template: before } = old.spec;
-  const hasStopped = holds(old, 'Suspended') && !old.status?.active;
+  const hasStopped = hasJobCondition(old, 'Suspended') && !old.status?.active;
   const isWaiting = suspend === true && (!old.status?.startTime || hasStopped);
   if (!isWaiting) return immutable('spec.template', template, before);
   return deepEqual(waitingWork(template.spec), waitingWork(before.spec))

@@ -10,7 +10,7 @@ import { withTemplateLabels } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultJobSpec, withSelector } from './job-defaults.ts';
-import { holds, validateJobStatus } from './job-status.ts';
+import { hasJobCondition, validateJobStatus } from './job-status.ts';
 import { validateJob, validateJobUpdate } from './job-validation.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
 
@@ -18,7 +18,7 @@ import { workloadWarnings } from '../../pod/warnings.ts';
 const statuses = ['Complete', 'Failed', 'Suspended', 'FailureTarget', 'SuccessCriteriaMet'] as const;
 
 function statusText(job: Job): string {
-  const found = statuses.find((type) => holds(job, type));
+  const found = statuses.find((type) => hasJobCondition(job, type));
   if (found === 'Complete' || found === 'Failed') return found;
   if (job.metadata.deletionTimestamp !== undefined) return 'Terminating';
   return found ?? 'Running';

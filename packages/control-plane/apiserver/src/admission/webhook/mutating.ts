@@ -10,7 +10,7 @@ import {
 } from '@flotilla/api';
 import { shownIn, withChange } from '../matching/shown.ts';
 import { type AdmissionAttributes, type AdmissionPlugin, type Allows, type ClusterReader, isDue } from '../plugin.ts';
-import { type Answer, type AskWebhook, denial, unanswered } from './review.ts';
+import { type Answer, type AskWebhook, denial, webhookCallError } from './review.ts';
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';
 
 /** @param text a JSON patch; empty: none. */
@@ -37,7 +37,7 @@ export function mutatingWebhooks(allows: Allows, askWebhook: AskWebhook): Admiss
     try {
       return await askWebhook(webhook, { attributes, kind }, cluster);
     } catch (error) {
-      if (webhook.failurePolicy !== 'Ignore') throw unanswered(webhook.name, error);
+      if (webhook.failurePolicy !== 'Ignore') throw webhookCallError(webhook.name, error);
       attributes.annotate(
         `failed-open.mutation.webhook.admission.k8s.io/round_${round(attributes)}_index_${index}`,
         webhook.name,
@@ -62,7 +62,7 @@ export function mutatingWebhooks(allows: Allows, askWebhook: AskWebhook): Admiss
         if (!kind) continue;
         const answer = await answerOf(configured, { attributes: present, kind }, cluster);
         if (!answer) continue;
-        tell(webhook.name, answer, attributes);
+        forwardWarningsAndAnnotations(webhook.name, answer, attributes);
         if (!answer.isAllowed) throw denial(webhook.name, answer);
         const changed = await patched(present, kind, answer.patch);
         const mutated = !deepEqual(changed, object);
@@ -81,7 +81,11 @@ export function mutatingWebhooks(allows: Allows, askWebhook: AskWebhook): Admiss
 const round = ({ repeats }: AdmissionAttributes): number => (repeats?.isSecond === true ? 1 : 0);
 
 /** Passes on the warnings and audit annotations of a webhook. */
-export function tell(name: string, { warnings, annotations }: Answer, { warn, annotate }: AdmissionAttributes): void {
+export function forwardWarningsAndAnnotations(
+  name: string,
+  { warnings, annotations }: Answer,
+  { warn, annotate }: AdmissionAttributes,
+): void {
   for (const warning of warnings) warn(warning);
   for (const [key, text] of Object.entries(annotations)) annotate(`${name}/${key}`, text);
 }

@@ -108,6 +108,6 @@ export function denial(name: string, { status }: Answer): ApiError {
 }
 
 /** The error that the caller gets when a required webhook does not answer. */
-export function unanswered(name: string, error: unknown): ApiError {
+export function webhookCallError(name: string, error: unknown): ApiError {
   return internalError(`failed calling webhook ${JSON.stringify(name)}: ${errorMessageOf(error)}`);
 }

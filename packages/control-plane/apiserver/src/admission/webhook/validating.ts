@@ -4,8 +4,8 @@
  */
 import { type ValidatingWebhook, validatingWebhookConfigurations } from '@flotilla/api';
 import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from '../plugin.ts';
-import { tell } from './mutating.ts';
-import { type Answer, type AskWebhook, denial, unanswered } from './review.ts';
+import { forwardWarningsAndAnnotations } from './mutating.ts';
+import { type Answer, type AskWebhook, denial, webhookCallError } from './review.ts';
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';
 
 export function validatingWebhooks(allows: Allows, askWebhook: AskWebhook): AdmissionPlugin {
@@ -21,11 +21,11 @@ export function validatingWebhooks(allows: Allows, askWebhook: AskWebhook): Admi
     try {
       answer = await askWebhook(webhook, { attributes, kind }, cluster);
     } catch (error) {
-      if (webhook.failurePolicy !== 'Ignore') throw unanswered(webhook.name, error);
+      if (webhook.failurePolicy !== 'Ignore') throw webhookCallError(webhook.name, error);
       attributes.annotate(`failed-open.validating.webhook.admission.k8s.io/round_0_index_${index}`, webhook.name);
       return;
     }
-    tell(webhook.name, answer, attributes);
+    forwardWarningsAndAnnotations(webhook.name, answer, attributes);
     if (!answer.isAllowed) throw denial(webhook.name, answer);
   };
 

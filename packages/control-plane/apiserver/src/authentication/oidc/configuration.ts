@@ -4,7 +4,7 @@ import { type Schema, boolean, list, optional, record, text } from '@flotilla/ba
 import { type Program, type Value, readAny } from '@flotilla/cel';
 import type { JWTPayload } from 'jose';
 import { invalidConfiguration, readConfiguration } from '../../config/files.ts';
-import { evaluated, expression } from '../../config/expressions.ts';
+import { evaluateWithVariable, expression } from '../../config/expressions.ts';
 import { type User, authenticated } from '../../request/user.ts';
 import { checkClaims, readGroupsClaim, userName } from './claimed-user.ts';
 import { type OidcSettings, issuerProblem, signingAlgorithms } from './settings.ts';
@@ -148,7 +148,8 @@ function problemsOf({ claimMappings, claimValidationRules }: ProviderConfig): re
 function userOf(payload: JWTPayload, config: ProviderConfig): User {
   const { username, groups, uid, extra } = config.claimMappings;
   const claims = readAny(payload);
-  const ask = (program: Program | undefined): Value => (program ? evaluated(program, 'claims', claims) : null);
+  const ask = (program: Program | undefined): Value =>
+    program ? evaluateWithVariable(program, 'claims', claims) : null;
   for (const { claim, requiredValue, expression: rule, message } of config.claimValidationRules) {
     if (rule) check(ask(rule), rule, message);
     else checkClaims(payload, { [claim]: requiredValue });
@@ -171,7 +172,7 @@ function userOf(payload: JWTPayload, config: ProviderConfig): User {
   });
   const seen = readUser({ username: name, uid: uidText ?? '', groups: own, extra: Object.fromEntries(facts) });
   for (const { expression: rule, message } of config.userValidationRules) {
-    if (rule) check(evaluated(rule, 'user', seen), rule, message);
+    if (rule) check(evaluateWithVariable(rule, 'user', seen), rule, message);
   }
   return user;
 }

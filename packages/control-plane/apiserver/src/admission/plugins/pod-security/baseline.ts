@@ -9,11 +9,11 @@ import {
   type Find,
   type PodLike,
   allContainers,
-  counted,
+  describeSetters,
   distinct,
+  formatNamedItems,
   namesWhere,
   quotedList,
-  describeSetters,
 } from './check.ts';
 
 const harmlessCapabilities = new Set([
@@ -65,7 +65,7 @@ const capabilities: Find = (pod) => {
   const names = quotedList(distinct(allContainers(pod.spec).flatMap(added)));
   return {
     reason: 'non-default capabilities',
-    detail: `${counted('container', bad)} must not include ${names} in securityContext.capabilities.add`,
+    detail: `${formatNamedItems('container', bad)} must not include ${names} in securityContext.capabilities.add`,
   };
 };
 
@@ -77,7 +77,7 @@ const hostNamespaces: Find = ({ spec }) => {
 
 const hostPaths: Find = ({ spec }) => {
   const names = (spec.volumes ?? []).filter(({ hostPath }) => hostPath !== undefined).map(({ name }) => name);
-  return names.length === 0 ? undefined : { reason: 'hostPath volumes', detail: counted('volume', names) };
+  return names.length === 0 ? undefined : { reason: 'hostPath volumes', detail: formatNamedItems('volume', names) };
 };
 
 const hostPorts: Find = (pod) => {
@@ -89,7 +89,7 @@ const hostPorts: Find = (pod) => {
   if (bad.length === 0) return undefined;
   const ports = distinct(allContainers(pod.spec).flatMap(portsOf));
   const uses = `${bad.length === 1 ? 'uses' : 'use'} hostPort${ports.length === 1 ? '' : 's'}`;
-  return { reason: 'hostPort', detail: `${counted('container', bad)} ${uses} ${ports.join(', ')}` };
+  return { reason: 'hostPort', detail: `${formatNamedItems('container', bad)} ${uses} ${ports.join(', ')}` };
 };
 
 /** A probe with a host makes the node send a request to any address that the pod's author chooses. */
@@ -107,15 +107,18 @@ const probedHosts: Find = (pod) => {
   };
   const bad = namesWhere(pod, (container) => hostsOf(container).length > 0);
   if (bad.length === 0) return undefined;
-  const hosts = counted('probe or lifecycle host', distinct(allContainers(pod.spec).flatMap(hostsOf)));
+  const hosts = formatNamedItems('probe or lifecycle host', distinct(allContainers(pod.spec).flatMap(hostsOf)));
   const uses = bad.length === 1 ? 'uses' : 'use';
-  return { reason: 'probe or lifecycle host', detail: `${counted('container', bad)} ${uses} ${hosts}` };
+  return { reason: 'probe or lifecycle host', detail: `${formatNamedItems('container', bad)} ${uses} ${hosts}` };
 };
 
 const privileged: Find = (pod) => {
   const bad = namesWhere(pod, ({ securityContext }) => securityContext?.privileged === true);
   if (bad.length === 0) return undefined;
-  return { reason: 'privileged', detail: `${counted('container', bad)} must not set securityContext.privileged=true` };
+  return {
+    reason: 'privileged',
+    detail: `${formatNamedItems('container', bad)} must not set securityContext.privileged=true`,
+  };
 };
 
 const procMount: Find = (pod) => {
@@ -129,7 +132,7 @@ const procMount: Find = (pod) => {
   );
   return {
     reason: 'procMount',
-    detail: `${counted('container', bad)} must not set securityContext.procMount to ${quotedList(types)}`,
+    detail: `${formatNamedItems('container', bad)} must not set securityContext.procMount to ${quotedList(types)}`,
   };
 };
 
@@ -146,7 +149,7 @@ function seLinux(allowedTypes: readonly string[]): Find {
     if (setters === undefined) return undefined;
     const types = distinct(all.map((options) => options?.type ?? '').filter((type) => !allowedTypes.includes(type)));
     const faults = [
-      ...(types.length > 0 ? [counted('type', types)] : []),
+      ...(types.length > 0 ? [formatNamedItems('type', types)] : []),
       ...(all.some((options) => options?.user) ? ['user may not be set'] : []),
       ...(all.some((options) => options?.role) ? ['role may not be set'] : []),
     ];

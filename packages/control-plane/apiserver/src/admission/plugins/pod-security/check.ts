@@ -36,7 +36,7 @@ export function namesWhere({ spec }: PodLike, isSo: (container: AnyContainer) =>
 }
 
 /** `container "a"`, or `containers "a", "b"`. */
-export function counted(word: string, names: readonly string[]): string {
+export function formatNamedItems(word: string, names: readonly string[]): string {
   return `${word}${names.length === 1 ? '' : 's'} ${quotedList(names)}`;
 }
 
@@ -51,7 +51,10 @@ export function distinct(values: readonly string[]): readonly string[] {
 
 /** The places where a field was set: `pod and container "a"`; undefined when it was not set. */
 export function describeSetters(ofPod: boolean, containers: readonly string[]): string | undefined {
-  const setters = [...(ofPod ? ['pod'] : []), ...(containers.length > 0 ? [counted('container', containers)] : [])];
+  const setters = [
+    ...(ofPod ? ['pod'] : []),
+    ...(containers.length > 0 ? [formatNamedItems('container', containers)] : []),
+  ];
   return setters.length === 0 ? undefined : setters.join(' and ');
 }
 

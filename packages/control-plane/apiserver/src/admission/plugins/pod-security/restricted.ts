@@ -6,11 +6,11 @@ import {
   type Check,
   type Find,
   allContainers,
-  counted,
+  describeSetters,
   distinct,
+  formatNamedItems,
   namesWhere,
   quotedList,
-  describeSetters,
   unlessWindows,
 } from './check.ts';
 
@@ -19,7 +19,7 @@ const escalation: Find = (pod) => {
   if (bad.length === 0) return undefined;
   return {
     reason: 'allowPrivilegeEscalation != false',
-    detail: `${counted('container', bad)} must set securityContext.allowPrivilegeEscalation=false`,
+    detail: `${formatNamedItems('container', bad)} must set securityContext.allowPrivilegeEscalation=false`,
   };
 };
 
@@ -31,10 +31,10 @@ const capabilities: Find = (pod) => {
   const names = quotedList(distinct(allContainers(pod.spec).flatMap(added)));
   const faults = [
     ...(keeping.length > 0
-      ? [`${counted('container', keeping)} must set securityContext.capabilities.drop=["ALL"]`]
+      ? [`${formatNamedItems('container', keeping)} must set securityContext.capabilities.drop=["ALL"]`]
       : []),
     ...(adding.length > 0
-      ? [`${counted('container', adding)} must not include ${names} in securityContext.capabilities.add`]
+      ? [`${formatNamedItems('container', adding)} must not include ${names} in securityContext.capabilities.add`]
       : []),
   ];
   return faults.length === 0 ? undefined : { reason: 'unrestricted capabilities', detail: faults.join('; ') };
@@ -59,13 +59,13 @@ const volumes: Find = ({ spec }) => {
   });
   if (bad.length === 0) return undefined;
   const types = distinct(bad.map(({ type }) => type));
-  const names = counted(
+  const names = formatNamedItems(
     'volume',
     bad.map(({ name }) => name),
   );
   return {
     reason: 'restricted volume types',
-    detail: `${names} ${bad.length === 1 ? 'uses' : 'use'} ${counted('restricted volume type', types)}`,
+    detail: `${names} ${bad.length === 1 ? 'uses' : 'use'} ${formatNamedItems('restricted volume type', types)}`,
   };
 };
 
@@ -80,7 +80,10 @@ const nonRoot: Find = (pod) => {
   if (setters !== undefined) return { reason, detail: `${setters} must not set securityContext.runAsNonRoot=false` };
   const silent = said(pod.spec) === true ? [] : namesWhere(pod, (container) => said(container) === undefined);
   if (silent.length === 0) return undefined;
-  return { reason, detail: `pod or ${counted('container', silent)} must set securityContext.runAsNonRoot=true` };
+  return {
+    reason,
+    detail: `pod or ${formatNamedItems('container', silent)} must set securityContext.runAsNonRoot=true`,
+  };
 };
 
 const rootUser: Find = (pod) => {
@@ -97,7 +100,7 @@ const seccompRequired: Find = (pod) => {
   const types = '"RuntimeDefault" or "Localhost"';
   return {
     reason: 'seccompProfile',
-    detail: `pod or ${counted('container', silent)} must set securityContext.seccompProfile.type to ${types}`,
+    detail: `pod or ${formatNamedItems('container', silent)} must set securityContext.seccompProfile.type to ${types}`,
   };
 };
 

@@ -35,7 +35,10 @@ export function computeQuotaCharge(quota: ResourceQuota, { resource, before, aft
 }
 
 /** Why a quota can't count a new object; undefined when it can. */
-export function obstacle(quota: ResourceQuota, { resource, before, after }: ObjectChange): string | undefined {
+export function whyQuotaCannotCount(
+  quota: ResourceQuota,
+  { resource, before, after }: ObjectChange,
+): string | undefined {
   if (before || !after || !isInScope(quota, resource, after)) return undefined;
   const { name } = quota.metadata;
   const limited = Object.keys(quota.spec.hard ?? {}).filter((resourceName) => countsTowards(resource, resourceName));
@@ -50,7 +53,7 @@ export function obstacle(quota: ResourceQuota, { resource, before, after }: Obje
 }
 
 /** The quota with the new usage, or the reason why that is too much. */
-export function charged(quota: ResourceQuota, charge: Amounts): ResourceQuota | string {
+export function chargeQuota(quota: ResourceQuota, charge: Amounts): ResourceQuota | string {
   const { status } = quota;
   const [hard, used] = [parseAmounts(status?.hard), parseAmounts(status?.used)];
   const next = addAmounts(used, charge);

@@ -19,7 +19,7 @@ import {
   type Reservation,
   rejection,
 } from '../../plugin.ts';
-import { type ObjectChange, computeQuotaCharge, charged, obstacle } from './charge.ts';
+import { type ObjectChange, chargeQuota, computeQuotaCharge, whyQuotaCannotCount } from './charge.ts';
 import { type LimitedResource, missingQuota } from './limited-resources.ts';
 
 interface Stored {
@@ -59,7 +59,7 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
     const next = (await quotasOf(attributes, cluster)).flatMap(({ quota, revision }) => {
       const charge = computeQuotaCharge(quota, change);
       if (charge.size === 0) return [];
-      const result = charged(quota, charge);
+      const result = chargeQuota(quota, charge);
       if (typeof result === 'string') throw rejection(attributes, result);
       return [{ quota: result, revision }];
     });
@@ -90,7 +90,7 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
       if (quotas.length === 0) return undefined;
       const change = { resource: kind.resource, before: current, after, nowMs: clock.wallMs() };
       for (const { quota } of quotas) {
-        const problem = obstacle(quota, change);
+        const problem = whyQuotaCannotCount(quota, change);
         if (problem !== undefined) throw rejection(attributes, problem);
       }
       const isConcerned = ({ quota }: Stored): boolean => computeQuotaCharge(quota, change).size > 0;
