@@ -6,6 +6,7 @@ import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
 import { readFile, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { setTimeout as delay } from 'node:timers/promises';
 import { errorCodeOf } from '@flotilla/base';
 import type { ContainerConfig, ContainerEventResponse, RuntimeService } from '@flotilla/cri';
 import {
@@ -415,6 +416,37 @@ function isolation(test: (title: string, run: (bench: Bench) => Promise<void>) =
   };
   const capabilities = (added: readonly string[], dropped: readonly string[]) => ({
     capabilities: { add_capabilities: added, drop_capabilities: dropped },
+  });
+
+  test('a client that opens the start gate gets all output, however slowly it reads', async (bench) => {
+    const program = 'read -r word; echo "$word" >&2; yes "$(printf %0999d 0)" | head -n 12000';
+    const id = await bench.create(await bench.runPod(), program, { stdin: true, stdin_once: true, start_gate: true });
+    await bench.runtime.startContainer({ container_id: id });
+    const client = await bench.opened.node.streaming.attach({ container_id: id, stdin: true, lossless: true });
+    client.stdin?.end('\nfirst\n');
+    const errors = text(client.stderr ?? client.stdout);
+    // Without backpressure, the container would write its 12 MB meanwhile.
+    await logHolds(bench, id, 'first');
+    await delay(300);
+    deepEqual([(await text(client.stdout)).length, await errors, await client.ended], [12_000_000, 'first\n', 0]);
+  });
+
+  test('a command can run as another user, and the main process can be signaled', async (bench) => {
+    const { streaming } = bench.opened.node;
+    const security_context = { run_as_user: { value: 1234 }, run_as_group: { value: 1235 } };
+    const program = 'trap "exit 6" USR1; echo ready; sleep 3600 & wait';
+    const container_id = await bench.create(await bench.runPod(), program, { linux: { security_context } });
+    await bench.runtime.startContainer({ container_id });
+    await logHolds(bench, container_id, 'ready');
+    const cmd = ['/bin/sh', '-c', 'test -t 0 || cat; echo $(id -u) $(id -g); exit 3'];
+    for (const tty of [false, true]) {
+      const command = await streaming.exec({ container_id, cmd, tty, stdin: true, user: '0:0' });
+      if (!tty) command.stdin?.end();
+      deepEqual([await text(command.stdout), await command.ended], [tty ? '0 0\r\n' : '0 0\n', 3]);
+    }
+    await streaming.signal({ container_id, signal: 'SIGUSR1' });
+    await bench.ended(container_id);
+    equal((await bench.runtime.containerStatus({ container_id })).status.exit_code, 6);
   });
 
   test('a container has the capabilities that it asks for, and no others', async (bench) => {

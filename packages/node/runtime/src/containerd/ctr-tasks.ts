@@ -1,5 +1,6 @@
 /** Runs a command as another user, and sends signals. CRI has no calls for these, so `ctr tasks` does them. */
 import { randomUUID } from 'node:crypto';
+import { dirname, join } from 'node:path';
 import { Transform } from 'node:stream';
 import { type Clock, sleep } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
@@ -19,14 +20,24 @@ type ExecRequest = Parameters<StreamingService['exec']>[0] & { readonly user: st
 
 const processPollMs = 50;
 
+/**
+ * Runs `ctr` on a terminal. The container's own terminal has already turned newlines into CR LF. Of what `ctr` itself prints, only its
+ * final error is shown: it also logs that it could not resize the terminal of a command that has ended.
+ */
+const terminalScript = String.raw`stty -onlcr; exec 3>&1; log=$("$@" 2>&1 >&3); code=$?
+printf '%s\r\n' "$log" | grep '^ctr: '; exit $code`;
+
 export function execAsUser(
   { endpoint, clock }: CtrOptions,
   { container_id: id, cmd, tty, stdin, user }: ExecRequest,
 ): ConnectedProgram {
   const execId = randomUUID();
-  const ctr = ['ctr', 'tasks', 'exec', `--exec-id=${execId}`, `--user=${user}`, ...(tty ? ['--tty'] : []), id, ...cmd];
-  const [file = '', ...args] = tty ? onTerminal(ctr) : ctr;
   const env = ctrEnvironment(endpoint);
+  // containerd may have mounts of its own, but it sees the directory of its socket.
+  const fifos = join(dirname(env['CONTAINERD_ADDRESS'] ?? ''), 'fifo');
+  const flags = [`--exec-id=${execId}`, `--fifo-dir=${fifos}`, `--user=${user}`, ...(tty ? ['--tty'] : [])];
+  const ctr = ['ctr', 'tasks', 'exec', ...flags, id, ...cmd];
+  const [file = '', ...args] = tty ? onTerminal(['sh', '-c', terminalScript, 'sh', ...ctr]) : ctr;
   const command = spawnWithSockets((stdio) => spawn(file, args, { env, detached: true, stdio }), { hasStdin: true });
   if (tty) return connectCommand(command, { tty, stdin, clock });
 
