@@ -63,10 +63,10 @@ function namedVolumeFilter({ project, services }: Session, state: ProjectState):
     const claims = namedClaims(services.length > 0 ? withoutUnusedResources(selected) : selected);
     return ({ claim }) => claims.includes(claim);
   }
-  // Without the file, they are those that `up` has created for the project, which no external one is.
+  // Without the file, they are those that `up` has created for the project.
   const mounted = services.flatMap((name) => state.get(name)?.object.spec.task.mounts ?? []);
-  return ({ claim, anonymous }) =>
-    !anonymous && (services.length === 0 || mounted.some(({ source }) => source === claim));
+  return ({ claim, anonymous, isBorrowed }) =>
+    !anonymous && !isBorrowed && (services.length === 0 || mounted.some(({ source }) => source === claim));
 }
 
 function anonymousClaimsOf(state: ProjectState, names: readonly string[]): readonly string[] {

@@ -45,6 +45,15 @@ void t.test('-p without -f means the project in the cluster, whatever file is he
   t.strictSame([await api.keys('StackService'), await api.keys('PersistentVolumeClaim')], [[], ['shop/external']]);
 });
 
+void t.test('down -v without the file keeps a volume that the file has since made external', async (t) => {
+  const { api } = await serveProject(t, shop, volumes);
+  await output('compose up -d');
+  write('compose.yaml', { services: { db: { image: 'db:1', ...shop.db } }, volumes: { data: { external: true } } });
+  await output('compose up -d');
+  await output('compose -p shop down -v');
+  t.strictSame(await api.keys('PersistentVolumeClaim'), ['shop/data']);
+});
+
 void t.test('ls lists projects, and rm removes what is stopped once the user agrees', async (t) => {
   const { api, exit } = await serveProject(t, shop, volumes);
   await output('compose up -d');

@@ -16,6 +16,9 @@ export const anonymousVolumeLabel = 'compose.flotilla.dev/anonymous';
 /** On the claim of an anonymous volume: where its replica mounts it. */
 export const targetAnnotation = 'compose.flotilla.dev/target';
 
+/** On a claim that was created for a project, with the value `true`: the project only borrows it, so `down -v` without the file keeps it. */
+export const borrowedAnnotation = 'compose.flotilla.dev/borrowed';
+
 /** On the pods that are attached to the network. */
 export function networkLabel(network: string): string {
   return `network.compose.flotilla.dev/${network}`;

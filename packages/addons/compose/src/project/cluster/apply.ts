@@ -12,6 +12,7 @@ import { isAtRest, releaseFiles } from './file-access.ts';
 import { type ProjectState, type Site, readState } from './project-state.ts';
 import { checkDataOutlivesPods, replacesReplicas, specAfterUp } from './recreation.ts';
 import { projectRecord } from './stored-project.ts';
+import { markBorrowedClaims } from './volumes.ts';
 
 const types: Readonly<Record<External['kind'], ResourceType>> = {
   PersistentVolumeClaim: persistentVolumeClaims,
@@ -71,6 +72,7 @@ export async function applyProject(
   for (const directory of translation.directories) mkdirSync(directory, { recursive: true });
   for (const object of translation.objects) await createIfAbsent(types[object.kind as External['kind']], object);
 
+  await markBorrowedClaims(site, translation.externals);
   for (const [name, present] of state)
     if (services.has(name) && isAtRest(present)) await releaseFiles(site, present.object);
   const stored = new Map<string, StackService>();

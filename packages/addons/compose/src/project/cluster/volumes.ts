@@ -1,10 +1,10 @@
 /** Lists and deletes the claims of a project's volumes. */
 import { isTerminating, persistentVolumeClaims } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { anonymousVolumeLabel, serviceLabel, targetAnnotation } from '../../stack-service/names.ts';
+import { anonymousVolumeLabel, borrowedAnnotation, serviceLabel, targetAnnotation } from '../../stack-service/names.ts';
 import type { StackService } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
-import { projectLabel } from '../translation/context.ts';
+import { type External, projectLabel } from '../translation/context.ts';
 import { volumeClaimName } from '../translation/storage.ts';
 import { type Site, readState } from './project-state.ts';
 
@@ -15,6 +15,8 @@ export interface ProjectVolume {
   readonly anonymous: { readonly service: string; readonly target: string } | undefined;
   /** Whether a service has it, also a stopped one. An anonymous volume that is not in use is dangling. */
   readonly isInUse: boolean;
+  /** Set if the file has called it `external`, or if `run --volume` has created it. */
+  readonly isBorrowed?: true;
   /** An RFC 3339 time. */
   readonly createdAt: string;
 }
@@ -38,7 +40,8 @@ export async function listVolumes(site: Site): Promise<readonly ProjectVolume[]>
       if (!isAnonymous && !(projectLabel in labels)) return [];
       const origin = { service: labels[serviceLabel] ?? '', target: annotations[targetAnnotation] ?? '' };
       const anonymous = isAnonymous ? origin : undefined;
-      return [{ claim: name, anonymous, isInUse: used.has(name), createdAt: creationTimestamp }];
+      const borrowing = borrowedAnnotation in annotations && ({ isBorrowed: true } as const);
+      return [{ claim: name, anonymous, isInUse: used.has(name), createdAt: creationTimestamp, ...borrowing }];
     });
 }
 
@@ -66,4 +69,15 @@ export async function removeVolumes(
   for (const { claim } of removed)
     await unlessNotFound(site.api.resource(persistentVolumeClaims).delete({ namespace: site.namespace, name: claim }));
   return removed;
+}
+
+/** Records on the project's own claims that the file now calls them `external`, which users do to protect a volume from `down -v`. */
+export async function markBorrowedClaims({ api, namespace }: Site, externals: readonly External[]): Promise<void> {
+  const resource = api.resource(persistentVolumeClaims);
+  for (const { name } of externals.filter(({ kind }) => kind === 'PersistentVolumeClaim')) {
+    const { labels = {}, annotations = {} } = (await resource.get({ namespace, name })).metadata;
+    if (!(projectLabel in labels) || borrowedAnnotation in annotations) continue;
+    const body = { metadata: { annotations: { [borrowedAnnotation]: 'true' } } };
+    await resource.patch({ namespace, name }, { type: 'application/merge-patch+json', body });
+  }
 }

@@ -1,7 +1,7 @@
 /** The container of `compose run`: a service with the changes that the flags ask for, as a StackService of its own. */
 import { readFileSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
-import { toObjectName } from '../../stack-service/names.ts';
+import { borrowedAnnotation, toObjectName } from '../../stack-service/names.ts';
 import type { StackService } from '../../stack-service/stack-service.ts';
 import { type Position, newBudget } from '../loader/document.ts';
 import { readDotenv } from '../loader/dotenv.ts';
@@ -70,7 +70,7 @@ export function overrideService(project: Project, name: string, flags: ServiceOv
   // As in Docker, a volume that the file does not declare is created under the name that was typed.
   const typed = mounts.flatMap((mount) =>
     mount.type === 'volume' && 'source' in mount && mount.source
-      ? [[mount.source, { name: mount.source }] as const]
+      ? [[mount.source, { name: mount.source, labels: { [borrowedAnnotation]: 'true' } }] as const]
       : [],
   );
   return {
