@@ -31,7 +31,7 @@ type Finding = { readonly urls: readonly string[] } | { readonly problem: string
 export async function allUrls(scope: Scope): Promise<string> {
   const ingresses = await list<Ingress>(scope, 'ingresses');
   const lines = [
-    ...(await Promise.all(ingresses.map(checkedLine))).flatMap((line) => line ?? []),
+    ...(await Promise.all(ingresses.map((one) => checkedLine(scope, one)))).flatMap((line) => line ?? []),
     ...(await list<Service>(scope, 'services')).flatMap((one) => serviceLine(one) ?? []),
   ];
   if (lines.length > 0) return lines.join('\n');
@@ -40,10 +40,42 @@ export async function allUrls(scope: Scope): Promise<string> {
 }
 
 /** An Ingress keeps its status after its controller has stopped, as when the add-on is disabled. */
-async function checkedLine(ingress: Ingress): Promise<string | undefined> {
+async function checkedLine(scope: Scope, stored: Ingress): Promise<string | undefined> {
+  const { ingress, hint = controllerHint } = await withBalancerPorts(scope, stored);
   const { urls, failure } = await answering(ingressUrls(ingress));
   if (urls.length > 0 || failure === '') return ingressLine(ingress);
-  return ingressLine(ingress, `no answer${failure}: ${controllerHint}`);
+  return ingressLine(ingress, `no answer${failure}: ${hint}`);
+}
+
+/**
+ * Another controller, such as Traefik, publishes only the address of its LoadBalancer Service. A local cluster may serve
+ * that Service at other ports than 80 and 443, so this adds them to the status. `hint` says how to reach the controller.
+ * Any other Ingress is returned as it is.
+ */
+async function withBalancerPorts(
+  { connection }: Scope,
+  ingress: Ingress,
+): Promise<{ ingress: Ingress; hint?: string }> {
+  const [entry] = ingress.status?.loadBalancer?.ingress ?? [];
+  const ip = entry?.ip;
+  if (ip?.startsWith('127.') !== true || entry?.ports !== undefined) return { ingress };
+  const answer = await connection.send({ method: 'GET', path: '/api/v1/services' });
+  // A user who may read only one namespace gets the URLs that the status gives.
+  if (answer.status === 403) return { ingress };
+  const served = (successful(answer) as { readonly items: readonly Service[] }).items
+    .filter(({ spec }) => spec.ports?.some(({ port }) => port === 80))
+    .flatMap((service) => serviceUrls(service).map((url) => new URL(url)))
+    .filter(({ hostname }) => hostname === ip);
+  const [http, https] = ['http:', 'https:'].map((scheme) => served.find(({ protocol }) => protocol === scheme));
+  if (!http) return { ingress };
+  const ports = [Number(http.port) || 80, Number(https?.port) || 443].map((port) => ({
+    port,
+    protocol: 'TCP' as const,
+  }));
+  return {
+    ingress: { ...ingress, status: { loadBalancer: { ingress: [{ ip, ports }] } } },
+    hint: `the Service of its controller is at ${http.href}; does the host resolve to ${ip}?`,
+  };
 }
 
 /**
@@ -102,14 +134,15 @@ function unpublishedUrls({ spec: { type, clusterIP = '', ports = [] } }: Service
   });
 }
 
-async function ofIngress(scope: Scope, ingress: Ingress): Promise<Finding> {
+async function ofIngress(scope: Scope, stored: Ingress): Promise<Finding> {
+  const { ingress, hint } = await withBalancerPorts(scope, stored);
   const published = ingressUrls(ingress);
   const { urls, failure } = await answering(published);
   if (urls.length > 0) return { urls: urls.map((url) => new URL(url).href) };
   const [first] = ingress.status?.loadBalancer?.ingress ?? [];
   const where = first ? `does not answer at ${published[0]}${failure}` : 'has no address';
   const resolves = first?.ip && !first.ip.startsWith('127.') ? `does its host resolve to ${first.ip}, and ` : '';
-  const why = (await lastWarning(scope, ingress)) ?? resolves + controllerHint;
+  const why = (await lastWarning(scope, ingress)) ?? hint ?? resolves + controllerHint;
   return { problem: `ingress ${ingress.metadata.name} ${where}: ${why}`, isPending: !first };
 }
 

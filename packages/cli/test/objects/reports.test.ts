@@ -78,6 +78,26 @@ void t.test('url says why an object does not answer', async (t) => {
   for (const [words, message] of Object.entries(cases)) t.equal(await failure(`url ${words}`), message);
 });
 
+void t.test('url finds the port of another ingress controller in its LoadBalancer Service', async (t) => {
+  const { put, port } = await serveApi(t);
+  await put(
+    service('traefik', {}, served(`http://127.0.0.1:${port}/`)),
+    service('nginx', {}, served('http://127.0.0.9:1/')),
+    ingress('shop', { ip: '127.0.0.1' }),
+    ingress('blog', { ip: '127.0.0.9' }),
+  );
+  const hint = 'the Service of its controller is at http://127.0.0.9:1/; does the host resolve to 127.0.0.9?';
+  t.equal(await output('url shop'), `http://shop.localhost:${port}/\n`);
+  t.equal(
+    await failure('url blog'),
+    `ingress blog does not answer at http://blog.localhost:1/ (ECONNREFUSED): ${hint}`,
+  );
+  t.strictSame(rows(await output('url')).slice(0, 2), [
+    `Ingress blog: (! no answer (ECONNREFUSED): ${hint})`,
+    `Ingress shop: http://shop.localhost:${port}/`,
+  ]);
+});
+
 void t.test('url waits for the address of a new object, and otherwise quotes its last warning', async (t) => {
   const { put, port, memory, setStatus, client } = await serveApi(t);
   await put(service('new'), ingress('fresh'), ingress('broken', at(1)));
