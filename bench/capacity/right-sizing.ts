@@ -1,5 +1,11 @@
 /** Recommenders on the trace. Each amount is chosen from earlier samples only; the first two days are for learning. */
-import { type PerResource, type ResourceName, type UsageHistory, estimate, withSample } from '@flotilla/capacity';
+import {
+  type PerResource,
+  type ResourceName,
+  type UsageHistory,
+  estimateResourceNeeds,
+  withSample,
+} from '@flotilla/capacity';
 import { type Job, sampleMs, samplesPerDay, sum } from './trace.ts';
 
 /** Returns, for each sample, the amount that was chosen right after it. */
@@ -7,7 +13,7 @@ export type Recommender = (job: Job, resource: ResourceName) => readonly number[
 
 function estimatesOf(job: Job, resource: ResourceName) {
   let history: UsageHistory | undefined;
-  return job.map((usage, i) => estimate((history = withSample(history, usage, i * sampleMs)))[resource]);
+  return job.map((usage, i) => estimateResourceNeeds((history = withSample(history, usage, i * sampleMs)))[resource]);
 }
 
 export const ourTarget: Recommender = (job, resource) => estimatesOf(job, resource).map(({ target }) => target);

@@ -10,7 +10,7 @@ import {
   type Operation,
   checkEtcdHistory,
   emptyKeyspace,
-  execute,
+  applyEtcdInput,
 } from '@flotilla/simulator';
 import type { LocalRead, Memory, PastRead, SeenEvent, WatchMemory } from './history.ts';
 
@@ -217,7 +217,7 @@ function rowsAt(
   interval: { readonly key: string; readonly end: string | undefined },
 ): string {
   const keys = states[Math.min(revision, states.length - 1)] ?? new Map<string, KeyState>();
-  const { answers } = execute({ ...emptyKeyspace, keys }, { kind: 'range', ...interval }).output;
+  const { answers } = applyEtcdInput({ ...emptyKeyspace, keys }, { kind: 'range', ...interval }).output;
   return answers[0]?.kind === 'range' ? answers[0].rows.map(formatRow).join() : '';
 }
 

@@ -22,4 +22,4 @@ export {
   verticalPodAutoscalers,
 } from './right-sizing/autoscaler.ts';
 export { autoscalerDefinition } from './right-sizing/definition.ts';
-export { type UsageHistory, estimate, withSample } from './right-sizing/estimator.ts';
+export { type UsageHistory, estimateResourceNeeds, withSample } from './right-sizing/estimator.ts';

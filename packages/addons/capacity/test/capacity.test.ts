@@ -2,7 +2,7 @@ import { type PodStatus, limitRanges, timestamp } from '@flotilla/api';
 import {
   type UsageHistory,
   batchAmountsIn,
-  estimate,
+  estimateResourceNeeds,
   findRecommendation,
   verticalPodAutoscalers,
   withSample,
@@ -29,7 +29,7 @@ t.test('memory follows a peak at once, holds it for a week, and then sinks', asy
     const usage = { cpu: 100, memory: gibibytes * gibibyte };
     for (let i = 1; i < days * 288; i++) history = withSample(history, usage, (atMs += 300_000));
     history = withSample(history, usage, (atMs += 300_000));
-    return Math.round((100 * estimate(history).memory.target) / gibibyte) / 100;
+    return Math.round((100 * estimateResourceNeeds(history).memory.target) / gibibyte) / 100;
   };
   t.same(
     [after(0, 1), after(3, 1), after(0, 2), after(7, 1), after(1, 1), after(9, 1)],

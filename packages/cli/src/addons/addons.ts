@@ -17,7 +17,7 @@ import { withClient } from '../cluster-choice/with-client.ts';
 
 type Waiting = Omit<WaitContext, 'clock'>;
 
-export function list(kubeconfig: string): Promise<string> {
+export function listAddons(kubeconfig: string): Promise<string> {
   return withClient(kubeconfig, async (api) => {
     const settings = await unlessNotFound(api.resource(configMaps).get(addonSettings));
     const rows = addons.map(async (addon) => {
@@ -30,7 +30,7 @@ export function list(kubeconfig: string): Promise<string> {
 }
 
 /** Waits until the next command can use what was enabled. @throws OperatingError `ADDON_DISABLED` */
-export function set(
+export function setAddonsState(
   kubeconfig: string,
   names: readonly string[],
   to: 'enabled' | 'disabled',

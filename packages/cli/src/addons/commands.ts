@@ -19,13 +19,17 @@ export function addAddonsCommands(program: Command, { screen, env, signal, waits
 
   command('list')
     .description('list the add-ons, and whether each is enabled')
-    .action(async (flags: AddonsFlags) => say(await (await load()).list(chooseKubeconfig({ ...flags, env }))));
+    .action(async (flags: AddonsFlags) => say(await (await load()).listAddons(chooseKubeconfig({ ...flags, env }))));
   for (const verb of ['enable', 'disable'] as const) {
     command(verb)
       .description(`${verb} add-ons on all machines of the cluster`)
       .addArgument(new Argument('<addons...>', 'names of add-ons').choices(addons.map(({ name }) => name)))
       .action(async (names: string[], flags: AddonsFlags) => {
-        say(await (await load()).set(chooseKubeconfig({ ...flags, env }), names, `${verb}d`, { signal, waits }));
+        say(
+          await (
+            await load()
+          ).setAddonsState(chooseKubeconfig({ ...flags, env }), names, `${verb}d`, { signal, waits }),
+        );
       });
   }
 }

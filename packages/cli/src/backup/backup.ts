@@ -64,7 +64,7 @@ export function recover(flags: RecoverFlags, program: ProgramContext): Promise<v
 
 export function describeRestore(takenAt: string): readonly string[] {
   const images = 'A backup has no images: run `flotilla image load` again for those that `flotilla image ls` lists.';
-  return [...aftermath(`after ${takenAt}`), images];
+  return [...describeLostChanges(`after ${takenAt}`), images];
 }
 
 export function describeRecovery(
@@ -73,13 +73,13 @@ export function describeRecovery(
 ): readonly string[] {
   const which = flags.snapshot === undefined ? 'that this server had not received' : 'after the snapshot';
   return [
-    ...aftermath(`${which} (after revision ${revision})`),
+    ...describeLostChanges(`${which} (after revision ${revision})`),
     '',
     `The cluster is recovered, with this server alone.${keptIn === undefined ? '' : ` Its old data is in ${keptIn}.`}`,
   ];
 }
 
-export function aftermath(which: string, { areOldNodesRemoved = false } = {}): readonly string[] {
+export function describeLostChanges(which: string, { areOldNodesRemoved = false } = {}): readonly string[] {
   return [
     '',
     `All changes ${which} are lost, revocations included:`,

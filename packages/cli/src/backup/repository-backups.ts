@@ -13,7 +13,7 @@ import * as maintenance from '@flotilla/machines/maintenance';
 import { askYesOrNo } from '../terminal/ask.ts';
 import { textTable } from '../terminal/text-table.ts';
 import { sizeText, timeText } from '../terminal/units.ts';
-import { aftermath } from './backup.ts';
+import { describeLostChanges } from './backup.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import {
   type SetUpFlags,
@@ -169,7 +169,7 @@ export function describeOutcome({ outcome }: maintenance.RepositoryRestoreResult
   const { takenMs, areOldMachinesOff, leftOut, failures } = outcome;
   const missing = [...failures, ...leftOut];
   return [
-    ...aftermath(`after ${timeText(takenMs)}`, { areOldNodesRemoved: areOldMachinesOff }),
+    ...describeLostChanges(`after ${timeText(takenMs)}`, { areOldNodesRemoved: areOldMachinesOff }),
     ...(areOldMachinesOff
       ? []
       : [

@@ -112,7 +112,7 @@ export async function printKubeconfig({ client, access, say }: Session, name: st
   say(JSON.stringify(addon.kubeconfigFor({ ...access, server }, name), undefined, 2));
 }
 
-export async function change(
+export async function applyOrDeleteManifests(
   { client, say }: Session,
   verb: 'apply' | 'delete',
   { filename, namespace }: { readonly filename: readonly string[]; readonly namespace: string },

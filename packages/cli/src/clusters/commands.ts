@@ -70,7 +70,7 @@ export function addClustersCommands(program: Command, { screen, env, signal, wai
       )
       .option('-n, --namespace <name>', 'namespace of the objects that name none', 'default')
       .action((flags: KubeFlags & { filename: readonly string[] }) =>
-        run(flags, ({ change }, session) => change(session, verb, flags)),
+        run(flags, ({ applyOrDeleteManifests }, session) => applyOrDeleteManifests(session, verb, flags)),
       );
   }
   command('remove <name>', 'remove a child and revoke its credential; it keeps running what it has').action(

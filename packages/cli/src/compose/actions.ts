@@ -39,7 +39,7 @@ export interface Actions {
 
 export const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
 
-export function positive(value: string): number {
+export function parsePositiveInteger(value: string): number {
   if (!/^[1-9]\d*$/.test(value)) throw new InvalidArgumentError('It must be a positive integer.');
   return Number(value);
 }
@@ -64,7 +64,10 @@ export const pullOption = (): Option =>
 /** Pulls print no progress anyway. */
 export const quietPullOption = (): Option => new Option('--quiet-pull').hideHelp();
 
-export function actionsOf(group: Command, { screen, env, signal, waits, forwardSignals }: ProgramContext): Actions {
+export function createComposeActions(
+  group: Command,
+  { screen, env, signal, waits, forwardSignals }: ProgramContext,
+): Actions {
   const invocation = (services: readonly string[]): Invocation => ({
     projectFlags: group.opts<ProjectFlags>(),
     services,

@@ -3,9 +3,9 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import {
   type Actions,
   type ClusterFlags,
-  actionsOf,
+  createComposeActions,
   gather,
-  positive,
+  parsePositiveInteger,
   pullOption,
   quietPullOption,
   withCluster,
@@ -69,7 +69,7 @@ export function addComposeCommands(program: Command, context: ProgramContext): v
     .option('--project-directory <directory>', "base of relative paths (default: the first file's directory)")
     .option('--env-file <file>', 'variables for interpolation; may be repeated (default: .env)', gather)
     .option('--profile <name>', 'enable the services of a profile; may be repeated', gather);
-  const actions = actionsOf(group, context);
+  const actions = createComposeActions(group, context);
   addUpCommands(group, actions);
   addLifecycleCommands(group, actions);
   addContainerCommands(group, actions);
@@ -88,7 +88,7 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
     )
     .option('-d, --detach', 'return when the services have started')
     .option('--wait', 'return when the services are healthy')
-    .option('--wait-timeout <seconds>', 'with --wait, fail after this time', positive)
+    .option('--wait-timeout <seconds>', 'with --wait, fail after this time', parsePositiveInteger)
     .option('--build', 'build the images even if they exist')
     .option('--no-build', 'build no image, not even a missing one')
     .option('--quiet-build', "don't print the progress of builds")
@@ -228,7 +228,7 @@ function addInspectionCommands(group: Command, { inSessionByName: inSession, inv
     .option('-n, --tail <lines>', 'number of recent lines of each replica', 'all')
     .option('--since <time>', 'only since a time, or a duration such as 42m')
     .option('-t, --timestamps', 'print timestamps')
-    .option('--index <number>', 'only this replica, counted from 1', positive);
+    .option('--index <number>', 'only this replica, counted from 1', parsePositiveInteger);
   withCluster(withLogFormat(logs)).action((services: string[], flags: LogsFlags & ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('./logs.ts')).logs(session, flags)),
   );

@@ -34,7 +34,7 @@ export async function config(invocation: Invocation, flags: ConfigFlags): Promis
   const [, listing] = Object.entries(listings).find(([name]) => name in flags) ?? [];
   if (listing) return listing(project).forEach((line) => invocation.print(printableLines(line)));
   const form = canonicalForm(project);
-  await emit(flags.format === 'json' ? JSON.stringify(form, undefined, 2) : yamlText(form), flags, invocation);
+  await writeOutput(flags.format === 'json' ? JSON.stringify(form, undefined, 2) : yamlText(form), flags, invocation);
 }
 
 /** Quotes what a reader of YAML 1.1 would not take for a string, such as `0440` and `yes`. */
@@ -43,7 +43,7 @@ export function yamlText(value: unknown): string {
 }
 
 /** The text may hold secrets, so only its owner can read a new file. */
-export async function emit(text: string, { output }: { output?: string }, { print }: Invocation): Promise<void> {
+export async function writeOutput(text: string, { output }: { output?: string }, { print }: Invocation): Promise<void> {
   // JSON and YAML write these control characters only within double quotes, but leave them unescaped.
   const escaped = text.replace(/[\x7f-\x9f]/g, (character) => `\\u00${character.charCodeAt(0).toString(16)}`);
   if (output === undefined) print(escaped);

@@ -4,7 +4,7 @@ import {
   type Actions,
   type ClusterFlags,
   gather,
-  positive,
+  parsePositiveInteger,
   pullOption,
   quietPullOption,
   withCluster,
@@ -64,7 +64,7 @@ export function addContainerCommands(group: Command, { inSession, inSessionByNam
 
   const exec = withProcessFlags(group.command('exec <service> <command...>'))
     .description('run a command in a running replica')
-    .option('--index <number>', 'the replica, counted from 1', positive);
+    .option('--index <number>', 'the replica, counted from 1', parsePositiveInteger);
   withCluster(exec).action((service: string, command: string[], flags: ExecFlags & ClusterFlags) =>
     inSessionByName([service], flags, async (session) => (await import('./exec.ts')).exec(session, command, flags)),
   );
@@ -72,7 +72,11 @@ export function addContainerCommands(group: Command, { inSession, inSessionByNam
   const cp = group
     .command('cp <source> <destination>')
     .description('copy files between SERVICE:PATH and this machine; - is a tar archive on standard input or output')
-    .option('--index <number>', 'the replica, counted from 1 (default: from the first, or to all)', positive)
+    .option(
+      '--index <number>',
+      'the replica, counted from 1 (default: from the first, or to all)',
+      parsePositiveInteger,
+    )
     .option('--all', 'include the containers of `run`')
     .option('-a, --archive', "keep the files' owners (default: root in the container, and you here)")
     .option('-L, --follow-link', 'copy what the source leads to, if it is a symbolic link');

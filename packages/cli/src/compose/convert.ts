@@ -1,7 +1,7 @@
 /** `flotilla compose convert`: the project as plain manifests, which need neither Flotilla nor its add-on. */
 import { buildManifests } from '@flotilla/compose';
 import { resolveServiceImage, projectNamespace, selectServices, translate } from '@flotilla/compose/project';
-import { emit, yamlText } from './config.ts';
+import { writeOutput, yamlText } from './config.ts';
 import { type Invocation, loadInvokedProject } from './load.ts';
 
 export async function convert(invocation: Invocation, flags: { readonly output?: string }): Promise<void> {
@@ -19,7 +19,7 @@ export async function convert(invocation: Invocation, flags: { readonly output?:
   ];
   for (const warning of new Set(warnings)) invocation.report(`warning: ${warning}`);
   const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: projectNamespace(project) } };
-  await emit(
+  await writeOutput(
     [namespace, ...translation.objects, ...manifests.objects].map(yamlText).join('\n---\n'),
     flags,
     invocation,

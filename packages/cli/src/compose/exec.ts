@@ -30,7 +30,7 @@ export async function exec(session: Session, command: readonly string[], flags: 
     const replica = flags.index === undefined ? '' : `replica ${flags.index} of `;
     throw new OperatingError('COMPOSE_NOT_UP', `${replica}service ${name} is not running`);
   }
-  const execution = { pod, command: wrapped(command, flags, session), user: flags.user || undefined };
+  const execution = { pod, command: wrapWithEnvAndWorkdir(command, flags, session), user: flags.user || undefined };
   try {
     const stdin = flags.interactive === false ? undefined : process.stdin;
     return await runInPod(session, { ...execution, stdin, tty: wantsTerminal(flags) });
@@ -53,7 +53,7 @@ export function runningPods(service: ServiceState | undefined): readonly Pod[] {
 }
 
 /** Kubernetes' exec has neither variables nor a directory, so the container's shell sets them. */
-export function wrapped(
+export function wrapWithEnvAndWorkdir(
   command: readonly string[],
   { env = [], workdir }: ExecFlags,
   { project }: Session,

@@ -11,7 +11,7 @@ import { parseIgnoreRules } from '@flotilla/oci/build';
 import { watch } from 'chokidar';
 import { pack } from 'tar-stream';
 import { explainsItself } from '../terminal/failure-text.ts';
-import { runInPod, runningPods, wrapped } from './exec.ts';
+import { runInPod, runningPods, wrapWithEnvAndWorkdir } from './exec.ts';
 import { type Session, reportService } from './session.ts';
 import { restartAndWait } from './stop.ts';
 
@@ -178,6 +178,7 @@ async function syncSteps(session: Session, trigger: Trigger) {
   const steps: { command: readonly string[]; input?: Buffer }[] = [];
   if (removed.length > 0) steps.push({ command: ['rm', '-rf', '--', ...removed] });
   if (entryCount > 0) steps.push({ command: ['tar', '-xmf', '-', '-C', '/'], input: await buffer(archive) });
-  if (trigger.action === 'sync+exec' && command) steps.push({ command: wrapped(command, { env, workdir }, session) });
+  if (trigger.action === 'sync+exec' && command)
+    steps.push({ command: wrapWithEnvAndWorkdir(command, { env, workdir }, session) });
   return steps;
 }

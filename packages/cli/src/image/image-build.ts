@@ -10,8 +10,8 @@ import {
   type ImageFlags,
   adoptShared,
   authFor,
-  megabytes,
-  publish,
+  formatMegabytes,
+  publishImages,
   findServerContext,
   withImages,
   withRegistries,
@@ -89,7 +89,7 @@ export function buildImage(flags: ImageFlags, request: BuildRequest, context: Im
       clock: systemClock,
       signal,
     });
-    const lines = request.tags.length === 0 ? [] : await publish(flags, context, { library, names: image.names });
+    const lines = request.tags.length === 0 ? [] : await publishImages(flags, context, { library, names: image.names });
     for (const line of lines) report(`built ${line}`);
     return image;
   });
@@ -105,7 +105,7 @@ export function pruneImages(flags: ImageFlags & { readonly all?: boolean }, { re
       report(`removed ${name}`);
     }
     await pruneBuildCache(store);
-    return megabytes(Math.max(0, before - store.usedBytes()));
+    return formatMegabytes(Math.max(0, before - store.usedBytes()));
   });
 }
 

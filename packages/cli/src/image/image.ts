@@ -66,7 +66,7 @@ export async function listImages(flags: ImageFlags, context: ImageContext): Prom
     .map((image) => {
       const isUsed = local.some(({ id, pinned }) => pinned && id === image.id);
       const answers = [isUsed, ...(server ? [isShared(image)] : [])].map((answer) => (answer ? 'yes' : 'no'));
-      return [image.name, shortId(image.id), megabytes(image.size), ...answers];
+      return [image.name, shortId(image.id), formatMegabytes(image.size), ...answers];
     });
   return textTable([['IMAGE', 'ID', 'SIZE', 'IN USE', ...(server ? ['SHARED'] : [])], ...rows]);
 }
@@ -91,7 +91,7 @@ function isWorker(flags: ImageFlags): boolean {
 }
 
 /** On a server, shares images of this machine's store. Returns each name, and for which machines it holds. */
-export async function publish(
+export async function publishImages(
   flags: ImageFlags,
   context: ImageContext,
   { library, names }: { readonly library: ImageLibrary; readonly names: readonly string[] },
@@ -122,7 +122,7 @@ export function tagImage(
   return withImages(flags, async (library) => {
     const isShared = await adoptShared(findServerContext(flags, context), library, image);
     const names = [await library.tag(image, name)];
-    return isShared ? publish(flags, context, { library, names }) : names;
+    return isShared ? publishImages(flags, context, { library, names }) : names;
   });
 }
 
@@ -213,6 +213,6 @@ function shortId(id: string): string {
   return id.replace(/^sha256:/, '').slice(0, 12);
 }
 
-export function megabytes(bytes: number): string {
+export function formatMegabytes(bytes: number): string {
   return `${(bytes / 1e6).toFixed(1)} MB`;
 }

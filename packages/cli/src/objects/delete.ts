@@ -13,7 +13,7 @@ import type { Manifest } from '@flotilla/cluster/manifests';
 import {
   type Scope,
   type Target,
-  invalid,
+  invalidOptionsError,
   readMetadataFields,
   targetPath,
   qualifiedKind,
@@ -37,7 +37,7 @@ export async function deleteObjects(
   const hasNames = args.length > 1 || args.some((arg) => arg.includes('/'));
   const hasFile = manifests.length > 0;
   if ([hasNames, hasFile, selector, all].filter(Boolean).length !== 1 || hasFile === args.length > 0)
-    throw invalid(
+    throw invalidOptionsError(
       'name the objects to delete in one way: TYPE NAME…, TYPE/NAME…, TYPE -l SELECTOR, TYPE --all, or -f FILE',
     );
   const resources = await discoverResources(connection);

@@ -23,17 +23,17 @@ export function resolveTargets(
 ): readonly Target[] {
   const named = (resource: ApiResource, name: string): Target => {
     // Its path would be that of the whole collection, or of the namespace.
-    if (/^\.{0,2}$/.test(name)) throw invalid(`"${name}" is not a valid name`);
-    if (scope.selector) throw invalid('give names or a selector, not both');
+    if (/^\.{0,2}$/.test(name)) throw invalidOptionsError(`"${name}" is not a valid name`);
+    if (scope.selector) throw invalidOptionsError('give names or a selector, not both');
     if (scope.namespace === undefined && resource.namespaced)
-      throw invalid('a name needs a single namespace: leave out --all-namespaces or the name');
+      throw invalidOptionsError('a name needs a single namespace: leave out --all-namespaces or the name');
     return { ...scope, resource, name };
   };
   if (args.some((arg) => arg.includes('/'))) {
     return args.map((arg) => {
       const [type = '', name, ...more] = arg.split('/');
       if (name === undefined || more.length > 0)
-        throw invalid(`"${arg}": write TYPE NAME…, or TYPE/NAME for each object`);
+        throw invalidOptionsError(`"${arg}": write TYPE NAME…, or TYPE/NAME for each object`);
       return named(findResource(resources, type), name);
     });
   }
@@ -62,6 +62,6 @@ export function readMetadataFields(object: unknown): Fields {
   return isRecord(object) && isRecord(object['metadata']) ? object['metadata'] : {};
 }
 
-export function invalid(message: string): OperatingError {
+export function invalidOptionsError(message: string): OperatingError {
   return new OperatingError('INVALID_OPTIONS', message);
 }

@@ -11,7 +11,7 @@ import { emptyHome, home, write } from '../support/home.ts';
 
 const { clustersWithImage, createBuildRequest } = await import('../../dist/image/image-build.js');
 const { restartImageUsers } = await import('../../dist/image/image-rollout.js');
-const { publish, withRegistries } = await import('../../dist/image/image.js');
+const { publishImages, withRegistries } = await import('../../dist/image/image.js');
 
 t.beforeEach(() => void write('Dockerfile', 'FROM scratch\nCOPY Dockerfile /'));
 t.afterEach(emptyHome);
@@ -218,10 +218,9 @@ void t.test(
       ].map((flags) => clustersWithImage(flags, context)),
       [[local.kubeconfig], [], [], [server.kubeconfig], [], []],
     );
-    t.strictSame(await Promise.all(choices.map((flags) => publish(flags, context, { names: ['app'] } as never))), [
-      ['app'],
-      ['app for this machine only; do it on a server for all'],
-      ['app'],
-    ]);
+    t.strictSame(
+      await Promise.all(choices.map((flags) => publishImages(flags, context, { names: ['app'] } as never))),
+      [['app'], ['app for this machine only; do it on a server for all'], ['app']],
+    );
   },
 );

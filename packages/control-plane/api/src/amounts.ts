@@ -21,7 +21,7 @@ export function toResourceList(amounts: Amounts): ResourceList {
 }
 
 /** An amount that only one of the two has is taken over unchanged. */
-export function combined(a: Amounts, b: Amounts, combine: (a: Quantity, b: Quantity) => Quantity): Amounts {
+export function combineAmounts(a: Amounts, b: Amounts, combine: (a: Quantity, b: Quantity) => Quantity): Amounts {
   const result = new Map(a);
   for (const [name, amount] of b) {
     const other = result.get(name);
@@ -31,7 +31,7 @@ export function combined(a: Amounts, b: Amounts, combine: (a: Quantity, b: Quant
 }
 
 export function addAmounts(a: Amounts, b: Amounts): Amounts {
-  return combined(a, b, addQuantities);
+  return combineAmounts(a, b, addQuantities);
 }
 
 /** `a - b`, omitting zero amounts. */
@@ -44,7 +44,7 @@ export function subtractAmounts(a: Amounts, b: Amounts): Amounts {
   return new Map(differences.filter(([, { nanos }]) => nanos !== 0n));
 }
 
-export function larger(a: Quantity, b: Quantity): Quantity {
+export function maxQuantity(a: Quantity, b: Quantity): Quantity {
   return compareQuantities(a, b) < 0 ? b : a;
 }
 

@@ -10,17 +10,17 @@ interface Named {
   readonly description: string;
 }
 
-export function text<T extends KubeObject>({ name, description }: Named, cell: CellOf<T>): Column<T> {
+export function textColumn<T extends KubeObject>({ name, description }: Named, cell: CellOf<T>): Column<T> {
   return { name, type: 'string', format: '', description, priority: 0, cell };
 }
-export function integer<T extends KubeObject>({ name, description }: Named, cell: CellOf<T>): Column<T> {
+export function integerColumn<T extends KubeObject>({ name, description }: Named, cell: CellOf<T>): Column<T> {
   return { name, type: 'integer', format: '', description, priority: 0, cell };
 }
-export function boolean<T extends KubeObject>({ name, description }: Named, cell: CellOf<T>): Column<T> {
+export function booleanColumn<T extends KubeObject>({ name, description }: Named, cell: CellOf<T>): Column<T> {
   return { name, type: 'boolean', format: '', description, priority: 0, cell };
 }
 /** Shown with `-o wide` only. */
-export function wide<T extends KubeObject>(column: Column<T>): Column<T> {
+export function wideOnlyColumn<T extends KubeObject>(column: Column<T>): Column<T> {
   return { ...column, priority: 1 };
 }
 
@@ -33,7 +33,7 @@ export const nameColumn: Column = {
   cell: ({ metadata }) => metadata.name,
 };
 
-export const ageColumn: Column = text(
+export const ageColumn: Column = textColumn(
   { name: 'Age', description: 'Time since the object was created.' },
   ({ metadata }, { nowMs }) => age(metadata.creationTimestamp, nowMs),
 );
@@ -51,13 +51,13 @@ export const createdColumn: Column = {
 /** The text that kubectl prints for an empty cell. */
 export const none = '<none>';
 
-export function joined(values: readonly string[] | undefined): string {
+export function joinOrNone(values: readonly string[] | undefined): string {
   return values === undefined || values.length === 0 ? none : values.join(',');
 }
 
 /** `a=1,b=2`, in the order of the keys. */
 export function labelsText(labels: StringMap | undefined): string {
-  return joined(
+  return joinOrNone(
     Object.entries(labels ?? {})
       .map(([key, value]) => `${key}=${value}`)
       .sort(),

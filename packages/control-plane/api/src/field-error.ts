@@ -30,7 +30,7 @@ const escapes: Readonly<Record<string, string>> = { '<': '\\u003c', '>': '\\u003
 /** Strings are quoted, numbers and booleans plain, the rest is JSON as Go writes it, in which labels and the like stand in order. */
 function shown(value: unknown): string {
   if (value === undefined || value === null) return 'null';
-  if (typeof value === 'string') return quoted(value);
+  if (typeof value === 'string') return quoteLikeGo(value);
   const json = JSON.stringify(value, (_, part: unknown) => (isStringMap(part) ? sortedByKey(part) : part));
   return json.replaceAll(/[<>&]/gu, (character) => escapes[character] ?? character);
 }
@@ -45,7 +45,7 @@ function sortedByKey(map: Readonly<Record<string, string>>): Readonly<Record<str
 }
 
 /** Go's %q for the printable characters that names and values hold. */
-export function quoted(text: string): string {
+export function quoteLikeGo(text: string): string {
   return JSON.stringify(text);
 }
 
@@ -64,7 +64,7 @@ export function wrongType(field: string, value: unknown, detail: string): FieldE
   return { ...invalid(field, value, detail), type: 'FieldValueTypeInvalid' };
 }
 export function notSupported(field: string, value: unknown, supported: readonly string[]): FieldError {
-  const values = supported.map(quoted).join(', ');
+  const values = supported.map(quoteLikeGo).join(', ');
   return {
     type: 'FieldValueNotSupported',
     field,
@@ -110,7 +110,7 @@ function textLength(found: unknown): number {
 }
 
 /** Like `flatMap`, for errors or warnings: it stops when it has found too many, or too much text. */
-export function collect<T, Told = FieldError>(
+export function collectErrors<T, Told = FieldError>(
   items: readonly T[],
   check: (item: T, index: number) => readonly Told[],
 ): readonly Told[] {

@@ -48,7 +48,7 @@ export function metadataFromOld<T extends KubeObject>(object: T, { metadata: old
 }
 
 /** Whether `key` differs between two versions of an object. */
-export function changed<T extends KubeObject>(key: keyof T): (object: T, old: T) => boolean {
+export function whenFieldChanged<T extends KubeObject>(key: keyof T): (object: T, old: T) => boolean {
   return (object, old) => !deepEqual(object[key], old[key]);
 }
 

@@ -28,15 +28,24 @@ export { matchSteps, matchesPattern, patternProblem } from './regex/pattern.ts';
 export { patternWeight } from './regex/weight.ts';
 
 // For writing function libraries.
-export { type CostModel, constant, listCost, objectCost, one, perCharacter, scan, sizeOfFirst } from './cost/model.ts';
-export { type Range, exactly, nothing, scaled, sum } from './cost/range.ts';
+export {
+  type CostModel,
+  constantCost,
+  listCost,
+  objectCost,
+  one,
+  perCharacter,
+  stringScanCost,
+  sizeOfFirst,
+} from './cost/model.ts';
+export { type Range, exactly, nothing, scaleRange, sumRanges } from './cost/range.ts';
 export {
   type Functions,
   type Overload,
   type Parameter,
   joinFunctions,
-  member,
-  plain,
+  memberOverload,
+  globalOverload,
 } from './functions/declaration.ts';
 export * as parameters from './functions/parameters.ts';
 export { opaqueType } from './functions/parameters.ts';
@@ -49,7 +58,7 @@ export {
   type Value,
   type ValueMap,
   failure,
-  is,
+  hasKind,
   createList,
   none,
   createOptional,

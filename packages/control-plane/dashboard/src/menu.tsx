@@ -8,7 +8,7 @@ import { MachinesPage } from './pages/machines.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { PodsPage } from './pages/pods.tsx';
 import { WorkloadsPage } from './pages/workloads.tsx';
-import { lazy } from './parts/lazy.tsx';
+import { lazyComponent } from './parts/lazy.tsx';
 import { type Resource, findServedResource } from './server/discovery.ts';
 
 /** The digit keys choose these. */
@@ -28,7 +28,7 @@ const addonPages = [
   { page: 'clusters', title: 'Child clusters', Page: ClustersPage, kind: 'ManagedCluster' },
 ];
 
-const CreatePage = lazy(async () => (await import('./pages/create.tsx')).CreatePage);
+const CreatePage = lazyComponent(async () => (await import('./pages/create.tsx')).CreatePage);
 
 export const pages = [...mainPages, ...addonPages, { page: 'create', title: 'Create', Page: CreatePage }];
 

@@ -3,7 +3,7 @@
  * containerd runtime needs them.
  */
 import { containerd, runtime } from '../gen/cri.js';
-import { serverStream, unary } from './rpc/service.ts';
+import { serverStream, unaryMethod } from './rpc/service.ts';
 
 export { containerd, runtime } from '../gen/cri.js';
 
@@ -12,75 +12,83 @@ const events = containerd.services.events.v1;
 
 /** `runtime.v1.RuntimeService` */
 export const runtimeService = {
-  Version: unary('/runtime.v1.RuntimeService/Version', cri.VersionRequest, cri.VersionResponse),
-  Status: unary('/runtime.v1.RuntimeService/Status', cri.StatusRequest, cri.StatusResponse),
-  UpdateRuntimeConfig: unary(
+  Version: unaryMethod('/runtime.v1.RuntimeService/Version', cri.VersionRequest, cri.VersionResponse),
+  Status: unaryMethod('/runtime.v1.RuntimeService/Status', cri.StatusRequest, cri.StatusResponse),
+  UpdateRuntimeConfig: unaryMethod(
     '/runtime.v1.RuntimeService/UpdateRuntimeConfig',
     cri.UpdateRuntimeConfigRequest,
     cri.UpdateRuntimeConfigResponse,
   ),
-  RunPodSandbox: unary('/runtime.v1.RuntimeService/RunPodSandbox', cri.RunPodSandboxRequest, cri.RunPodSandboxResponse),
-  StopPodSandbox: unary(
+  RunPodSandbox: unaryMethod(
+    '/runtime.v1.RuntimeService/RunPodSandbox',
+    cri.RunPodSandboxRequest,
+    cri.RunPodSandboxResponse,
+  ),
+  StopPodSandbox: unaryMethod(
     '/runtime.v1.RuntimeService/StopPodSandbox',
     cri.StopPodSandboxRequest,
     cri.StopPodSandboxResponse,
   ),
-  RemovePodSandbox: unary(
+  RemovePodSandbox: unaryMethod(
     '/runtime.v1.RuntimeService/RemovePodSandbox',
     cri.RemovePodSandboxRequest,
     cri.RemovePodSandboxResponse,
   ),
-  PodSandboxStatus: unary(
+  PodSandboxStatus: unaryMethod(
     '/runtime.v1.RuntimeService/PodSandboxStatus',
     cri.PodSandboxStatusRequest,
     cri.PodSandboxStatusResponse,
   ),
-  ListPodSandbox: unary(
+  ListPodSandbox: unaryMethod(
     '/runtime.v1.RuntimeService/ListPodSandbox',
     cri.ListPodSandboxRequest,
     cri.ListPodSandboxResponse,
   ),
-  CreateContainer: unary(
+  CreateContainer: unaryMethod(
     '/runtime.v1.RuntimeService/CreateContainer',
     cri.CreateContainerRequest,
     cri.CreateContainerResponse,
   ),
-  StartContainer: unary(
+  StartContainer: unaryMethod(
     '/runtime.v1.RuntimeService/StartContainer',
     cri.StartContainerRequest,
     cri.StartContainerResponse,
   ),
-  StopContainer: unary('/runtime.v1.RuntimeService/StopContainer', cri.StopContainerRequest, cri.StopContainerResponse),
-  RemoveContainer: unary(
+  StopContainer: unaryMethod(
+    '/runtime.v1.RuntimeService/StopContainer',
+    cri.StopContainerRequest,
+    cri.StopContainerResponse,
+  ),
+  RemoveContainer: unaryMethod(
     '/runtime.v1.RuntimeService/RemoveContainer',
     cri.RemoveContainerRequest,
     cri.RemoveContainerResponse,
   ),
-  ListContainers: unary(
+  ListContainers: unaryMethod(
     '/runtime.v1.RuntimeService/ListContainers',
     cri.ListContainersRequest,
     cri.ListContainersResponse,
   ),
-  ContainerStatus: unary(
+  ContainerStatus: unaryMethod(
     '/runtime.v1.RuntimeService/ContainerStatus',
     cri.ContainerStatusRequest,
     cri.ContainerStatusResponse,
   ),
-  UpdateContainerResources: unary(
+  UpdateContainerResources: unaryMethod(
     '/runtime.v1.RuntimeService/UpdateContainerResources',
     cri.UpdateContainerResourcesRequest,
     cri.UpdateContainerResourcesResponse,
   ),
-  ReopenContainerLog: unary(
+  ReopenContainerLog: unaryMethod(
     '/runtime.v1.RuntimeService/ReopenContainerLog',
     cri.ReopenContainerLogRequest,
     cri.ReopenContainerLogResponse,
   ),
-  ExecSync: unary('/runtime.v1.RuntimeService/ExecSync', cri.ExecSyncRequest, cri.ExecSyncResponse),
-  Exec: unary('/runtime.v1.RuntimeService/Exec', cri.ExecRequest, cri.ExecResponse),
-  Attach: unary('/runtime.v1.RuntimeService/Attach', cri.AttachRequest, cri.AttachResponse),
-  PortForward: unary('/runtime.v1.RuntimeService/PortForward', cri.PortForwardRequest, cri.PortForwardResponse),
-  ListContainerStats: unary(
+  ExecSync: unaryMethod('/runtime.v1.RuntimeService/ExecSync', cri.ExecSyncRequest, cri.ExecSyncResponse),
+  Exec: unaryMethod('/runtime.v1.RuntimeService/Exec', cri.ExecRequest, cri.ExecResponse),
+  Attach: unaryMethod('/runtime.v1.RuntimeService/Attach', cri.AttachRequest, cri.AttachResponse),
+  PortForward: unaryMethod('/runtime.v1.RuntimeService/PortForward', cri.PortForwardRequest, cri.PortForwardResponse),
+  ListContainerStats: unaryMethod(
     '/runtime.v1.RuntimeService/ListContainerStats',
     cri.ListContainerStatsRequest,
     cri.ListContainerStatsResponse,
@@ -89,11 +97,11 @@ export const runtimeService = {
 
 /** `runtime.v1.ImageService` */
 export const imageService = {
-  ListImages: unary('/runtime.v1.ImageService/ListImages', cri.ListImagesRequest, cri.ListImagesResponse),
-  ImageStatus: unary('/runtime.v1.ImageService/ImageStatus', cri.ImageStatusRequest, cri.ImageStatusResponse),
-  PullImage: unary('/runtime.v1.ImageService/PullImage', cri.PullImageRequest, cri.PullImageResponse),
-  RemoveImage: unary('/runtime.v1.ImageService/RemoveImage', cri.RemoveImageRequest, cri.RemoveImageResponse),
-  ImageFsInfo: unary('/runtime.v1.ImageService/ImageFsInfo', cri.ImageFsInfoRequest, cri.ImageFsInfoResponse),
+  ListImages: unaryMethod('/runtime.v1.ImageService/ListImages', cri.ListImagesRequest, cri.ListImagesResponse),
+  ImageStatus: unaryMethod('/runtime.v1.ImageService/ImageStatus', cri.ImageStatusRequest, cri.ImageStatusResponse),
+  PullImage: unaryMethod('/runtime.v1.ImageService/PullImage', cri.PullImageRequest, cri.PullImageResponse),
+  RemoveImage: unaryMethod('/runtime.v1.ImageService/RemoveImage', cri.RemoveImageRequest, cri.RemoveImageResponse),
+  ImageFsInfo: unaryMethod('/runtime.v1.ImageService/ImageFsInfo', cri.ImageFsInfoRequest, cri.ImageFsInfoResponse),
 } as const;
 
 /** `containerd.services.events.v1.Events` */

@@ -1,21 +1,25 @@
 /** The messages and services of device plugins. A separate entry point, because only a node with a plugin needs them. */
 import { v1beta1 as api } from '../gen/device-plugin.js';
-import { serverStream, unary } from './rpc/service.ts';
+import { serverStream, unaryMethod } from './rpc/service.ts';
 
 /** `v1beta1.Registration` */
 export const deviceRegistrationService = {
-  Register: unary('/v1beta1.Registration/Register', api.RegisterRequest, api.Empty),
+  Register: unaryMethod('/v1beta1.Registration/Register', api.RegisterRequest, api.Empty),
 } as const;
 
 /** `v1beta1.DevicePlugin` */
 export const devicePluginService = {
-  GetDevicePluginOptions: unary('/v1beta1.DevicePlugin/GetDevicePluginOptions', api.Empty, api.DevicePluginOptions),
+  GetDevicePluginOptions: unaryMethod(
+    '/v1beta1.DevicePlugin/GetDevicePluginOptions',
+    api.Empty,
+    api.DevicePluginOptions,
+  ),
   ListAndWatch: serverStream('/v1beta1.DevicePlugin/ListAndWatch', api.Empty, api.ListAndWatchResponse),
-  GetPreferredAllocation: unary(
+  GetPreferredAllocation: unaryMethod(
     '/v1beta1.DevicePlugin/GetPreferredAllocation',
     api.PreferredAllocationRequest,
     api.PreferredAllocationResponse,
   ),
-  Allocate: unary('/v1beta1.DevicePlugin/Allocate', api.AllocateRequest, api.AllocateResponse),
-  PreStartContainer: unary('/v1beta1.DevicePlugin/PreStartContainer', api.PreStartContainerRequest, api.Empty),
+  Allocate: unaryMethod('/v1beta1.DevicePlugin/Allocate', api.AllocateRequest, api.AllocateResponse),
+  PreStartContainer: unaryMethod('/v1beta1.DevicePlugin/PreStartContainer', api.PreStartContainerRequest, api.Empty),
 } as const;

@@ -53,11 +53,11 @@ export {
   type ServiceTable,
   type UnaryHandler,
   type UnaryMethod,
-  bidi,
+  bidiMethod,
   messageCodec,
-  pushed,
+  pushStreamHandler,
   serverStream,
-  unary,
+  unaryMethod,
 } from './rpc/service.ts';
 export {
   authService,

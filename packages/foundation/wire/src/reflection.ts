@@ -1,7 +1,7 @@
 /** gRPC server reflection: the two versions of the service, and their answers, from descriptors that the build makes of `proto/`. */
 import { filesJson } from '../gen/file-descriptors.js';
 import { grpc } from '../gen/reflection.js';
-import { type ServiceTable, bidi } from './rpc/service.ts';
+import { type ServiceTable, bidiMethod } from './rpc/service.ts';
 import { StatusCode } from './rpc/status.ts';
 
 type Request = grpc.reflection.v1.ServerReflectionRequest;
@@ -19,7 +19,7 @@ interface ProtoFile {
 function reflectionService(version: string) {
   const { ServerReflectionRequest, ServerReflectionResponse } = grpc.reflection.v1;
   const path = `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`;
-  return { ServerReflectionInfo: bidi(path, ServerReflectionRequest, ServerReflectionResponse) } as const;
+  return { ServerReflectionInfo: bidiMethod(path, ServerReflectionRequest, ServerReflectionResponse) } as const;
 }
 
 /** `grpc.reflection.v1.ServerReflection`, and the same service of `v1alpha`. */

@@ -12,7 +12,7 @@ import {
   isRpcError,
   kvService,
   openChannel,
-  pushed,
+  pushStreamHandler,
   rpcServerKinds,
   toId,
   toSafeInteger,
@@ -162,7 +162,7 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
   t.test(`${pair}: a pushed handler answers from a sink, and takes each request without iterating`, async (t) => {
     const { watch, bugs } = await start(t, {
       watch: {
-        Watch: pushed(async (requests, sink) => {
+        Watch: pushStreamHandler(async (requests, sink) => {
           await requests.forEach(({ cancel_request }) => sink.write({ watch_id: cancel_request?.watch_id ?? 0 }));
           sink.write(new Encoded(etcdserverpb.WatchResponse.encode({ watch_id: 9 }).finish()));
           sink.end();
@@ -181,8 +181,8 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
       throw new RpcError(StatusCode.FAILED_PRECONDITION, 'no');
     };
     const { watch, kv } = await start(t, {
-      watch: { Watch: pushed(async (requests) => await requests.forEach(refuse)) },
-      kv: { RangeStream: pushed((_request, sink) => sink.end(new RpcError(StatusCode.NOT_FOUND, 'none'))) },
+      watch: { Watch: pushStreamHandler(async (requests) => await requests.forEach(refuse)) },
+      kv: { RangeStream: pushStreamHandler((_request, sink) => sink.end(new RpcError(StatusCode.NOT_FOUND, 'none'))) },
     });
     const drain = async (responses: AsyncIterable<unknown>): Promise<void> => {
       for await (const _ of responses) t.fail('no response was expected');

@@ -16,7 +16,7 @@ import {
   createRpcServer,
   isRpcError,
   openStream,
-  pushed,
+  pushStreamHandler,
   rpcServerKinds,
   largestMessageBytes,
 } from '@flotilla/wire';
@@ -105,7 +105,7 @@ function open(test: Teardown, port: number, extra: Extra = {}): Opened {
 }
 
 const echo: Handlers<typeof frames> = {
-  Exchange: pushed(async (requests, sink) => {
+  Exchange: pushStreamHandler(async (requests, sink) => {
     await requests.forEach((request) => void sink.write(request));
     sink.end();
   }),
@@ -204,7 +204,7 @@ for (const kind of rpcServerKinds) {
       trailers: { why: 'disk', 'detail-bin': Buffer.from([1, 2, 255]) },
     });
     const fail = (early: boolean): Handlers<typeof frames> => ({
-      Exchange: pushed((_requests, sink) => {
+      Exchange: pushStreamHandler((_requests, sink) => {
         if (!early) sink.write(Buffer.from('before'));
         sink.end(failure);
       }),

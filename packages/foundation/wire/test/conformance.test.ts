@@ -9,7 +9,7 @@ import {
   etcdserverpb,
   isRpcError,
   kvService,
-  pushed,
+  pushStreamHandler,
   rpcServerKinds,
   toSafeInteger,
 } from '@flotilla/wire';
@@ -107,7 +107,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
   await t.test('client_streaming: many requests, one answer at their end', async (t) => {
     const { watch } = await serve(t, kind, {
       watch: {
-        Watch: pushed(async (requests, sink) => {
+        Watch: pushStreamHandler(async (requests, sink) => {
           let sum = 0;
           await requests.forEach(({ create_request }) => {
             sum += create_request?.key?.length ?? 0;
@@ -164,7 +164,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     const began = deferred<AbortSignal>();
     const { watch, bugs } = await serve(t, kind, {
       watch: {
-        Watch: pushed((_requests, sink, { signal }) => {
+        Watch: pushStreamHandler((_requests, sink, { signal }) => {
           began.resolve(signal);
           signal.addEventListener('abort', () => sink.end(), { once: true });
         }),
@@ -227,7 +227,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     let began: AbortSignal | undefined;
     const { watch } = await serve(t, kind, {
       watch: {
-        Watch: pushed((_requests, sink, { signal }) => {
+        Watch: pushStreamHandler((_requests, sink, { signal }) => {
           began = signal;
           signal.addEventListener('abort', () => sink.end(), { once: true });
         }),
@@ -324,7 +324,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
   await t.test('four hundred streams on one connection, each answered in order', async (t) => {
     const { watch } = await serve(t, kind, {
       watch: {
-        Watch: pushed(async (requests, sink) => {
+        Watch: pushStreamHandler(async (requests, sink) => {
           await requests.forEach(({ cancel_request }) => sink.write({ watch_id: cancel_request?.watch_id ?? 0 }));
           sink.end();
         }),
@@ -352,7 +352,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     const release = deferred();
     const { watch } = await serve(t, kind, {
       watch: {
-        Watch: pushed(async (requests, sink) => {
+        Watch: pushStreamHandler(async (requests, sink) => {
           began.resolve();
           await release.promise;
           let count = 0;
@@ -411,7 +411,7 @@ async function conformance(t: Test, kind: RpcServerKind): Promise<void> {
     const began = deferred<AbortSignal>();
     const { watch, server, listener } = await serve(t, kind, {
       watch: {
-        Watch: pushed((_requests, sink, { signal }) => {
+        Watch: pushStreamHandler((_requests, sink, { signal }) => {
           began.resolve(signal);
           sink.write({ watch_id: 1 });
           signal.addEventListener('abort', () => sink.end(), { once: true });

@@ -11,7 +11,7 @@ import {
   healthService,
   kvService,
   openChannel,
-  pushed,
+  pushStreamHandler,
   watchService,
 } from '@flotilla/wire';
 import { sampled } from '@flotilla/base/test/support/test-run';
@@ -46,7 +46,7 @@ const windowUpdate = (id: number, bytes: number): Buffer => frame(FrameType.WIND
 function open(t: Teardown, options: RpcServerOptions = {}): RawConnection {
   const server = createRpcServer('flotilla', options);
   server.add(kvService, { Put: () => ({ header: { revision: 1 } }) });
-  server.add(watchService, { Watch: pushed(() => new Promise<void>(() => undefined)) });
+  server.add(watchService, { Watch: pushStreamHandler(() => new Promise<void>(() => undefined)) });
   const connection = connectRaw(server);
   t.teardown(() => connection.close());
   connection.send(preface, settings());

@@ -7,7 +7,7 @@ import {
   createRpcServer,
   etcdserverpb,
   kvService,
-  pushed,
+  pushStreamHandler,
   watchService,
   largestMessageBytes,
 } from '@flotilla/wire';
@@ -143,7 +143,7 @@ t.test('a client that never reads its answers is not served more and more', asyn
 
 t.test('a client may give up more streams that were answered than ones that were not', async (t) => {
   const watch: Handlers<typeof watchService> = {
-    Watch: pushed((requests, sink) => requests.forEach(() => void sink.write({}))),
+    Watch: pushStreamHandler((requests, sink) => requests.forEach(() => void sink.write({}))),
   };
   const watching = { ...putFields, ':path': '/etcdserverpb.Watch/Watch' };
   const streams = Array.from({ length: 4000 }, (_, i) => 2 * i + 1);
@@ -168,7 +168,7 @@ t.test('a stream that writes more than is read learns it, and when it may go on'
   const wrote = deferred<number>();
   const connection = open(t, {
     watch: {
-      Watch: pushed(async (_requests, sink) => {
+      Watch: pushStreamHandler(async (_requests, sink) => {
         let count = 0;
         while (sink.write({ cancel_reason: 'x'.repeat(10_000) })) count++;
         wrote.resolve(count);

@@ -1,6 +1,14 @@
 /** Streams and connections that a client abandons end after a while; calls that may take long go on. A call is refused before its request is read. */
 import t from 'tap';
-import { type Handlers, RpcError, StatusCode, createRpcServer, kvService, pushed, watchService } from '@flotilla/wire';
+import {
+  type Handlers,
+  RpcError,
+  StatusCode,
+  createRpcServer,
+  kvService,
+  pushStreamHandler,
+  watchService,
+} from '@flotilla/wire';
 import {
   Flag,
   type RawConnection,
@@ -37,7 +45,7 @@ function open(t: Teardown, kv: Handlers<typeof kvService>, staleMs = 200): Opene
     },
   });
   server.add(kvService, kv);
-  server.add(watchService, { Watch: pushed(() => undefined) });
+  server.add(watchService, { Watch: pushStreamHandler(() => undefined) });
   // No socket and no timer of a server keeps a process alive.
   const alive = setInterval(() => undefined, 1000);
   t.teardown(async () => {

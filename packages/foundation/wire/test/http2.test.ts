@@ -7,7 +7,7 @@ import {
   createRpcServer,
   etcdserverpb,
   kvService,
-  pushed,
+  pushStreamHandler,
   watchService,
 } from '@flotilla/wire';
 import { aborted, deferred } from './support/rpc-fixture.ts';
@@ -177,7 +177,7 @@ t.test('a client that sends beyond a window is stopped', async (t) => {
     t,
     {},
     {
-      Watch: pushed(async (_requests, sink, { signal }) => {
+      Watch: pushStreamHandler(async (_requests, sink, { signal }) => {
         await aborted(signal);
         sink.end();
       }),

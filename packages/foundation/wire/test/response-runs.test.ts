@@ -1,6 +1,6 @@
 /** Responses that differ only in a few bytes arrive as if each had been sent by itself, however they are cut into frames. */
 import t from 'tap';
-import { type EncodedRun, etcdserverpb, pushed, toSafeInteger } from '@flotilla/wire';
+import { type EncodedRun, etcdserverpb, pushStreamHandler, toSafeInteger } from '@flotilla/wire';
 import { iterate, serve } from './support/rpc-fixture.ts';
 
 const { WatchResponse } = etcdserverpb;
@@ -27,7 +27,7 @@ for (const { name, reasonChars } of sizes) {
   t.test(`a run of responses ${name}`, async (t) => {
     const { watch, bugs } = await serve(t, 'flotilla', {
       watch: {
-        Watch: pushed((_requests, sink) => {
+        Watch: pushStreamHandler((_requests, sink) => {
           t.ok(sink.writeRun, 'the lean server takes runs');
           sink.write({ watch_id: -1 });
           sink.writeRun?.(runOf(reasonChars));

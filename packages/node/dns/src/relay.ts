@@ -1,6 +1,6 @@
 /** A DNS server without a zone: it lets another network namespace resolve what this machine resolves. */
 import type { EndStep } from '@flotilla/base';
-import { type Sockets, serve } from './server/listeners.ts';
+import { type Sockets, serveDnsQueries } from './server/listeners.ts';
 import { failureFor, isQuery } from './server/responder.ts';
 import { type ForwarderOptions, createForwarder } from './upstream/forwarder.ts';
 
@@ -10,7 +10,7 @@ const waitingPerClientMax = 500;
 /** Takes over the sockets. */
 export function startDnsRelay(sockets: Sockets, options: ForwarderOptions): EndStep {
   const forwarder = createForwarder({ ...options, waitingPerClientMax });
-  return serve(sockets, {
+  return serveDnsQueries(sockets, {
     logger: options.logger,
     responder: {
       respond: (message, client) =>

@@ -25,7 +25,7 @@ export { type PhaseInput, type PodPhase, computePodPhase } from './status/phase.
 export { type PlanInput, type PodPlan, planPod } from './worker/plan.ts';
 export type { ContainerView, PodView, SandboxView } from './pod/pod-view.ts';
 export { createRestartBackoff, type RestartBackoff } from './worker/restart-backoff.ts';
-export { check } from './probe/check.ts';
+export { runProbeAction } from './probe/check.ts';
 export { type ContainerHealth, createProber } from './probe/prober.ts';
 export { writeFilesAtOnce } from './volume/atomic-files.ts';
 export type { VolumeFiles } from './volume/projection.ts';

@@ -51,6 +51,6 @@ function undefinedIfAbsent(error: unknown): undefined {
 }
 
 /** Puts the nodes' first renewals evenly over the period, so that their writes come in a steady stream. */
-export function spread(queue: WorkQueue, names: readonly string[], periodMs: number): void {
+export function spreadFirstRenewals(queue: WorkQueue, names: readonly string[], periodMs: number): void {
   for (const [i, name] of names.entries()) queue.addAfter(name, (i * periodMs) / names.length);
 }

@@ -31,7 +31,7 @@ import {
 } from '@flotilla/base';
 import { Admissions } from './admissions.ts';
 import { toCachedPod } from './cached-pods.ts';
-import { createLeaseKeeper, spread } from './heartbeats.ts';
+import { createLeaseKeeper, spreadFirstRenewals } from './heartbeats.ts';
 import { type Machine, simulatedHostIp, nodeConditions, nodeObject } from './node.ts';
 import { defaults } from './options.ts';
 import { type Stage, statusAfter } from './pod-stages.ts';
@@ -130,7 +130,7 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   group.run('simulated nodes', async (signal) => {
     await nodeCache.waitForSync(signal);
     for (const name of names) nodeQueue.add(name);
-    spread(leaseQueue, names, (leaseDurationSeconds * 1000) / 4);
+    spreadFirstRenewals(leaseQueue, names, (leaseDurationSeconds * 1000) / 4);
     await Promise.all([
       runWorkers(nodeQueue, { workers, reconcile: keepNode, signal, logger }),
       runWorkers(podQueue, { workers, reconcile: advance, signal, logger }),

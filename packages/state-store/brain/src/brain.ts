@@ -18,7 +18,7 @@ import { createRoutes } from './http/routes.ts';
 import { startMember } from './member/member.ts';
 import { createBrainMetrics } from './metrics/metrics.ts';
 import { openPorts } from './ports.ts';
-import { publish } from './publishing.ts';
+import { publishMemberAttributes } from './publishing.ts';
 import { createServers, serveClients } from './servers.ts';
 import { countCalls } from './services/call-counts.ts';
 import { messageOverheadBytes } from './services/watch.ts';
@@ -98,7 +98,7 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
     const requests = clientRequests({ access, gateway, maxMessageBytes, routes, logger });
     ports.serve(routes);
     const { clientUrls } = ports;
-    const ready = publish({ member, environment, clientUrls, signal: stopping.signal }).then(() => {
+    const ready = publishMemberAttributes({ member, environment, clientUrls, signal: stopping.signal }).then(() => {
       ports.serveClients(requests);
       logger.info('ready to serve client requests', { name: settings.name, clientUrls });
     });

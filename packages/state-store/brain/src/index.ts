@@ -6,7 +6,7 @@ export { Authentication, type AuthenticationOptions } from './auth/authenticatio
 export {
   type Guards,
   clusterGuards,
-  guarded,
+  guardHandlers,
   kvGuards,
   leaseGuards,
   maintenanceGuards,
@@ -47,7 +47,7 @@ export {
 } from './config/options.ts';
 export { restoreMember, saveKeys, saveSurvivor } from './restore.ts';
 export { type SnapshotFileStatus, snapshotStatus } from './member/snapshot-file.ts';
-export { publish } from './publishing.ts';
+export { publishMemberAttributes } from './publishing.ts';
 export { authHandlers } from './services/auth.ts';
 export { clusterHandlers } from './services/cluster.ts';
 export { electionHandlers } from './services/election.ts';

@@ -8,7 +8,7 @@ import type { MemberEnvironment } from './member/environment.ts';
 const publishRetryMs = 200;
 
 /** Publishes this member's name and client URLs; resolves when that is committed and applied locally. */
-export async function publish(given: {
+export async function publishMemberAttributes(given: {
   readonly member: Member;
   readonly environment: MemberEnvironment;
   readonly clientUrls: readonly string[];

@@ -29,7 +29,7 @@ import { toInitialMembership } from './cluster/membership.ts';
 import { openDataDirectory } from './log/data-directory.ts';
 import { createSystemFiles } from './log/system-files.ts';
 import type { BrainSettings } from './config/options.ts';
-import { openData, recover } from './member/data.ts';
+import { openData, recoverMember } from './member/data.ts';
 import { checkSnapshotFile, snapshotBlobs, snapshotContent } from './member/snapshot-file.ts';
 import { createBrainMetrics } from './metrics/metrics.ts';
 
@@ -101,7 +101,7 @@ export async function saveSurvivor(
   };
   const { data, opened } = await openData(settings, environment, fail);
   const closeLog = () => data.log.close();
-  const { machine } = await recover(settings, environment, { data, opened, fail }).catch((error: unknown) =>
+  const { machine } = await recoverMember(settings, environment, { data, opened, fail }).catch((error: unknown) =>
     endAfter(error, [() => opened.state.close(), closeLog]),
   );
   try {

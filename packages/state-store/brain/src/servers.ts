@@ -21,7 +21,7 @@ import {
 import {
   type Guards,
   clusterGuards,
-  guarded,
+  guardHandlers,
   kvGuards,
   leaseGuards,
   maintenanceGuards,
@@ -83,7 +83,7 @@ export function serveClients({ member, stopping, environment, servers }: Serving
   const mounted = new HandlerMap();
   const tables: ServiceTable[] = [];
   const add = <T extends ServiceTable>(table: T, handlers: Handlers<T>, guards: Guards = {}): void => {
-    const readable = readableClients(guarded(member, { table, handlers, guards }));
+    const readable = readableClients(guardHandlers(member, { table, handlers, guards }));
     const admitted = rejectedByLearners(member, { table, handlers: readable });
     servers.client.add(table, admitted);
     mounted.add(table, admitted);
@@ -102,7 +102,7 @@ export function serveClients({ member, stopping, environment, servers }: Serving
   // Reflection has no path in the JSON gateway, and learners answer it too.
   const handlers = { ServerReflectionInfo: createReflectionHandler(tables) };
   for (const table of reflectionServices)
-    servers.client.add(table, guarded(member, { table, handlers, guards: reflectionGuards }));
+    servers.client.add(table, guardHandlers(member, { table, handlers, guards: reflectionGuards }));
   return mounted;
 }
 

@@ -101,11 +101,29 @@ function compareToWire(compare: Compare): etcdserverpb.Compare.$Properties {
   const { key, range_end } = rangeToWire(compare);
   switch (compare.target) {
     case 'version':
-      return { target: wireCompareTarget.VERSION, version: integer(compare.operand), result, key, range_end };
+      return {
+        target: wireCompareTarget.VERSION,
+        version: requireSafeInteger(compare.operand),
+        result,
+        key,
+        range_end,
+      };
     case 'createRevision':
-      return { target: wireCompareTarget.CREATE, create_revision: integer(compare.operand), result, key, range_end };
+      return {
+        target: wireCompareTarget.CREATE,
+        create_revision: requireSafeInteger(compare.operand),
+        result,
+        key,
+        range_end,
+      };
     case 'modRevision':
-      return { target: wireCompareTarget.MOD, mod_revision: integer(compare.operand), result, key, range_end };
+      return {
+        target: wireCompareTarget.MOD,
+        mod_revision: requireSafeInteger(compare.operand),
+        result,
+        key,
+        range_end,
+      };
     case 'value':
       return { target: wireCompareTarget.VALUE, value: toBytes(compare.operand), result, key, range_end };
     case 'lease':
@@ -127,13 +145,13 @@ function operationToWire(operation: Operation): etcdserverpb.RequestOp.$Properti
 }
 
 /** A number of a caller, checked: a fraction or a number beyond 2^53 would silently become another one. */
-export function integer(value: number): number {
+export function requireSafeInteger(value: number): number {
   assert(Number.isSafeInteger(value), `${value} is not a safe integer`);
   return value;
 }
 
 function optionalInteger(value: number | undefined): number | null {
-  return value === undefined ? null : integer(value);
+  return value === undefined ? null : requireSafeInteger(value);
 }
 
 function optionalBytes(bytes: BytesLike | undefined): Uint8Array | null {

@@ -2,7 +2,7 @@
 import type { Caller } from './caller.ts';
 import {
   deleteRangeRequestToWire,
-  integer,
+  requireSafeInteger,
   isReadOnly,
   putRequestToWire,
   rangeRequestToWire,
@@ -58,7 +58,7 @@ export function createKv(caller: Caller, writer: Writer): Kv {
       return toTxnResponse(response);
     },
     async compact(request, limits) {
-      const wire = { revision: integer(request.revision), physical: request.physical ?? null };
+      const wire = { revision: requireSafeInteger(request.revision), physical: request.physical ?? null };
       const response = await caller.call({
         repeatable: false,
         needsLeader: true,

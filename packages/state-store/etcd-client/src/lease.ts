@@ -4,7 +4,7 @@ import { type CallOptions, fromId, toId, toSafeInteger } from '@flotilla/wire';
 import type { Caller } from './caller.ts';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 import { toResponseHeader } from './header.ts';
-import { integer } from './kv-requests.ts';
+import { requireSafeInteger } from './kv-requests.ts';
 import { startLeaseKeeper } from './lease-keeper.ts';
 import type { Lease, LeaseRenewal } from './lease-shapes.ts';
 
@@ -12,7 +12,7 @@ export function createLease(parts: { caller: Caller; endpoints: Endpoints; clock
   const { caller, endpoints, clock } = parts;
   const lease: Lease = {
     async grant(request, limits) {
-      const wire = { TTL: integer(request.ttlSeconds), ID: fromId(request.id ?? 0n) };
+      const wire = { TTL: requireSafeInteger(request.ttlSeconds), ID: fromId(request.id ?? 0n) };
       const response = await caller.call({
         repeatable: false,
         needsLeader: true,

@@ -24,7 +24,7 @@ import { isPassing } from './caller.ts';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 import { CompactedError, toOperatingError } from './errors.ts';
 import { toKeyValue, toOptionalKeyValue } from './header.ts';
-import { integer, rangeToWire } from './kv-requests.ts';
+import { requireSafeInteger, rangeToWire } from './kv-requests.ts';
 import type { Watch, WatchBatch, WatchEvent, WatchOptions } from './watch-shapes.ts';
 
 interface WatchParts {
@@ -44,7 +44,7 @@ const wireFilters = etcdserverpb.WatchCreateRequest.FilterType;
 export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
   const { endpoints, clock, randomness, logger } = parts;
   const signal = options.signal ? AbortSignal.any([options.signal, endpoints.closed]) : endpoints.closed;
-  const position = { next: integer(options.startRevision ?? 0), created: false };
+  const position = { next: requireSafeInteger(options.startRevision ?? 0), created: false };
   let requests: Requests | undefined;
 
   async function* run(): AsyncGenerator<WatchBatch, void> {

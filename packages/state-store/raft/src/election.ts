@@ -10,7 +10,7 @@ import { invariant } from './invariant.ts';
 import type { Member } from './member.ts';
 import { becomeFollower, configIndex, resetRole, trackMembers } from './member.ts';
 import type { VoteMessage, VoteResponse } from './message.ts';
-import { isVoter, members, voteResult } from './quorum.ts';
+import { isVoter, allMemberIds, voteResult } from './quorum.ts';
 import { appendNoop } from './replication.ts';
 
 /**
@@ -127,7 +127,7 @@ function askForVotes(member: Member, { type, term, transfer }: Pick<VoteMessage,
   const outbox = type === 'vote' ? member.held : member.messages;
   const { lastIndex, lastTerm } = member.log;
   const beside = lastCommitted(member);
-  for (const to of members(member.config)) {
+  for (const to of allMemberIds(member.config)) {
     if (to === member.id || !isVoter(member.config, to)) continue;
     outbox.push({ type, term, transfer, from: member.id, to, lastIndex, lastTerm, ...beside });
   }

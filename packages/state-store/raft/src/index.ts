@@ -28,7 +28,7 @@ export type {
 } from './message.ts';
 export { InvariantFailure } from './invariant.ts';
 export type { InitialState, RaftOptions } from './options.ts';
-export { isVoter, members, quorumIndex, voteResult } from './quorum.ts';
+export { isVoter, allMemberIds, quorumIndex, voteResult } from './quorum.ts';
 export type { Halves, VoteResult } from './quorum.ts';
 export { createRaft } from './raft-member.ts';
 export type { Acceptance, ConfChangeAcceptance, ProgressStatus, Raft, RaftStatus } from './raft.ts';

@@ -8,7 +8,7 @@ import { Inflights } from './inflights.ts';
 import type { RaftLog } from './log.ts';
 import type { Message } from './message.ts';
 import { Progress } from './progress.ts';
-import { type Halves, members, voteResult } from './quorum.ts';
+import { type Halves, allMemberIds, voteResult } from './quorum.ts';
 import type { ReadState, Role } from './ready.ts';
 
 /** The options with their defaults filled in. */
@@ -149,7 +149,7 @@ function newProgress(member: Member, { next }: { next: number }): Progress {
 /** On a leader: makes `progress` hold exactly the members of the configuration. */
 export function trackMembers(member: Member, { recentActive }: { recentActive: boolean }): void {
   const { config, log, progress } = member;
-  const ids = members(config);
+  const ids = allMemberIds(config);
   for (const id of progress.keys()) if (!ids.includes(id)) progress.delete(id);
   for (const id of ids) {
     if (progress.has(id)) continue;

@@ -40,7 +40,7 @@ export function isVoter(config: Config, id: NodeId): boolean {
 }
 
 /** All members, each once: voters of both halves, then learners. */
-export function members(config: Config): NodeId[] {
+export function allMemberIds(config: Config): NodeId[] {
   return [...new Set([...config.voters, ...config.votersOutgoing, ...config.learners])];
 }
 

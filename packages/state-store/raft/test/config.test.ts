@@ -1,6 +1,6 @@
 // Which configuration follows from which change, case by case and against a plain model.
 import { type Config, type ConfChange, configProblem, decodeConfig, encodeConfig, isJoint } from '@flotilla/raft';
-import { isVoter, type MemberChange, members, nextConfig } from '@flotilla/raft';
+import { isVoter, type MemberChange, allMemberIds, nextConfig } from '@flotilla/raft';
 import fc from 'fast-check';
 import t from 'tap';
 import { change, leave, learner, remove, voter } from './support/solo.ts';
@@ -61,7 +61,7 @@ t.test('several changes, or the wish for it, lead through a joint configuration'
 
 t.test('leaving drops the outgoing half and whoever was only there', (t) => {
   const joint = after(plain([1n, 2n, 3n]), change('explicit', remove(1n), voter(4n)));
-  t.strictSame(members(joint), [2n, 3n, 4n, 1n]);
+  t.strictSame(allMemberIds(joint), [2n, 3n, 4n, 1n]);
   t.ok(isVoter(joint, 1n), 'until then it has a vote');
   const left = after(joint, leave);
   t.strictSame(left, plain([2n, 3n, 4n]));

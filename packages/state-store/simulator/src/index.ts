@@ -24,11 +24,11 @@ export {
   type KeyspaceState,
   type LogFacts,
   emptyKeyspace,
-  execute,
+  applyEtcdInput,
   plainEtcdModel,
   revisionAwareEtcdModel,
 } from './linearizability/etcd-model.ts';
-export { type History, type Model, type Operation, partition } from './linearizability/history.ts';
+export { type History, type Model, type Operation, partitionHistory } from './linearizability/history.ts';
 export {
   type Register,
   type RegisterInput,
@@ -38,7 +38,7 @@ export {
 export { type SearchOptions, type Verdict, checkLinearizable } from './linearizability/search.ts';
 export { type FarmOptions, runSeeds, seedsFrom } from './farm/farm.ts';
 export { catchingSeeds } from './mutants/catching-seeds.ts';
-export { type Catch, type Hunter, fits, seedsFor, startHunter } from './mutants/hunt.ts';
+export { type Catch, type Hunter, isMutantApplicable, seedsFor, startHunter } from './mutants/hunt.ts';
 export { type Mutant, mutants } from './mutants/mutants.ts';
 export { CatchingUp, type HealedDrives, type HealingBounds, type Walker, healingBounds } from './run/healing.ts';
 export { type RunReport, runSeed } from './run/run-seed.ts';

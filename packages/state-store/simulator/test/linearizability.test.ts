@@ -11,8 +11,8 @@ import {
   type RegisterOutput,
   checkEtcdHistory,
   checkLinearizable,
-  execute,
-  partition,
+  applyEtcdInput,
+  partitionHistory,
   plainEtcdModel,
   registerModel,
   revisionAwareEtcdModel,
@@ -162,7 +162,7 @@ function drawEtcdInput(randomness: Randomness, state: KeyspaceState): EtcdInput 
 function drawEtcdHistory(seed: number, operations: number): Operation<EtcdInput, EtcdOutput>[] {
   return drawHistory(seededRandomness(seed), {
     model: plainEtcdModel(),
-    serve: execute,
+    serve: applyEtcdInput,
     drawInput: drawEtcdInput,
     clients: 20,
     operations,
@@ -218,7 +218,7 @@ t.test('a register for each of 20 keys, 10,000 operations of 80 clients', async 
     for (const operation of drawn) history.push({ ...operation, input: { ...operation.input, key: String(key) } });
   }
   const began = process.cpuUsage().user;
-  const parts = partition(history, ({ key }) => key);
+  const parts = partitionHistory(history, ({ key }) => key);
   t.equal(parts.size, 20);
   for (const part of parts.values()) t.equal(checkLinearizable(registerModel, part).kind, 'linearizable');
   t.comment(`${((process.cpuUsage().user - began) / 1e6).toFixed(2)} s of CPU`);

@@ -56,7 +56,7 @@ export {
   createMemoryDatabases,
 } from './persistence/database/memory-database.ts';
 export type { DiskSpacePolicy } from './persistence/retrying-database.ts';
-export { isDiskFull, spent } from './persistence/database/disk-full.ts';
+export { isDiskFull, stateSpentError } from './persistence/database/disk-full.ts';
 export { type OpenDiskDatabaseOptions, openDiskDatabase } from './persistence/database/disk-database.ts';
 export type {
   OpenDatabase,

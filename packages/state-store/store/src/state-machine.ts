@@ -14,12 +14,12 @@ import { type EncodedHeader, encodedRange } from './mvcc/encoded-range.ts';
 import { type CompactionObserver, Keyspace, type KeyspaceOptions } from './mvcc/keyspace.ts';
 import { type Lease, LeaseTable, type LeaseView, plainLease, viewLeases, wholeLease } from './mvcc/lease-table.ts';
 import type { OperationCounts } from './mvcc/operation-counts.ts';
-import { type RangeResponse, type ReadView, range } from './mvcc/range.ts';
+import { type RangeResponse, type ReadView, readRange } from './mvcc/range.ts';
 import { type SliceLimits, type SlicedRange, slicedRange } from './mvcc/sliced-range.ts';
 import { type TxnResponse, applyReadOnlyTxn, applyTxn, rejectedSinglePut } from './mvcc/txn.ts';
 import { WriteTxn } from './mvcc/write-txn.ts';
 import { type AuthEntryType, type Caller, type EntryType, decodeEntry } from './requests/entry.ts';
-import { type Outcome, type StoreErrorCode, reject } from './requests/errors.ts';
+import { type Outcome, type StoreErrorCode, storeRejection } from './requests/errors.ts';
 import { decodeLeaseCheckpoint } from './requests/lease-checkpoint.ts';
 import { maxLeaseTtlSeconds } from './requests/request-checks.ts';
 import { decodePut, decodeTxn } from './requests/request-decoding.ts';
@@ -133,7 +133,7 @@ export class StateMachine implements Store {
     this.membership.configure(settle(rejected === undefined));
     this.#appliedTo(index, term);
     this.#tellFollowers(this.revision);
-    const outcome = rejected ? reject(rejected) : this.#answer({});
+    const outcome = rejected ? storeRejection(rejected) : this.#answer({});
     return { type: entry?.type ?? 'noop', requestId: entry?.requestId ?? 0, outcome };
   }
 
@@ -152,7 +152,7 @@ export class StateMachine implements Store {
     const rejected = this.auth.enabled
       ? this.#refusedRead(caller, (access) => rejectedRange(access, request))
       : undefined;
-    return rejected ? reject(rejected) : range(this.#readView(), request);
+    return rejected ? storeRejection(rejected) : readRange(this.#readView(), request);
   }
 
   encodedRange(
@@ -163,7 +163,7 @@ export class StateMachine implements Store {
     const rejected = this.auth.enabled
       ? this.#refusedRead(caller, (access) => rejectedRange(access, request))
       : undefined;
-    return rejected ? reject(rejected) : encodedRange(this.#readView(), request, headerOf);
+    return rejected ? storeRejection(rejected) : encodedRange(this.#readView(), request, headerOf);
   }
 
   *slicedRange(
@@ -174,7 +174,7 @@ export class StateMachine implements Store {
     const rejected = this.auth.enabled
       ? this.#refusedRead(caller, (access) => rejectedRange(access, request))
       : undefined;
-    if (rejected) return reject(rejected);
+    if (rejected) return storeRejection(rejected);
     this.#countRange();
     return yield* slicedRange(() => this.#view(), request, headerOf, limits);
   }
@@ -183,7 +183,7 @@ export class StateMachine implements Store {
     const rejected = this.auth.enabled
       ? this.#refusedRead(caller, (access) => rejectedTxn(access, request))
       : undefined;
-    return rejected ? reject(rejected) : applyReadOnlyTxn(this.#view(), request);
+    return rejected ? storeRejection(rejected) : applyReadOnlyTxn(this.#view(), request);
   }
 
   /** A caller that knows of a later auth revision than this member is refused like one that knows an old one. */
@@ -220,14 +220,14 @@ export class StateMachine implements Store {
     const { type, requestId, caller, body } = decodeEntry(data);
     const { auth, leases } = this;
     const rejected = auth.enabled ? rejectedEntry({ auth, leases, caller }, type, body) : undefined;
-    const outcome = rejected ? reject(rejected) : this.#applyBody(type, body, entry);
+    const outcome = rejected ? storeRejection(rejected) : this.#applyBody(type, body, entry);
     this.#appliedTo(index, term);
     return { type, requestId, outcome };
   }
 
   #applyBody(type: EntryType, body: Uint8Array, { index, term }: CommittedEntry): Outcome<EntryResponse> {
     const forbidden = forbiddenBy(this.alarms, type, body);
-    if (forbidden) return reject(forbidden);
+    if (forbidden) return storeRejection(forbidden);
     switch (type) {
       case 'put':
         return this.#put(decodePut(body));
@@ -265,7 +265,7 @@ export class StateMachine implements Store {
     const rejected = rejectedSinglePut(view, request);
     if (rejected) {
       this.counts.endRun();
-      return reject(rejected);
+      return storeRejection(rejected);
     }
     const txn = new WriteTxn(view);
     const response = txn.put(request);
@@ -289,8 +289,8 @@ export class StateMachine implements Store {
   }
 
   #compact(revision: number): Outcome<EntryResponse> {
-    if (revision <= this.compactRevision) return reject('compacted');
-    if (revision > this.revision) return reject('futureRevision');
+    if (revision <= this.compactRevision) return storeRejection('compacted');
+    if (revision > this.revision) return storeRejection('futureRevision');
     const from = this.compactRevision;
     this.#compactRevision = revision;
     if (this.#compactsAtOnce) startCompaction(this.keyspace, { from, to: revision }).step(() => true);
@@ -301,9 +301,9 @@ export class StateMachine implements Store {
 
   #grant(request: etcdserverpb.LeaseGrantRequest): Outcome<EntryResponse> {
     const lease = wholeLease({ id: toId(request.ID), ttlSeconds: clampInteger(request.TTL) });
-    if (lease.id === 0n) return reject('leaseNotFound');
-    if (lease.ttlSeconds > maxLeaseTtlSeconds) return reject('leaseTtlTooLarge');
-    if (this.leaseTable.get(lease.id)) return reject('leaseExists');
+    if (lease.id === 0n) return storeRejection('leaseNotFound');
+    if (lease.ttlSeconds > maxLeaseTtlSeconds) return storeRejection('leaseTtlTooLarge');
+    if (this.leaseTable.get(lease.id)) return storeRejection('leaseExists');
     this.leaseTable.grant(lease);
     this.#changedLeases.push([lease.id, lease]);
     return this.#answer({ ID: fromId(lease.id), TTL: lease.ttlSeconds });
@@ -311,7 +311,7 @@ export class StateMachine implements Store {
 
   #revoke(id: bigint): Outcome<EntryResponse> {
     const lease = this.leaseTable.get(id);
-    if (!lease) return reject('leaseNotFound');
+    if (!lease) return storeRejection('leaseNotFound');
     return this.#write((txn) => {
       txn.deleteAttached(lease);
       this.leaseTable.remove(lease);
@@ -323,7 +323,7 @@ export class StateMachine implements Store {
   /** A checkpoint counts only in the term of the leader that proposed it. Leases that have ended meanwhile stay ended. */
   #checkpointLeases(body: Uint8Array, term: number): Outcome<EntryResponse> {
     const checkpoint = decodeLeaseCheckpoint(body);
-    if (checkpoint.term !== term) return reject('notPrimaryLessor');
+    if (checkpoint.term !== term) return storeRejection('notPrimaryLessor');
     for (const { id, remainingMs } of checkpoint.leases) {
       const lease = this.leaseTable.get(id);
       if (!lease) continue;
@@ -342,13 +342,13 @@ export class StateMachine implements Store {
 
   #changeAuth(type: AuthEntryType, body: Uint8Array): Outcome<EntryResponse> {
     const rejected = applyAuth(this.auth, type, body);
-    return rejected ? reject(rejected) : this.#answer({});
+    return rejected ? storeRejection(rejected) : this.#answer({});
   }
 
   #authenticate(request: etcdserverpb.InternalAuthenticateRequest, index: number): Outcome<EntryResponse> {
     const session = { user: request.name, tokenPrefix: request.simple_token };
     const given = authenticate(this.auth, session, index);
-    return typeof given === 'string' ? reject(given) : this.#answer(given);
+    return typeof given === 'string' ? storeRejection(given) : this.#answer(given);
   }
 
   #answer<R>(response: R): Outcome<R> {

@@ -7,7 +7,7 @@ import { type PerResource, amountsIn, perResource } from '../resources.ts';
 import { podTargetKeys } from '../right-sizing/autoscaler.ts';
 import { oomKilledAtMs } from '../right-sizing/recommender.ts';
 import { type Usage, byTarget, createCaches, readUsage } from './caches.ts';
-import { reclaimer } from './reclaim.ts';
+import { createReclaimer } from './reclaim.ts';
 import { rightSizer } from './right-size.ts';
 import { electionName } from './rights.ts';
 
@@ -44,7 +44,7 @@ async function setup(term: ControllerTerm): Promise<void> {
   let largestNode: PerResource = { cpu: 0, memory: 0 };
   const dependencies = { client, caches, recorder, clock, usageOf: (pod: Pod) => usage.get(keyOf(pod)) };
   // Two queues, so that no number of autoscalers can delay an eviction.
-  const nodeQueue = term.queue({ name: 'nodes', workers: 4, reconcile: reclaimer(dependencies) });
+  const nodeQueue = term.queue({ name: 'nodes', workers: 4, reconcile: createReclaimer(dependencies) });
   const rightSize = rightSizer(dependencies, () => largestNode);
   const autoscalerQueue = term.queue({ name: 'autoscalers', workers: 4, reconcile: rightSize });
 

@@ -32,7 +32,7 @@ const graceSeconds = 10;
 /** An offer changes in steps of this share of the node, which bounds the writes. */
 const offerStep = 0.01;
 
-export function reclaimer(dependencies: Dependencies): Reconcile {
+export function createReclaimer(dependencies: Dependencies): Reconcile {
   const { client, caches, clock } = dependencies;
   const states = new Map<string, NodeState>();
 

@@ -62,7 +62,7 @@ export function hasLowConfidence({ observedMs }: UsageHistory): boolean {
   return observedMs < 24 * hourMs;
 }
 
-export function estimate(history: UsageHistory): PerResource<Estimate> {
+export function estimateResourceNeeds(history: UsageHistory): PerResource<Estimate> {
   const { observedMs, cpuMean, cpuVariance, memoryMean, memoryPeak, oomPeak } = history;
   const least = { ...floor, memory: Math.max(floor.memory, oomPeak?.value ?? 0) };
   const needed = {

@@ -20,7 +20,7 @@ import {
   findRecommendation,
 } from './autoscaler.ts';
 import { maxContainers } from './definition.ts';
-import { type Estimate, estimate, hasLowConfidence, withOomKill, withSample } from './estimator.ts';
+import { type Estimate, estimateResourceNeeds, hasLowConfidence, withOomKill, withSample } from './estimator.ts';
 import { type Range, admittedRequests } from './limit-ranges.ts';
 
 export interface Observation {
@@ -99,7 +99,7 @@ function nextHistory(observation: Observation, containerName: string): Container
 function recommend(observation: Observation, { containerName, usage }: ContainerHistory): Recommendation | undefined {
   const { mode, controlledResources = resourceNames } = findContainerPolicy(observation.autoscaler, containerName);
   if (mode === 'Off' || controlledResources.length === 0) return undefined;
-  const estimates = estimate(usage);
+  const estimates = estimateResourceNeeds(usage);
   const ranges = perResource((name) => allowedRange(observation, containerName, name));
   const listOf = (key: keyof Estimate, allowed?: typeof ranges) =>
     Object.fromEntries(

@@ -1,7 +1,7 @@
 /** From samples of usage to a history, from a history to a recommendation, and the bounds that the recommendation stays in. */
 import t from 'tap';
 import type { LimitRange, Pod } from '@flotilla/api';
-import { type UsageHistory, type VerticalPodAutoscaler, estimate, withSample } from '@flotilla/capacity';
+import { type UsageHistory, type VerticalPodAutoscaler, estimateResourceNeeds, withSample } from '@flotilla/capacity';
 import { nextPeak } from '../../dist/peak.js';
 import type { ContainerPolicy } from '../../dist/right-sizing/autoscaler.js';
 import { withOomKill } from '../../dist/right-sizing/estimator.js';
@@ -103,8 +103,9 @@ await t.test('the estimate has a margin and a floor, and is cautious while the h
     ['the first sample', { observedMs: 1e-6 }, [123.5, 260, 260_286], [1019.2, 2080, 2_082_121.6]],
   ];
   for (const [title, fields, cpu, memory] of cases) {
-    const found = Object.values(estimate(history(fields))).map(({ lowerBound, target, upperBound }, index) =>
-      [lowerBound, target, upperBound].map((amount) => amount / (index === 0 ? 1 : mebibyte)),
+    const found = Object.values(estimateResourceNeeds(history(fields))).map(
+      ({ lowerBound, target, upperBound }, index) =>
+        [lowerBound, target, upperBound].map((amount) => amount / (index === 0 ? 1 : mebibyte)),
     );
     t.strictSame(rounded(found), [cpu, memory], title);
   }

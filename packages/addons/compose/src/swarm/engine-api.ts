@@ -169,7 +169,7 @@ export function checkVersion({ query }: Call, version: number): void {
 export type Filters<T> = Readonly<Record<string, (one: T, value: string) => boolean>>;
 
 /** Applies the query's `filters`. All labels must match, and one value of each other filter. @throws EngineError */
-export function filtered<T>(all: readonly T[], { query }: Call, filters: Filters<T>): readonly T[] {
+export function applyQueryFilters<T>(all: readonly T[], { query }: Call, filters: Filters<T>): readonly T[] {
   const asked: unknown = JSON.parse(query.get('filters') || '{}');
   const tests = Object.entries(isRecord(asked) ? asked : {}).map(([name, given]) => {
     const matches = Object.hasOwn(filters, name) ? filters[name] : undefined;

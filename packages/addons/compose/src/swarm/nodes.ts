@@ -16,7 +16,7 @@ import {
   EngineError,
   type Filters,
   checkVersion,
-  filtered,
+  applyQueryFilters,
   hasLabel,
   lookUp,
   hashSpecVersion,
@@ -97,7 +97,7 @@ const filters: Filters<SwarmNode> = {
 };
 
 export const nodes: Collection = {
-  list: async (call) => filtered(await listNodes(call), call, filters).map(describe),
+  list: async (call) => applyQueryFilters(await listNodes(call), call, filters).map(describe),
   inspect: async (call, ref) => describe(await findNode(call, ref)),
   async update(call, ref) {
     const { node, spec } = await findNode(call, ref);

@@ -13,7 +13,7 @@ import {
   EngineError,
   type ServiceSpec,
   checkVersion,
-  filtered,
+  applyQueryFilters,
   toSwarmId,
   lookUp,
   namedBody,
@@ -102,7 +102,7 @@ export const services: Collection = {
       ...namedFilters<SwarmService>((one) => one),
       mode: ({ running }: SwarmService, value: string) => running.mode === value,
     };
-    return filtered(await listServices(call), call, filters).map(describe);
+    return applyQueryFilters(await listServices(call), call, filters).map(describe);
   },
 
   inspect: async (call, ref) => describe(findService(await listServices(call), ref)),

@@ -12,7 +12,7 @@ import {
   EngineError,
   type Named,
   checkVersion,
-  filtered,
+  applyQueryFilters,
   toSwarmId,
   lookUp,
   namedBody,
@@ -105,7 +105,7 @@ export function storedCollection(kind: Kind): Collection {
         driver: ({ Driver }: Stored, value: string) => (Driver || 'overlay') === value,
         scope: (_: Stored, value: string) => value === 'swarm',
       };
-      return filtered(await listStored(call, kind), call, filters).map((one) => describe(kind, one));
+      return applyQueryFilters(await listStored(call, kind), call, filters).map((one) => describe(kind, one));
     },
     inspect: async (call, ref) => describe(kind, await find(call, ref)),
     async create(call) {

@@ -7,7 +7,7 @@ import {
   type Call,
   type Collection,
   type Filters,
-  filtered,
+  applyQueryFilters,
   hasLabel,
   toSwarmId,
   lookUp,
@@ -120,6 +120,6 @@ const filters: Filters<SwarmTask> = {
 };
 
 export const tasks: Collection = {
-  list: async (call) => filtered(await listTasks(call), call, filters).map(describe),
+  list: async (call) => applyQueryFilters(await listTasks(call), call, filters).map(describe),
   inspect: async (call, ref) => describe(findTask(await listTasks(call), ref)),
 };

@@ -31,7 +31,7 @@ import {
   membershipSecret,
   writeFields,
 } from '../membership/membership.ts';
-import { type Send, apiSender, forward, serve, visitorIn } from '../tunnel/http.ts';
+import { type Send, apiSender, forwardToNextHop, serveExchanges, visitorIn } from '../tunnel/http.ts';
 import { type LinkOptions, createLink } from './link.ts';
 import { runReporter } from './report.ts';
 
@@ -111,7 +111,7 @@ export function startAgent(options: AgentOptions): Running {
  */
 function serveVisits(send: Send | undefined): (connection: Duplex) => void {
   const server = createServer();
-  serve(server, async (exchange) => {
+  serveExchanges(server, async (exchange) => {
     if (!send) throw serviceUnavailable('this agent takes no visits');
     const { user, groups } = visitorIn(exchange.request);
     if (user === '') throw unauthorized();
@@ -119,7 +119,12 @@ function serveVisits(send: Send | undefined): (connection: Duplex) => void {
       'impersonate-user': visitorPrefix + user,
       'impersonate-group': groups.map((group) => visitorPrefix + group),
     };
-    await forward(exchange, { name: "the child's API server", send, path: exchange.request.url ?? '/', headers });
+    await forwardToNextHop(exchange, {
+      name: "the child's API server",
+      send,
+      path: exchange.request.url ?? '/',
+      headers,
+    });
   });
   return (connection) => server.emit('connection', connection);
 }

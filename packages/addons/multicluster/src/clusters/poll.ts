@@ -12,7 +12,7 @@ interface PollOptions {
  * @param what completes "timed out waiting for …"
  * @throws OperatingError `TIMEOUT`
  */
-export async function poll<T>(
+export async function pollUntil<T>(
   what: string,
   read: () => Promise<T | false | undefined>,
   { signal, clock = systemClock, timeoutMs = 120_000 }: PollOptions,

@@ -9,8 +9,8 @@ import { type Running, createTaskGroup, limitConnections, tlsHandshakeTimeoutMs 
 import { createShadowApi } from '../apps/index.ts';
 import { readJson, sendJson } from '../clusters/json-http.ts';
 import { proxiesApi, proxiesRoot } from '../clusters/names.ts';
-import { type Exchange, serve, visitorIn } from '../tunnel/http.ts';
-import { register } from './registration.ts';
+import { type Exchange, serveExchanges, visitorIn } from '../tunnel/http.ts';
+import { registerChildCluster } from './registration.ts';
 import { type SocketsOptions, startSockets } from './sockets.ts';
 
 export interface HubOptions extends SocketsOptions {
@@ -61,7 +61,7 @@ export function startHub(options: HubOptions): Running {
     const route = url.slice(proxiesRoot.length);
     if (/^\/?(\?|$)/.test(route)) return sendJson(response, 200, discovery);
     if (/^\/registrations(\?|$)/.test(route) && method === 'POST')
-      return sendJson(response, 201, await register(client, await readJson(request), group.signal));
+      return sendJson(response, 201, await registerChildCluster(client, await readJson(request), group.signal));
     const [, cluster, mode, path] = socketRoute.exec(route) ?? [];
     if (cluster === undefined || dotSegment.test(route)) throw unknownResource();
     const caller = { user: headers['x-remote-user']?.[0] ?? '', groups: headers['x-remote-group'] ?? [] };
@@ -86,7 +86,7 @@ export function startHub(options: HubOptions): Running {
   });
   const connections = limitConnections(server, { name: 'multicluster hub', logger });
   server.on('secureConnection', (socket) => connections.trust(socket));
-  serve(server, handle);
+  serveExchanges(server, handle);
   listener.on('connection', (socket) => server.emit('connection', socket.setNoDelay()));
   return {
     stopped: group.stopped,

@@ -8,10 +8,10 @@ import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-c
 import { isRecord } from '@flotilla/base';
 import { type ClusterRegistrationRequest, registrationRequests } from '../clusters/kinds.ts';
 import { childrenNamespace, requestName, secretHashAnnotation } from '../clusters/names.ts';
-import { poll } from '../clusters/poll.ts';
+import { pollUntil } from '../clusters/poll.ts';
 
 /** @throws ApiError BadRequest, Invalid, Forbidden */
-export async function register(
+export async function registerChildCluster(
   client: ApiClient,
   body: unknown,
   signal: AbortSignal,
@@ -47,5 +47,5 @@ export async function register(
     ];
     return token === undefined ? undefined : { namespace, token: Buffer.from(token, 'base64').toString() };
   };
-  return await poll("the parent's controllers", credential, { signal });
+  return await pollUntil("the parent's controllers", credential, { signal });
 }

@@ -17,7 +17,7 @@ import {
   type Send,
   type Visitor,
   apiSender,
-  forward,
+  forwardToNextHop,
   impersonationHeaders,
   switchProtocols,
 } from '../tunnel/http.ts';
@@ -121,13 +121,13 @@ export function startSockets({ client, access, identity, clock, logger }: Socket
       const peer = hubs.alive().find((hub) => hub.server !== server && hub.children.has(namespace));
       if (peer && !isRelayed && !tunnel?.isResponsive) {
         const relayed = `${socketPath(cluster)}/proxy/relayed${path}`;
-        return forward(exchange, { name, headers, path: relayed, send: senderTo(peer.server) });
+        return forwardToNextHop(exchange, { name, headers, path: relayed, send: senderTo(peer.server) });
       }
       if (!tunnel) throw serviceUnavailable(`the agent of ${name} is not connected`);
       const connection = tunnel.open();
       exchange.response.once('close', () => connection.destroy());
       const send: Send = (options) => httpRequest({ ...options, createConnection: () => connection });
-      return forward(exchange, { name, headers, path, send });
+      return forwardToNextHop(exchange, { name, headers, path, send });
     },
   };
 }

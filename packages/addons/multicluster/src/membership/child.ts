@@ -5,7 +5,7 @@ import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '
 import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { managedClusters, readyConditionOf } from '../clusters/kinds.ts';
 import { proxiesApi, systemNamespace, visitorPrefix } from '../clusters/names.ts';
-import { poll } from '../clusters/poll.ts';
+import { pollUntil } from '../clusters/poll.ts';
 import { type ParentAccess, accessAt, parseInvitation } from './invitation.ts';
 import { type Membership, toMembership, membershipSecret, readFields, writeFields } from './membership.ts';
 
@@ -89,7 +89,10 @@ export async function untilConnected(membership: Membership, signal: AbortSignal
   await askParent(membership, (parent) => {
     const isReady = async () =>
       readyConditionOf(await parent.resource(managedClusters).get(membership))?.status === 'True';
-    return poll("the agent to connect: see `flotilla status` and the cluster's logs", isReady, { signal, timeoutMs });
+    return pollUntil("the agent to connect: see `flotilla status` and the cluster's logs", isReady, {
+      signal,
+      timeoutMs,
+    });
   });
 }
 

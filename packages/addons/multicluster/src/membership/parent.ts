@@ -4,7 +4,7 @@ import { type ApiClient, setAddons, unlessNotFound } from '@flotilla/api-client'
 import { OperatingError } from '@flotilla/base';
 import { type ManagedCluster, managedClusters, registrationRequests } from '../clusters/kinds.ts';
 import { hubApis, parentAddon, proxiesApi, requestName } from '../clusters/names.ts';
-import { poll } from '../clusters/poll.ts';
+import { pollUntil } from '../clusters/poll.ts';
 
 /** Resolves when children can join. @throws OperatingError `TIMEOUT` */
 export async function enableParent(admin: ApiClient, signal?: AbortSignal, timeoutMs?: number): Promise<void> {
@@ -14,7 +14,7 @@ export async function enableParent(admin: ApiClient, signal?: AbortSignal, timeo
       const api = await unlessNotFound(admin.resource(apiServices).get({ name }));
       return api && findAvailableCondition(api)?.status === 'True';
     };
-    await poll(`the ${parentAddon} add-on to start: see \`flotilla status\``, isAvailable, { signal, timeoutMs });
+    await pollUntil(`the ${parentAddon} add-on to start: see \`flotilla status\``, isAvailable, { signal, timeoutMs });
   }
 }
 
@@ -51,7 +51,7 @@ export async function removeChild(
   await admin.resource(managedClusters).delete(metadata);
   const request = { name: requestName(spec.clusterId) };
   const isGone = async () => !(await unlessNotFound(admin.resource(registrationRequests).get(request)));
-  await poll(`the ${parentAddon} add-on to revoke the credential: see \`flotilla status\``, isGone, {
+  await pollUntil(`the ${parentAddon} add-on to revoke the credential: see \`flotilla status\``, isGone, {
     signal,
     timeoutMs,
   });

@@ -24,7 +24,7 @@ export interface Exchange {
 }
 
 /** Passes plain requests and upgrades to one handler. Its errors are sent as a Status. */
-export function serve(server: Server, handle: (exchange: Exchange) => Promise<void>): void {
+export function serveExchanges(server: Server, handle: (exchange: Exchange) => Promise<void>): void {
   const run = (exchange: Exchange): void =>
     void handle(exchange).catch((error: unknown) => {
       const { code, status } = error instanceof ApiError ? error : internalError(error);
@@ -146,7 +146,7 @@ export interface NextHop {
  * Streams a request to the next hop, and the response back. The connections are joined only after a 101 (CVE-2018-1002105).
  * @throws ApiError ServiceUnavailable
  */
-export async function forward(exchange: Exchange, { name, send, path, headers }: NextHop): Promise<void> {
+export async function forwardToNextHop(exchange: Exchange, { name, send, path, headers }: NextHop): Promise<void> {
   const { request, response, upgrade } = exchange;
   const framing = upgrade === undefined ? framingOf(request.headers) : { connection: 'Upgrade', upgrade };
   const call = send({ method: request.method, path, headers: { ...crossingHeaders(request), ...framing, ...headers } });

@@ -31,7 +31,7 @@ export interface Multiplexer {
 type SendFrame = (type: number, payload?: Buffer, onWritten?: () => void) => void;
 
 /** All streams end with the socket. */
-export function multiplex(socket: Duplex, { onStream, onMessage }: MultiplexerOptions): Multiplexer {
+export function createMultiplexer(socket: Duplex, { onStream, onMessage }: MultiplexerOptions): Multiplexer {
   const streams = new Map<number, Stream>();
   let lastId = 0;
   const senderOf =

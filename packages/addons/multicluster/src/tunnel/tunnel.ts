@@ -6,7 +6,7 @@
 import type { Duplex } from 'node:stream';
 import { tooManyRequests } from '@flotilla/api';
 import { type Clock, isHostAndPort, sleep } from '@flotilla/base';
-import { multiplex } from './multiplexer.ts';
+import { createMultiplexer } from './multiplexer.ts';
 
 export const tunnelProtocol = 'flotilla-tunnel.v1';
 export const heartbeatMs = 4_000;
@@ -25,7 +25,7 @@ export interface HubEnd {
 }
 
 export function hubEnd(socket: Duplex, onClose: () => void): HubEnd {
-  const streams = multiplex(socket, {});
+  const streams = createMultiplexer(socket, {});
   let unanswered = 0;
   socket.on('data', () => (unanswered = 0)).once('close', onClose);
   return {
@@ -58,7 +58,7 @@ export async function runAgentEnd(
   socket: Duplex,
   { onVisit, onServers, clock, signal }: AgentEndOptions,
 ): Promise<void> {
-  const streams = multiplex(socket, {
+  const streams = createMultiplexer(socket, {
     onStream: onVisit,
     onMessage(servers) {
       streams.tell('');

@@ -8,8 +8,15 @@ import { createManualClock, createTaskGroup, silentLogger as logger } from '@flo
 import { registrationRequests, startHub } from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
 import { followHubs, publishPresence } from '../../dist/hub/presence.js';
-import { awaitAnswer, apiSender, forward, impersonationHeaders, serve, visitorIn } from '../../dist/tunnel/http.js';
-import { multiplex } from '../../dist/tunnel/multiplexer.js';
+import {
+  awaitAnswer,
+  apiSender,
+  forwardToNextHop,
+  impersonationHeaders,
+  serveExchanges,
+  visitorIn,
+} from '../../dist/tunnel/http.js';
+import { createMultiplexer } from '../../dist/tunnel/multiplexer.js';
 import { until } from '../support/observe.ts';
 import { parentKinds } from '../support/parent-kinds.ts';
 import {
@@ -63,7 +70,7 @@ async function startParent(t: Test) {
     const apiServer = await serveHttps(t, identity, (exchange) => {
       const { url: path = '', headers } = exchange.request;
       relayedTokens.push(headers.authorization);
-      return forward(exchange, {
+      return forwardToNextHop(exchange, {
         name: 'the hub',
         send,
         path,
@@ -80,7 +87,7 @@ async function startParent(t: Test) {
         send({ path: `${root}/sockets/${cluster}`, headers: { ...tunnelUpgrade, 'x-remote-user': agentUser } }).end(),
       );
       const visits = createHttpServer();
-      serve(
+      serveExchanges(
         visits,
         async ({ request, response }) =>
           void response.end(JSON.stringify({ path: request.url, ...visitorIn(request) })),
@@ -92,7 +99,7 @@ async function startParent(t: Test) {
         isAnswering: true,
         openVisits: () => streams.streamCount,
       };
-      const streams = multiplex(agent.socket, {
+      const streams = createMultiplexer(agent.socket, {
         onStream: (stream) => visits.emit('connection', stream),
         onMessage(servers) {
           agent.heartbeats.push(servers);

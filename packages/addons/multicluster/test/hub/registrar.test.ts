@@ -12,7 +12,7 @@ import { type ResourceType, createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
 import { managedClusters, registrationRequests, startParentController } from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
-import { register } from '../../dist/hub/registration.js';
+import { registerChildCluster } from '../../dist/hub/registration.js';
 import { merge } from '../support/fleet.ts';
 import { asJson, createRecordingLogger, until } from '../support/observe.ts';
 import { parentKinds } from '../support/parent-kinds.ts';
@@ -185,7 +185,8 @@ t.test('deleting a ManagedCluster revokes the credential and frees the name, but
 
 t.test('a registration returns the credential, and only its own child can repeat it', async (t) => {
   const { client, issueToken, clock, names } = startParent(t);
-  const join = (spec: object = {}, secret = 'mine') => register(client, { spec: { ...shop, ...spec }, secret }, signal);
+  const join = (spec: object = {}, secret = 'mine') =>
+    registerChildCluster(client, { spec: { ...shop, ...spec }, secret }, signal);
   const credential = { namespace: 'clusternet-shop', token: 'the-token' };
   const first = join();
   await clock.advance(100).then(issueToken);
@@ -214,12 +215,15 @@ t.test('a registration returns the credential, and only its own child can repeat
 t.test('a malformed registration is rejected', async (t) => {
   const { client } = startParent(t);
   for (const body of [null, { secret: 'mine' }, { spec: shop }, { spec: shop, secret: 1 }])
-    await t.rejects(register(client, body, signal), { code: 400, message: 'a registration needs `spec` and `secret`' });
-  await t.rejects(register(client, { spec: { ...shop, syncMode: 'Push' }, secret: '' }, signal), {
+    await t.rejects(registerChildCluster(client, body, signal), {
+      code: 400,
+      message: 'a registration needs `spec` and `secret`',
+    });
+  await t.rejects(registerChildCluster(client, { spec: { ...shop, syncMode: 'Push' }, secret: '' }, signal), {
     code: 422,
     message: /only Pull/,
   });
-  await t.rejects(register(client, { spec: { ...shop, surplus: 1 }, secret: '' }, signal), {
+  await t.rejects(registerChildCluster(client, { spec: { ...shop, surplus: 1 }, secret: '' }, signal), {
     message: /unknown field "spec.surplus"/,
   });
 });

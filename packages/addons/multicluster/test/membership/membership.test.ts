@@ -17,7 +17,7 @@ import { createManualClock } from '@flotilla/base';
 import * as addon from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
 import { readJson, sendJson } from '../../dist/clusters/json-http.js';
-import { poll } from '../../dist/clusters/poll.js';
+import { pollUntil } from '../../dist/clusters/poll.js';
 import { decodeMembershipFields, toMembership } from '../../dist/membership/membership.js';
 import { merge } from '../support/fleet.ts';
 import { until } from '../support/observe.ts';
@@ -319,13 +319,13 @@ t.test('a wait polls at least twice a second, and ends after two minutes or when
   const clock = createManualClock();
   const readsAtMs: number[] = [];
   const read = async (): Promise<undefined> => void readsAtMs.push(clock.monotonicMs());
-  const timedOut = t.rejects(poll('the agent', read, { signal: undefined, clock }), {
+  const timedOut = t.rejects(pollUntil('the agent', read, { signal: undefined, clock }), {
     code: 'TIMEOUT',
     message: 'timed out waiting for the agent',
   });
   await clock.advance(121_000).then(() => timedOut);
   t.strictSame([readsAtMs.slice(0, 7), readsAtMs.at(-1)], [[0, 20, 60, 140, 300, 620, 1120], 119_620]);
-  await t.rejects(poll('the agent', read, { signal: AbortSignal.abort(new Error('interrupted')), clock }), {
+  await t.rejects(pollUntil('the agent', read, { signal: AbortSignal.abort(new Error('interrupted')), clock }), {
     message: 'interrupted',
   });
 });

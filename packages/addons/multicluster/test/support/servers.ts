@@ -16,7 +16,7 @@ import type { PatchType, Transport } from '@flotilla/api-client';
 import { makeCertificate } from '@flotilla/base/certificate';
 import type { Test } from 'tap';
 import { sendJson } from '../../dist/clusters/json-http.js';
-import { type Exchange, type Send, awaitAnswer, serve } from '../../dist/tunnel/http.js';
+import { type Exchange, type Send, awaitAnswer, serveExchanges } from '../../dist/tunnel/http.js';
 
 /** Listens on a free port until the test ends, and returns `host:port`. */
 export async function listen(t: Test, server: Server): Promise<string> {
@@ -73,7 +73,7 @@ export function serveHttps(
   handle: (exchange: Exchange) => Promise<void>,
 ): Promise<string> {
   const server = createHttpsServer({ ...identity, requestCert: true, rejectUnauthorized: false });
-  serve(server, handle);
+  serveExchanges(server, handle);
   return listen(t, server);
 }
 

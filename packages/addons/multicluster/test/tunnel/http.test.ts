@@ -11,9 +11,9 @@ import {
   type Exchange,
   awaitAnswer,
   apiSender,
-  forward,
+  forwardToNextHop,
   impersonationHeaders,
-  serve,
+  serveExchanges,
   switchProtocols,
   visitorIn,
 } from '../../dist/tunnel/http.js';
@@ -22,7 +22,7 @@ import { ask, closedAddress, describeStatus, dial, listen, sendOver } from '../s
 
 async function startServer(t: Test, handle: (exchange: Exchange) => Promise<void> | void) {
   const server = createServer();
-  serve(server, async (exchange) => handle(exchange));
+  serveExchanges(server, async (exchange) => handle(exchange));
   const address = await listen(t, server);
   return { address, send: sendOver(() => dial(address)) };
 }
@@ -30,7 +30,7 @@ async function startServer(t: Test, handle: (exchange: Exchange) => Promise<void
 /** Starts a server that forwards everything to `address`, below `/inner`. */
 const startProxy = (t: Test, address: string) =>
   startServer(t, (exchange) =>
-    forward(exchange, {
+    forwardToNextHop(exchange, {
       name: 'the child',
       send: sendOver(() => dial(address)),
       path: `/inner${exchange.request.url}`,

@@ -5,15 +5,15 @@ import { type Duplex, PassThrough } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { createManualClock } from '@flotilla/base';
 import t from 'tap';
-import { multiplex } from '../../dist/tunnel/multiplexer.js';
+import { createMultiplexer } from '../../dist/tunnel/multiplexer.js';
 import { hubEnd, runAgentEnd } from '../../dist/tunnel/tunnel.js';
 import { until } from '../support/observe.ts';
 import { socketPair } from '../support/servers.ts';
 
 t.test('a stream that is not read holds up no other, buffers little, and loses nothing', async (t) => {
   const [near, far] = await socketPair(t);
-  multiplex(far, { onStream: (stream) => stream.pipe(stream) });
-  const [streams, bytes] = [multiplex(near, {}), randomBytes(4_000_000)];
+  createMultiplexer(far, { onStream: (stream) => stream.pipe(stream) });
+  const [streams, bytes] = [createMultiplexer(near, {}), randomBytes(4_000_000)];
   const stalled = streams.open().end(bytes);
   t.ok(bytes.equals(await buffer(streams.open().end(bytes))));
   t.ok(stalled.readableLength < 1_000_000);
@@ -33,7 +33,7 @@ t.test('a peer that breaks a rule loses the connection', async (t) => {
   };
   for (const [offense, frames] of Object.entries(offenses)) {
     const [near, far] = await socketPair(t);
-    const stream = multiplex(near, {}).open();
+    const stream = createMultiplexer(near, {}).open();
     far.write(frames.replaceAll(' ', ''), 'hex');
     await once(stream, 'close');
     t.ok(near.destroyed, offense);
@@ -41,7 +41,7 @@ t.test('a peer that breaks a rule loses the connection', async (t) => {
 });
 
 /** Connects a multiplexer to a peer whose frames the test writes and reads as hexadecimal text. */
-function withScriptedPeer(options: Parameters<typeof multiplex>[1] = {}) {
+function withScriptedPeer(options: Parameters<typeof createMultiplexer>[1] = {}) {
   const written: Buffer[] = [];
   const socket = new PassThrough({
     transform(chunk: Buffer, _, done) {
@@ -52,7 +52,7 @@ function withScriptedPeer(options: Parameters<typeof multiplex>[1] = {}) {
   const nextTurn = () => new Promise((resolve) => void setImmediate(resolve));
   return {
     socket,
-    streams: multiplex(socket, options),
+    streams: createMultiplexer(socket, options),
     async receive(...chunks: string[]): Promise<void> {
       for (const chunk of chunks) {
         socket.push(Buffer.from(chunk.replaceAll(' ', ''), 'hex'));

@@ -80,13 +80,13 @@ export async function startWithClient(
     onCall: metrics && clientMetrics(metrics, server.server),
   } as const;
   return startOwning(
-    campaigns ? createApiClient(options) : following(file, server, createRenewableClient(options)),
+    campaigns ? createApiClient(options) : withCertificateRenewal(file, server, createRenewableClient(options)),
     (client) => start(client, options),
   );
 }
 
 /** Returns the client, which from now on takes over each renewed certificate of its kubeconfig. */
-export function following(
+export function withCertificateRenewal(
   kubeconfig: string,
   loaded: KubeconfigOptions,
   { client, renew }: RenewableClient,

@@ -1,7 +1,7 @@
 /** The rights of an add-on's controller, and those that the built-in roles `view` and `edit` gain on its kind. */
 import { clusterRoles, type rbacV1, roleBindings, roles } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
-import { type WantedObject, grant, userSubject } from './wanted-objects.ts';
+import { type WantedObject, grantClusterRole, userSubject } from './wanted-objects.ts';
 
 interface AddonRights {
   /** The controller's user, and the name of its roles. */
@@ -24,7 +24,7 @@ export function addonRights({ name, electionName, controllerRules, kind }: Addon
     { verbs: ['get', 'update'], ...leases, resourceNames: [electionName] },
   ];
   return [
-    ...grant(name, userSubject(name), [
+    ...grantClusterRole(name, userSubject(name), [
       ...controllerRules,
       { verbs: ['get', 'lease'], nonResourceURLs: ['/flotilla/elections'] },
       { verbs: ['campaign'], nonResourceURLs: [`/flotilla/elections/${electionName}`] },

@@ -17,7 +17,7 @@ const firstAttemptMs = 5_000;
 export function keepObjects(objects: readonly WantedObject[], context: ComponentContext): Promise<Running> {
   const api = adminApi(context);
   const keep = (wanted: WantedObject, signal: AbortSignal): Promise<void> =>
-    ensure(api, wanted, signal).catch((cause: unknown) => {
+    ensureObject(api, wanted, signal).catch((cause: unknown) => {
       const name = `${wanted.type.kind} ${wanted.object.metadata.name}`;
       throw new Error(`the ${name} can't be written: ${errorMessageOf(cause)}`, { cause });
     });
@@ -45,7 +45,7 @@ export async function keepReconciled(
 }
 
 /** Creates the object, or gives it the wanted fields again. */
-export async function ensure(
+export async function ensureObject(
   api: ApiClient,
   { type, object, isEditable, immutable = {} }: WantedObject,
   signal?: AbortSignal,

@@ -1,5 +1,5 @@
 /** `@flotilla/cluster/objects`: the API objects that a cluster keeps for itself. */
-export { ensure, keepObjects, keepReconciled } from './ensure-object.ts';
+export { ensureObject, keepObjects, keepReconciled } from './ensure-object.ts';
 export { defaultStorageClass } from './storage-class.ts';
-export { type WantedObject, bindClusterRole, grant, groupSubject, userSubject } from './wanted-objects.ts';
+export { type WantedObject, bindClusterRole, grantClusterRole, groupSubject, userSubject } from './wanted-objects.ts';
 export { waitForControllers } from './wait-for-controllers.ts';

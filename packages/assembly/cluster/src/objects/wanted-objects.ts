@@ -22,7 +22,7 @@ export function bindClusterRole(name: string, role: string, subject: rbacV1.Subj
 }
 
 /** A ClusterRole and its binding. */
-export function grant(
+export function grantClusterRole(
   name: string,
   subject: rbacV1.Subject,
   rules: readonly rbacV1.PolicyRule[],

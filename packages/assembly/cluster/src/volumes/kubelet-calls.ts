@@ -114,7 +114,7 @@ export interface Upload extends Copy {
  * Unpacks a tar archive into a new directory, and resolves when that is on the disk.
  * @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason; what the archive throws
  */
-export async function upload(
+export async function uploadVolume(
   context: QuietContext,
   { node, directory, archive, original }: Upload,
 ): Promise<VolumeAnswers['finish']> {

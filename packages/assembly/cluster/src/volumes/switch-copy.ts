@@ -24,7 +24,7 @@ import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { type ClaimName, type VolumeContext, unusable } from './context.ts';
 import type { Hold } from './hold-claim.ts';
-import { type Copy, type Upload, askKubelet, upload } from './kubelet-calls.ts';
+import { type Copy, type Upload, askKubelet, uploadVolume } from './kubelet-calls.ts';
 
 /** `NODE/DIRECTORY`: the copy that the last switch has replaced, until it is deleted. */
 const replacedAnnotation = 'flotilla.dev/volume-replaced-copy';
@@ -63,7 +63,7 @@ function switchedTo(volume: PersistentVolume, copy: Copy, replaced: Copy | undef
   return withAnnotations(moved, { ...note, ...record([]), ...(home !== copy.node && { [movedFromAnnotation]: home }) });
 }
 
-/** @throws what `upload` and `Hold.commit` throw; the volume is then unchanged. OperatingError `VOLUME_UNCERTAIN` if that is not known. */
+/** @throws what `uploadVolume` and `Hold.commit` throw; the volume is then unchanged. OperatingError `VOLUME_UNCERTAIN` if that is not known. */
 export async function switchCopy(
   hold: Hold,
   { claim, node, archive, original, replaced, needsFiles }: Switch,
@@ -82,7 +82,7 @@ export async function switchCopy(
   };
   let mayBeApplied = false;
   try {
-    const { hasFiles, lostAttributes } = await upload(context, {
+    const { hasFiles, lostAttributes } = await uploadVolume(context, {
       ...copy,
       archive: withProgress(context, archive),
       original,

@@ -11,7 +11,13 @@ import { logRotation } from '../../dist/components/log-rotation.js';
 import { startNetworkReport } from '../../dist/components/node/network-report.js';
 import { networkReport } from '../../dist/status/network-findings.js';
 import { addonRights } from '../../dist/objects/addon-rights.js';
-import { defaultStorageClass, ensure, groupSubject, keepObjects, keepReconciled } from '../../dist/objects/index.js';
+import {
+  defaultStorageClass,
+  ensureObject,
+  groupSubject,
+  keepObjects,
+  keepReconciled,
+} from '../../dist/objects/index.js';
 import { defaultIngressClass } from '../../dist/objects/ingress-class.js';
 import { apiError, componentContext, createReadyNode, mergePatch } from '../support/bench.ts';
 
@@ -31,11 +37,11 @@ void t.test(
       [['a/a'], {}, 'get patch'],
       [[], {}, 'get patch'],
     ] as const) {
-      await ensure(api, { type: configMaps, object: { metadata: { ...metadata, finalizers } }, ...more });
+      await ensureObject(api, { type: configMaps, object: { metadata: { ...metadata, finalizers } }, ...more });
       t.equal(verbs.splice(0).join(' '), expected);
     }
     const replace = (value: string) =>
-      ensure(api, { type: configMaps, object: { metadata, data: { value } }, immutable: { data: { value } } });
+      ensureObject(api, { type: configMaps, object: { metadata, data: { value } }, immutable: { data: { value } } });
     await replace('1');
     t.equal(verbs.join(' '), 'get create delete patch');
     server.intercept = ({ verb }) => (verb === 'create' ? Promise.reject(apiError(403, 'Forbidden')) : undefined);

@@ -8,7 +8,7 @@ import { type ApiClient, isConflict, unlessNotFound } from '@flotilla/api-client
 import { allEnded, errorMessageOf } from '@flotilla/base';
 import { type Component, type NodeSettings, adminApi } from '@flotilla/cluster';
 import { deletePodsOn } from '@flotilla/cluster/node-lifecycle';
-import { type WantedObject, ensure, keepReconciled } from '@flotilla/cluster/objects';
+import { type WantedObject, ensureObject, keepReconciled } from '@flotilla/cluster/objects';
 
 interface ConfiguredNode {
   readonly name: string;
@@ -38,7 +38,7 @@ export const nodeSettings: Component<NodeSettingsOptions> = {
       const present = outdated.get(name) ?? (await unlessNotFound(api.resource(nodes).get({ name }, { signal })));
       if (present && !deepEqual(present.spec.podCIDRs, podCidrs)) {
         outdated.set(name, present);
-        await ensure(api, withPodCidrs(present, podCidrs), signal);
+        await ensureObject(api, withPodCidrs(present, podCidrs), signal);
         outdated.delete(name);
       }
       await applySettings(api, node, signal);

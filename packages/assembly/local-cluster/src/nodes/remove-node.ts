@@ -16,7 +16,7 @@ import {
   stateDirectoryAt,
 } from '@flotilla/cluster';
 import { type NodeRemoval, drainNode, removeNode } from '@flotilla/cluster/node-lifecycle';
-import { ensure } from '@flotilla/cluster/objects';
+import { ensureObject } from '@flotilla/cluster/objects';
 import { removeTree } from '@flotilla/linux';
 import { readNodeChanges } from '../config/node-changes.ts';
 import { nodeIdentity } from '../plan/nodes.ts';
@@ -52,7 +52,7 @@ async function revokeLocalKeys(api: ApiClient, state: StateDirectory, name: stri
     .filter((file) => existsSync(file))
     .map((file) => revokedKeyName(publicKeyHash(new X509Certificate(readFileSync(file)).publicKey)));
   const data = Object.fromEntries(keys.map((key) => [key, name]));
-  await ensure(api, { type: configMaps, object: { metadata: revokedNodeKeys }, isEditable: true });
+  await ensureObject(api, { type: configMaps, object: { metadata: revokedNodeKeys }, isEditable: true });
   await api.resource(configMaps).patch(revokedNodeKeys, { type: 'application/merge-patch+json', body: { data } });
   await removeTree(dirname(rotated));
   // A certificate whose key does not fit is reissued when the node comes back.

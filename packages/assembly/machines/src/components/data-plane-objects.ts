@@ -1,7 +1,7 @@
 /** The objects through which pods and clients find the data plane of machines. DNS servers and ingress controllers are not pods. */
 import { type Node, endpointSlices, internalAddressOf, roleBindings, roles, services } from '@flotilla/api';
 import { defaultIngressClass } from '@flotilla/cluster/ingress-class';
-import { type WantedObject, grant, userSubject } from '@flotilla/cluster/objects';
+import { type WantedObject, grantClusterRole, userSubject } from '@flotilla/cluster/objects';
 import { dataPlanePorts, ingressService, ingressUser } from '../requirements.ts';
 
 interface Port {
@@ -16,7 +16,7 @@ const ingressRole = { namespace: 'kube-system', name: ingressUser };
 
 export const ingressObjects: readonly WantedObject[] = [
   defaultIngressClass,
-  ...grant(ingressUser, userSubject(ingressUser), [
+  ...grantClusterRole(ingressUser, userSubject(ingressUser), [
     { verbs: ['list', 'watch'], apiGroups: [''], resources: ['namespaces', 'nodes', 'pods', 'secrets', 'services'] },
     { verbs: ['list', 'watch'], apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'] },
     {

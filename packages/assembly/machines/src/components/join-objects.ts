@@ -5,7 +5,7 @@ import { configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import { type Component, adminApi, splitHostPort } from '@flotilla/cluster';
-import { ensure } from '@flotilla/cluster/objects';
+import { ensureObject } from '@flotilla/cluster/objects';
 import { clusterInfo, readClusterInfo } from '../trust/cluster-info.ts';
 import { type JoinSettings, joinObjects as wantedObjects } from '../trust/objects.ts';
 import { apiServers } from '../trust/tokens.ts';
@@ -46,8 +46,8 @@ export const joinObjects: Component<JoinObjectsOptions> = {
 async function reconcile(api: ApiClient, options: JoinObjectsOptions, signal: AbortSignal): Promise<void> {
   const authority = await readFile(options.authorityFile, 'utf8');
   const objects = wantedObjects(options, { server: await publishedServer(api, options, signal), authority });
-  await allEnded(objects.slice(0, -1).map((wanted) => ensure(api, wanted, signal)));
-  for (const last of objects.slice(-1)) await ensure(api, last, signal);
+  await allEnded(objects.slice(0, -1).map((wanted) => ensureObject(api, wanted, signal)));
+  for (const last of objects.slice(-1)) await ensureObject(api, last, signal);
 }
 
 /** `cluster-info` has room for one API server. Without a virtual address, the present one stays as long as it is up. */

@@ -11,7 +11,7 @@ import {
 import { createInformer, createWorkQueue, runWorkers, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, createTaskGroup, endAll } from '@flotilla/base';
 import { type Component, addonInformer, adminApi } from '@flotilla/cluster';
-import { defaultStorageClass, ensure } from '@flotilla/cluster/objects';
+import { defaultStorageClass, ensureObject } from '@flotilla/cluster/objects';
 import { ownIngresses } from '@flotilla/ingress';
 import { placeOnly } from '@flotilla/network';
 import { ingressService } from '../requirements.ts';
@@ -62,7 +62,7 @@ export const nodeObjects: Component<NodeObjectsOptions> = {
         key === 'classes'
           ? [...(isEnabled('storage') ? [defaultStorageClass] : []), ...(isEnabled('ingress') ? ingressObjects : [])]
           : [...dnsObjects(dnsAddress, servers), ...(hasIngress ? ingressLoadBalancer(servers) : [])];
-      await allEnded(wanted.map((one) => ensure(api, one, signal)));
+      await allEnded(wanted.map((one) => ensureObject(api, one, signal)));
       if (key === 'services' && !hasIngress) {
         await unlessNotFound(api.resource(services).delete(ingressService, {}, { signal }));
         await unlessNotFound(api.resource(endpointSlices).delete(ingressService, {}, { signal }));

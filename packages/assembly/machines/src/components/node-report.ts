@@ -3,7 +3,7 @@ import { nodes } from '@flotilla/api';
 import { type Component, firstExpiryMs, stateDirectoryAt } from '@flotilla/cluster';
 import { startWithClient } from '@flotilla/cluster/api-client';
 import { listSnapshots } from '../backup/snapshot-files.ts';
-import { periodically } from './periodically.ts';
+import { runPeriodically } from './periodically.ts';
 import { nodeReport } from './reports.ts';
 
 export interface NodeReportOptions {
@@ -20,7 +20,7 @@ export const nodeReporter: Component<NodeReportOptions> = {
   start({ nodeName: name, kubeconfig, stateDirectory, annotations: fixed }, context) {
     const [logger, clock, state] = [context.logger(), context.clock, stateDirectoryAt(stateDirectory)];
     return startWithClient({ kubeconfig, transport: 'grpc', fieldManager: 'flotilla-report' }, (client) =>
-      periodically(
+      runPeriodically(
         { task: "publish this machine's status", periodMs, firstMs: 3_000, clock, logger },
         async (signal) => {
           const annotations = {

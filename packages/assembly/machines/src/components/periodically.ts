@@ -11,7 +11,7 @@ interface Period {
 }
 
 /** A component that runs `work` again and again. A failure is logged, unless it is the same as the one before. */
-export function periodically(
+export function runPeriodically(
   { task, periodMs, firstMs = periodMs, clock, logger }: Period,
   work: (signal: AbortSignal) => Promise<void>,
 ): Promise<Running> {

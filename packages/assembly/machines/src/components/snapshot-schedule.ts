@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { type Component, provided } from '@flotilla/cluster';
 import { listSnapshots, snapshotFile } from '../backup/snapshot-files.ts';
 import { planSnapshots, readSchedule, saveSnapshot } from '../backup/snapshots.ts';
-import { periodically } from './periodically.ts';
+import { runPeriodically } from './periodically.ts';
 
 export interface SnapshotScheduleOptions {
   readonly directory: string;
@@ -15,7 +15,7 @@ export const scheduledSnapshots: Component<SnapshotScheduleOptions> = {
   start({ directory }, context) {
     const { api, etcd } = provided(context.shared.admin, "the administrator's client");
     const [logger, clock] = [context.logger(), context.clock];
-    return periodically({ task: 'take a scheduled snapshot', periodMs, clock, logger }, async (signal) => {
+    return runPeriodically({ task: 'take a scheduled snapshot', periodMs, clock, logger }, async (signal) => {
       const schedule = await readSchedule(api, signal);
       const plan = () => planSnapshots(listSnapshots(directory), schedule, clock.wallMs());
       if (plan().isDue) {

@@ -3,8 +3,8 @@ import { type Component, type StoreTlsFiles, provided } from '@flotilla/cluster'
 import type { Member, MemberStatus } from '@flotilla/etcd-client';
 import { type MemberStatuses, openMemberStatuses } from '../membership/member-statuses.ts';
 import type { StoreAdmin } from '../membership/members.ts';
-import { publish } from '../trust/objects.ts';
-import { periodically } from './periodically.ts';
+import { publishStatusReport } from '../trust/objects.ts';
+import { runPeriodically } from './periodically.ts';
 import type { MemberReport } from './reports.ts';
 
 export interface StoreReportOptions {
@@ -20,12 +20,12 @@ export const storeReport: Component<StoreReportOptions> = {
     const { api, etcd } = provided(context.shared.admin, "the administrator's client");
     const [logger, clock] = [context.logger(), context.clock];
     const asking = openMemberStatuses(tls);
-    const running = await periodically(
+    const running = await runPeriodically(
       { task: "publish the store's status", periodMs, firstMs: 1_000, clock, logger },
       async (signal) => {
         const { header, leader } = await etcd.maintenance.status(etcd.endpoints[0], { signal });
         if (leader !== header.memberId) return asking.close();
-        await publish(api, 'members', JSON.stringify(await reportsOf({ etcd, signal }, asking)), signal);
+        await publishStatusReport(api, 'members', JSON.stringify(await reportsOf({ etcd, signal }, asking)), signal);
       },
     );
     return { stopped: running.stopped, close: () => running.close().finally(() => asking.close()) };

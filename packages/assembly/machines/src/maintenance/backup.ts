@@ -14,7 +14,7 @@ import { openStore, withClients } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import { privilegeProblems, refuse } from '../set-up/preflight.ts';
-import { publish } from '../trust/objects.ts';
+import { publishStatusReport } from '../trust/objects.ts';
 
 /** @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER`, `PREFLIGHT_FAILED` */
 function requireServer(state: StateDirectory): MachineRecord {
@@ -90,7 +90,8 @@ export async function takeBackup(
       await withServerStore(context, (store) => snapshotCluster({ ...context, ...store }, directory, { takenAt })),
     ),
   );
-  await withClients(context, record, ({ api }) => publish(api, 'lastBackup', takenAt, signal)).catch((error: unknown) =>
-    report(`the backup is complete, but \`flotilla status\` will not show it: ${errorMessageOf(error)}`),
+  await withClients(context, record, ({ api }) => publishStatusReport(api, 'lastBackup', takenAt, signal)).catch(
+    (error: unknown) =>
+      report(`the backup is complete, but \`flotilla status\` will not show it: ${errorMessageOf(error)}`),
   );
 }

@@ -13,7 +13,13 @@ import {
   statusPath,
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { type WantedObject, bindClusterRole, grant, groupSubject, userSubject } from '@flotilla/cluster/objects';
+import {
+  type WantedObject,
+  bindClusterRole,
+  grantClusterRole,
+  groupSubject,
+  userSubject,
+} from '@flotilla/cluster/objects';
 import { sharedImagesMap } from '@flotilla/oci/shared-images';
 import { type ClusterInfo, clusterInfo, clusterInfoKubeconfig, flotillaConfig } from './cluster-info.ts';
 import { workerTokenGroup } from './tokens.ts';
@@ -57,13 +63,15 @@ const rights: readonly WantedObject[] = [
   ...readers('kubeadm:kubelet-config', kubeletConfig, [workerTokens, allNodes]),
   ...readers('flotilla:config', flotillaConfig, [workerTokens, allNodes]),
   ...readers('flotilla:status', statusReport, [allNodes]),
-  ...grant('flotilla:read-elections', allNodes, [{ verbs: ['get'], nonResourceURLs: ['/flotilla/elections'] }]),
-  ...grant('flotilla:read-findings', allNodes, [{ verbs: ['get'], nonResourceURLs: [statusPath] }]),
+  ...grantClusterRole('flotilla:read-elections', allNodes, [
+    { verbs: ['get'], nonResourceURLs: ['/flotilla/elections'] },
+  ]),
+  ...grantClusterRole('flotilla:read-findings', allNodes, [{ verbs: ['get'], nonResourceURLs: [statusPath] }]),
   ...readers('flotilla:snapshots', snapshotSchedule, [allNodes]),
   ...readers('flotilla:addons', addonSettings, [allNodes], ['get', 'list', 'watch']),
   ...readers('flotilla:external-ips', externalIpAllowList, [allNodes], ['get', 'list', 'watch']),
   ...readers('flotilla:addresses', addressSettings, [allNodes], ['get', 'list', 'watch']),
-  ...grant('kubeadm:get-nodes', workerTokens, [{ verbs: ['get'], apiGroups: [''], resources: ['nodes'] }]),
+  ...grantClusterRole('kubeadm:get-nodes', workerTokens, [{ verbs: ['get'], apiGroups: [''], resources: ['nodes'] }]),
   bindClusterRole('kubeadm:kubelet-bootstrap', 'system:node-bootstrapper', workerTokens),
   bindClusterRole('kubeadm:node-autoapprove-bootstrap', `${certificateRole}:nodeclient`, workerTokens),
   bindClusterRole('kubeadm:node-autoapprove-certificate-rotation', `${certificateRole}:selfnodeclient`, allNodes),
@@ -72,13 +80,15 @@ const rights: readonly WantedObject[] = [
     'system:certificates.k8s.io:kubelet-serving-approver',
     userSubject('system:kube-controller-manager'),
   ),
-  ...grant('flotilla:server-keys', groupSubject(serverTokens.group), [
+  ...grantClusterRole('flotilla:server-keys', groupSubject(serverTokens.group), [
     { verbs: ['post'], nonResourceURLs: [serverTokens.path] },
   ]),
   ...readers('flotilla:shared-images', sharedImagesMap, [allNodes]),
-  ...grant('flotilla:shared-images', allNodes, [{ verbs: ['get'], nonResourceURLs: ['/flotilla/images/*'] }]),
+  ...grantClusterRole('flotilla:shared-images', allNodes, [
+    { verbs: ['get'], nonResourceURLs: ['/flotilla/images/*'] },
+  ]),
   // A node's proxy and DNS server use the node's certificate, so that removing the node revokes all that it has.
-  ...grant('flotilla:node-network', allNodes, [
+  ...grantClusterRole('flotilla:node-network', allNodes, [
     {
       verbs: ['list', 'watch'],
       apiGroups: [''],
@@ -147,7 +157,7 @@ staticPodPath: /etc/kubernetes/manifests
 }
 
 /** `members` is the JSON of `MemberReport[]`, `backups` that of `BackupReport`, and `lastBackup` a time. */
-export async function publish(
+export async function publishStatusReport(
   api: ApiClient,
   key: 'members' | 'backups' | 'lastBackup',
   value: string,

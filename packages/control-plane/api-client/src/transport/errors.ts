@@ -7,7 +7,7 @@ import { OperatingError } from '@flotilla/base';
 import { apiUnreachable } from './unreachable.ts';
 
 export { ApiError, isConflict };
-export { apiUnreachable, isAborted, unreachable } from './unreachable.ts';
+export { apiUnreachable, isAborted, apiUnreachableError } from './unreachable.ts';
 
 /** The server or the protocol does not support the call. */
 export const apiUnimplemented = 'API_UNIMPLEMENTED';

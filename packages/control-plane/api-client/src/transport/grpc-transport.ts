@@ -15,7 +15,7 @@ import {
 import { OperatingError } from '@flotilla/base';
 import { createCallScope } from './call-scope.ts';
 import { type GrpcCalls, grpcElections } from './election-service.ts';
-import { apiUnimplemented, unreachable } from './errors.ts';
+import { apiUnimplemented, apiUnreachableError } from './errors.ts';
 import { responseToApiError, asItIs, badResponse, parseJson, parseObject } from './json.ts';
 import {
   type BearerToken,
@@ -78,7 +78,7 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
         items.push(keep(object));
       }
     }
-    throw unreachable(target, new Error('the watch ended before its initial events did'));
+    throw apiUnreachableError(target, new Error('the watch ended before its initial events did'));
   };
 
   return {
@@ -246,7 +246,7 @@ function errorOf(target: string, error: unknown): Error {
     case StatusCode.NOT_FOUND:
       return responseToApiError(404, error.message, error);
     default:
-      return unreachable(target, error);
+      return apiUnreachableError(target, error);
   }
 }
 

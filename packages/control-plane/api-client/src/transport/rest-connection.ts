@@ -7,7 +7,7 @@ import * as https from 'node:https';
 import { type SecureContext, createSecureContext } from 'node:tls';
 import { errorMessageOf, createLineSplitter, readBytes } from '@flotilla/base';
 import { type BearerToken, authorizationHeader } from './transport.ts';
-import { isAborted, unreachable } from './unreachable.ts';
+import { isAborted, apiUnreachableError } from './unreachable.ts';
 
 export interface RestTls {
   readonly ca: string | Uint8Array;
@@ -82,7 +82,7 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
         if (isAnswered) return;
         const staleSocket = call.reusedSocket && method === 'GET' && !isAborted(signal);
         if (staleSocket) resolve(sendOnce(request));
-        else reject(unreachable(server, error));
+        else reject(apiUnreachableError(server, error));
       });
       call.end(body?.text);
     });
@@ -116,7 +116,7 @@ export async function readText(server: string, response: http.IncomingMessage): 
   try {
     return (await readBytes(response, (response.statusCode ?? 0) >= 400 ? errorBodyMaxBytes : bodyMaxBytes)).toString();
   } catch (error) {
-    throw unreachable(server, error);
+    throw apiUnreachableError(server, error);
   }
 }
 
@@ -131,7 +131,7 @@ export async function* readLines(server: string, response: http.IncomingMessage)
       }
     }
   } catch (error) {
-    throw unreachable(server, `the stream was interrupted: ${errorMessageOf(error)}`);
+    throw apiUnreachableError(server, `the stream was interrupted: ${errorMessageOf(error)}`);
   } finally {
     response.destroy();
   }

@@ -39,7 +39,7 @@ export function isSame({ added, modified, removed }: Comparison): boolean {
 type Form = 'decoded' | 'applied';
 
 /** Undefined stands for absent. */
-export function compare(place: Place, before: unknown, after: unknown, form: Form = 'decoded'): Comparison {
+export function compareFieldByField(place: Place, before: unknown, after: unknown, form: Form = 'decoded'): Comparison {
   // Most of an object is unchanged, and checking that is faster than comparing it part by part.
   // Values without a schema may nest deeply, and each level would check all levels below it again.
   if (form === 'applied' || place.schema === anything ? before === after : deepEqual(before, after)) return nothing;
@@ -102,7 +102,7 @@ class Parts {
       if (one === other && one !== undefined) return;
       const place = fieldPlace(shape, key);
       const unset = isLiteral ? undefined : (place as Partial<Field>).unset;
-      const difference = compare(place, orUnset(one, unset, before), orUnset(other, unset, after), form);
+      const difference = compareFieldByField(place, orUnset(one, unset, before), orUnset(other, unset, after), form);
       if (difference !== nothing) this.#add(shape.type === 'struct' ? fieldElement(key) : `f:${key}`, difference);
     };
     for (const key in now) if (now[key] !== undefined) visit(key, getOwnEntry(old, key), now[key]);
@@ -140,9 +140,9 @@ function compareItem(one: Inner | undefined, other: Inner | undefined, form: For
   const place = (one ?? other)?.place;
   if (!place) return nothing;
   if (one?.duplicates && other?.duplicates) return deepEqual(one.duplicates, other.duplicates) ? nothing : leafModified;
-  if (one?.duplicates) return { ...compare(place, undefined, other?.value, form), removed: memberAlone };
-  if (other?.duplicates) return { ...compare(place, one?.value, undefined, form), added: memberAlone };
-  return compare(place, one?.value, other?.value, form);
+  if (one?.duplicates) return { ...compareFieldByField(place, undefined, other?.value, form), removed: memberAlone };
+  if (other?.duplicates) return { ...compareFieldByField(place, one?.value, undefined, form), added: memberAlone };
+  return compareFieldByField(place, one?.value, other?.value, form);
 }
 
 function compareLeaves({ schema }: Place, before: unknown, after: unknown, form: Form): Comparison {

@@ -35,17 +35,18 @@ export function buildFieldSet(member: boolean, children: Iterable<readonly [stri
   return member ? memberAlone : emptySet;
 }
 
-export function union(a: FieldSet, b: FieldSet): FieldSet {
+export function unionFieldSets(a: FieldSet, b: FieldSet): FieldSet {
   if (a === b || isEmptySet(b)) return a;
   if (isEmptySet(a)) return b;
   const children = new Map(a.children);
-  for (const [element, child] of b.children) children.set(element, union(children.get(element) ?? emptySet, child));
+  for (const [element, child] of b.children)
+    children.set(element, unionFieldSets(children.get(element) ?? emptySet, child));
   return { member: a.member || b.member, children };
 }
 
 /** Returns the union of many sets, in time proportional to their total size. */
 export function unionOfAll(sets: readonly FieldSet[]): FieldSet {
-  if (sets.length <= 2) return sets.reduce(union, emptySet);
+  if (sets.length <= 2) return sets.reduce(unionFieldSets, emptySet);
   const byElement = new Map<string, FieldSet[]>();
   for (const { children } of sets) {
     for (const [element, child] of children) {
@@ -62,13 +63,13 @@ export function unionOfAll(sets: readonly FieldSet[]): FieldSet {
 }
 
 /** Returns the paths in `a` that are not in `b`. Places inside a member of `b` stay. */
-export function difference(a: FieldSet, b: FieldSet): FieldSet {
+export function subtractFieldSet(a: FieldSet, b: FieldSet): FieldSet {
   let children: Map<string, FieldSet> | undefined;
   // An object may have many managers with few fields each, and one large change.
   const fewer = b.children.size > 0 && a.children.size < b.children.size ? a : b;
   for (const element of fewer.children.keys()) {
     const [child, taken] = [a.children.get(element), b.children.get(element)];
-    const left = child && taken && difference(child, taken);
+    const left = child && taken && subtractFieldSet(child, taken);
     if (left && left !== child) (children ??= new Map(a.children)).set(element, left);
   }
   return children || (a.member && b.member) ? buildFieldSet(a.member && !b.member, children ?? a.children) : a;
@@ -85,11 +86,11 @@ export function fieldsOutside(a: FieldSet, b: FieldSet): FieldSet {
   return children ? buildFieldSet(a.member, children) : a;
 }
 
-export function intersection(a: FieldSet, b: FieldSet): FieldSet {
+export function intersectFieldSets(a: FieldSet, b: FieldSet): FieldSet {
   const children: [string, FieldSet][] = [];
   for (const [element, child] of b.children.size === 0 ? noChildren : a.children) {
     const other = b.children.get(element);
-    if (other) children.push([element, intersection(child, other)]);
+    if (other) children.push([element, intersectFieldSets(child, other)]);
   }
   return buildFieldSet(a.member && b.member, children);
 }

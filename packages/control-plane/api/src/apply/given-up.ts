@@ -2,8 +2,16 @@
 import type { Kind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import type { Steps } from '../steps.ts';
-import { compare } from './compare.ts';
-import { type FieldSet, difference, emptySet, intersection, isEmptySet, union, unionOfAll } from './field-set.ts';
+import { compareFieldByField } from './compare.ts';
+import {
+  type FieldSet,
+  subtractFieldSet,
+  emptySet,
+  intersectFieldSets,
+  isEmptySet,
+  unionFieldSets,
+  unionOfAll,
+} from './field-set.ts';
 import type { Manager } from './managers.ts';
 import { removeFields } from './merge-configuration.ts';
 import { setOfValue, withNamedFields } from './set-of-value.ts';
@@ -34,11 +42,11 @@ export function* givenUp(kind: Kind, { all, last, owners }: Ownership): Steps<Fi
     sets.push(set);
     byVersion.set(apiVersion, sets);
   }
-  let unowned = intersection(present, here(last));
+  let unowned = intersectFieldSets(present, here(last));
   for (const [apiVersion, sets] of byVersion) {
     if (isEmptySet(unowned)) break;
     yield;
-    unowned = difference(unowned, here({ apiVersion, set: unionOfAll(sets) }));
+    unowned = subtractFieldSet(unowned, here({ apiVersion, set: unionOfAll(sets) }));
   }
   return unowned;
 }
@@ -55,14 +63,14 @@ function translated(
   if (apiVersion === kind.apiVersion) return set;
   const version = kind.resource.versions.find((one) => one.apiVersion === apiVersion);
   if (!version) return emptySet;
-  const foreign = difference(set, present);
+  const foreign = subtractFieldSet(set, present);
   if (isEmptySet(foreign)) return set;
   const there = version.fromStored(kind.toStored(all));
   const back = (object: unknown): KubeObject => kind.fromStored(version.toStored(object as KubeObject));
-  const { modified, removed } = compare(
+  const { modified, removed } = compareFieldByField(
     rootPlace(kind),
     back(there),
     back(removeFields(rootPlace(version), there, foreign)),
   );
-  return [modified, removed].reduce(union, set);
+  return [modified, removed].reduce(unionFieldSets, set);
 }

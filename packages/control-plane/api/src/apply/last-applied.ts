@@ -8,8 +8,8 @@ import type { Kind } from '../kind.ts';
 import { inOrder } from '../object-rules.ts';
 import type { KubeObject } from '../object.ts';
 import { goJson } from '../protobuf/go-json.ts';
-import { compare } from './compare.ts';
-import { type FieldSet, difference, emptySet } from './field-set.ts';
+import { compareFieldByField } from './compare.ts';
+import { type FieldSet, subtractFieldSet, emptySet } from './field-set.ts';
 import { setOfValue } from './set-of-value.ts';
 import { rootPlace } from './shape.ts';
 
@@ -32,8 +32,8 @@ export function lastAppliedFields(kind: Kind, live: KubeObject): FieldSet {
   const applied = text === undefined ? undefined : parsed(text);
   if (!isRecord(applied)) return emptySet;
   const place = rootPlace(kind);
-  const { added, modified, removed } = compare(place, applied, live);
-  return [added, modified, removed].reduce(difference, setOfValue(place, applied));
+  const { added, modified, removed } = compareFieldByField(place, applied, live);
+  return [added, modified, removed].reduce(subtractFieldSet, setOfValue(place, applied));
 }
 
 /** The object with the annotation renewed, where it has one. */

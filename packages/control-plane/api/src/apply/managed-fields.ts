@@ -13,20 +13,20 @@ import type { KubeObject } from '../object.ts';
 import { withMetadata } from '../object-rules.ts';
 import { applyConflict } from '../status.ts';
 import { type Steps, atOnce } from '../steps.ts';
-import { type Comparison, compare, isSame } from './compare.ts';
+import { type Comparison, compareFieldByField, isSame } from './compare.ts';
 import {
   type FieldSet,
   buildFieldSet,
   countMembers,
-  difference,
+  subtractFieldSet,
   emptySet,
   fieldSetMembers,
   fieldsOutside,
-  intersection,
+  intersectFieldSets,
   isEmptySet,
   memberAlone,
   pathText,
-  union,
+  unionFieldSets,
 } from './field-set.ts';
 import { givenUp } from './given-up.ts';
 import { kubectl, lastAppliedFields, withLastApplied } from './last-applied.ts';
@@ -61,7 +61,7 @@ const unmanaged = setOfPaths([
 ]);
 
 function setOfPaths(paths: readonly (readonly string[])[]): FieldSet {
-  return paths.reduce((all, path) => union(all, setOfPath(path)), emptySet);
+  return paths.reduce((all, path) => unionFieldSets(all, setOfPath(path)), emptySet);
 }
 
 function setOfPath([first, ...rest]: readonly string[]): FieldSet {
@@ -92,7 +92,12 @@ function comparisons(
     const form = writer.operation === 'Apply' && version === kind ? 'applied' : 'decoded';
     const all =
       version &&
-      compare(rootPlace(version), live ? unmanagedPart(shown(live)) : {}, unmanagedPart(shown(object)), form);
+      compareFieldByField(
+        rootPlace(version),
+        live ? unmanagedPart(shown(live)) : {},
+        unmanagedPart(shown(object)),
+        form,
+      );
     // For a custom resource, Kubernetes knows the reset fields in the request's version only.
     const ignored = kind.conversion && version !== kind ? emptySet : setOfPaths(resetFields);
     const left = all && {
@@ -129,17 +134,17 @@ export function* trackInSteps(
   const comparisonIn = comparisons(write, object);
   const own = comparisonIn(writer.apiVersion);
   yield;
-  const changed = own ? difference(union(own.added, own.modified), unmanaged) : emptySet;
+  const changed = own ? subtractFieldSet(unionFieldSets(own.added, own.modified), unmanaged) : emptySet;
   const others = reconciled(kind, managers).flatMap((manager) => {
     const seen = comparisonIn(manager.apiVersion);
     if (!seen) return [];
-    const set = [seen.added, seen.modified, seen.removed].reduce(difference, manager.set);
+    const set = [seen.added, seen.modified, seen.removed].reduce(subtractFieldSet, manager.set);
     return [set === manager.set ? manager : { ...manager, set }];
   });
   yield;
   if (isEmptySet(changed)) return withManagers(object, others);
   const before = others.find((manager) => isSameWriter(manager, writer));
-  const after = { ...writer, set: before ? union(before.set, changed) : changed };
+  const after = { ...writer, set: before ? unionFieldSets(before.set, changed) : changed };
   return withManagers(object, capManagers([...others.filter((manager) => manager !== before), after]));
 }
 
@@ -183,12 +188,12 @@ export function* applyInSteps(write: TrackedWrite, { fields, force }: Configurat
   const managers = reconciled(kind, managersBefore(write));
   const last = managers.find((manager) => isSameWriter(manager, writer));
   const others = managers.filter((manager) => !isSameWriter(manager, writer));
-  const wanted = difference(fieldsOutside(setOfValue(place, fields), setOfPaths(resetFields)), unmanaged);
+  const wanted = subtractFieldSet(fieldsOutside(setOfValue(place, fields), setOfPaths(resetFields)), unmanaged);
 
   yield;
   const all = mergeConfiguration(place, live ? bare(live) : {}, fields) as KubeObject;
   yield;
-  const owners = [...others, { apiVersion: kind.apiVersion, set: union(wanted, unmanaged) }];
+  const owners = [...others, { apiVersion: kind.apiVersion, set: unionFieldSets(wanted, unmanaged) }];
   const removed = last ? yield* givenUp(kind, { all, last, owners }) : emptySet;
   yield;
   const object = removeFields(place, all, removed);
@@ -200,16 +205,19 @@ export function* applyInSteps(write: TrackedWrite, { fields, force }: Configurat
   const left = others.flatMap((manager) => {
     const theirs = comparisonIn(manager.apiVersion);
     if (!theirs) return [];
-    const taken = union(intersection(manager.set, theirs.added), intersection(manager.set, theirs.modified));
+    const taken = unionFieldSets(
+      intersectFieldSets(manager.set, theirs.added),
+      intersectFieldSets(manager.set, theirs.modified),
+    );
     if (!isEmptySet(taken)) conflicts.push({ ...manager, set: taken });
-    return [{ ...manager, set: difference(difference(manager.set, taken), theirs.removed) }];
+    return [{ ...manager, set: subtractFieldSet(subtractFieldSet(manager.set, taken), theirs.removed) }];
   });
   const foreign =
     live && writer.name === kubectl ? conflictsOutside(conflicts, lastAppliedFields(kind, bare(live))) : conflicts;
   if (foreign.length > 0 && !force) throw conflictOf(foreign);
   yield;
   // The time is that of the manager's last change to the object: one that only shares fields has none.
-  const isUnchanged = live !== undefined && isSame(compare(place, bare(live), bare(result), 'applied'));
+  const isUnchanged = live !== undefined && isSame(compareFieldByField(place, bare(live), bare(result), 'applied'));
   const after: Manager = { ...writer, time: isUnchanged ? (last?.time ?? '') : writer.time, set: wanted };
   yield;
   const renewed = writer.name === kubectl ? withLastApplied(result, fields) : result;
@@ -218,7 +226,7 @@ export function* applyInSteps(write: TrackedWrite, { fields, force }: Configurat
 
 function conflictsOutside(conflicts: readonly Manager[], allowed: FieldSet): readonly Manager[] {
   return conflicts
-    .map((manager) => ({ ...manager, set: difference(manager.set, allowed) }))
+    .map((manager) => ({ ...manager, set: subtractFieldSet(manager.set, allowed) }))
     .filter(({ set }) => !isEmptySet(set));
 }
 

@@ -3,7 +3,7 @@
  * another type, and list items that can't be told apart (sigs.k8s.io/structured-merge-diff `typed`).
  */
 import { isRecord } from '@flotilla/base';
-import { collect, errorsToTell } from '../field-error.ts';
+import { collectErrors, errorsToTell } from '../field-error.ts';
 import { type Schema, anything } from '../schema/schema.ts';
 import { pathText } from './field-set.ts';
 import { type Place, type Shape, keyElement, resolveShape } from './shape.ts';
@@ -44,7 +44,7 @@ function errorsOf(place: Place, value: unknown, options: TypedOptions): readonly
       return isRecord(value) ? fieldErrors(schema, value, options) : wrong(`expected map, got ${shown(value)}`);
     case 'map':
       if (!isRecord(value)) return wrong(`expected map, got ${shown(value)}`);
-      return collect(Object.keys(value), (key) =>
+      return collectErrors(Object.keys(value), (key) =>
         below(`f:${key}`, errorsOf({ schema: schema.values, merging: schema.merging ?? {} }, value[key], options)),
       );
     case 'list':
@@ -59,7 +59,7 @@ function fieldErrors(
   value: Readonly<Record<string, unknown>>,
   options: TypedOptions,
 ): readonly TypedError[] {
-  return collect(Object.keys(value), (key) => {
+  return collectErrors(Object.keys(value), (key) => {
     const field = Object.hasOwn(fields, key) ? fields[key] : others && { schema: others, merging: {} };
     return below(`f:${key}`, field ? errorsOf(field, value[key], options) : wrong('field not declared in schema'));
   });
@@ -72,7 +72,7 @@ function itemErrors(place: Place, items: readonly unknown[], options: TypedOptio
   const item = schema.type === 'list' ? { schema: schema.items, merging: schema.merging ?? {} } : place;
   const known = new Set<string>();
   let hasEnded = false;
-  return collect(items, (value, index) => {
+  return collectErrors(items, (value, index) => {
     if (hasEnded) return [];
     const element = elementOf(shape, value, index);
     if ('problem' in element) {

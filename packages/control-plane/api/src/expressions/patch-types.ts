@@ -5,10 +5,10 @@ import {
   type Made,
   type Value,
   durationText,
-  is,
+  hasKind,
   parameters,
-  plain,
-  scan,
+  globalOverload,
+  stringScanCost,
   sizeOfFirst,
   timestampText,
   types,
@@ -39,10 +39,10 @@ export const patchFunctions: Functions = new Map([
   [
     'jsonpatch.escapeKey',
     [
-      plain({
+      globalOverload({
         takes: [string],
         gives: types.string,
-        cost: scan({ of: 0, result: sizeOfFirst }),
+        cost: stringScanCost({ of: 0, result: sizeOfFirst }),
         run: ([key]) => key.replaceAll('~', '~0').replaceAll('/', '~1'),
       }),
     ],
@@ -52,7 +52,7 @@ export const patchFunctions: Functions = new Map([
 function jsonOfMade({ typeName, fields }: Made, isPatch: boolean): unknown {
   return Object.fromEntries(
     Array.from(fields, ([name, value]) => {
-      const isNamedWrongly = !isPatch && is(value, 'made') && value.typeName !== `${typeName}.${name}`;
+      const isNamedWrongly = !isPatch && hasKind(value, 'made') && value.typeName !== `${typeName}.${name}`;
       if (isNamedWrongly) {
         const wanted = JSON.stringify(`${typeName}.${name}`);
         const text = `unexpected type name ${JSON.stringify(value.typeName)}, expected ${wanted}`;

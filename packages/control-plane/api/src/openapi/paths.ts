@@ -2,7 +2,7 @@
 import type { Kind } from '../kind.ts';
 import { pathsIn } from './dialect.ts';
 import { type Body, type Operation, type Parameter, jsonType, textType } from './operations.ts';
-import { reference, type OpenApiSchema } from './schemas.ts';
+import { schemaReference, type OpenApiSchema } from './schemas.ts';
 
 function parameterOf({ name, in: place, type, description }: Parameter): OpenApiSchema {
   return {
@@ -15,7 +15,7 @@ function parameterOf({ name, in: place, type, description }: Parameter): OpenApi
 }
 
 function requestBody({ contentTypes, model, required }: Body): OpenApiSchema {
-  const content = Object.fromEntries(contentTypes.map((type) => [type, { schema: reference(model) }]));
+  const content = Object.fromEntries(contentTypes.map((type) => [type, { schema: schemaReference(model) }]));
   return { content, ...(required && { required }) };
 }
 
@@ -25,7 +25,7 @@ function requestOf({ parameters, body }: Operation): OpenApiSchema {
 
 function answerOf({ answer }: Operation): OpenApiSchema {
   if (answer === undefined) return { content: { [textType]: { schema: { type: 'string' } } } };
-  return { content: { [jsonType]: { schema: reference(answer) } } };
+  return { content: { [jsonType]: { schema: schemaReference(answer) } } };
 }
 
 /** All paths of a kind. */

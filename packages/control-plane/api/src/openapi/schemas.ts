@@ -18,7 +18,7 @@ function scalarComponent({ description, types, format }: ScalarDefinition): Open
   return { description, ...shape, ...(format !== undefined && { format }) };
 }
 
-export function reference(name: string): OpenApiSchema {
+export function schemaReference(name: string): OpenApiSchema {
   return { $ref: `#/components/schemas/${name}` };
 }
 
@@ -33,13 +33,15 @@ function zeroOf(schema: Schema): OpenApiSchema {
 function schemaOf(schema: Schema): OpenApiSchema {
   switch (schema.type) {
     case 'model':
-      return reference(schema.name);
+      return schemaReference(schema.name);
     case 'list':
       return { type: 'array', items: itemOf(schema.items) };
     case 'map':
       return { type: 'object', additionalProperties: itemOf(schema.values) };
     default:
-      return isNamedScalar(schema.type) ? reference(namedScalars[schema.type].name) : { ...plainScalars[schema.type] };
+      return isNamedScalar(schema.type)
+        ? schemaReference(namedScalars[schema.type].name)
+        : { ...plainScalars[schema.type] };
   }
 }
 

@@ -1,6 +1,6 @@
 /** The columns of pods, and those in which other kinds show the containers of their template. */
 import type { KubeObject, LabelSelector, Pod, PodTemplateSpec } from '../object.ts';
-import { ageColumn, joined, nameColumn, none, text, wide } from '../columns.ts';
+import { ageColumn, joinOrNone, nameColumn, none, textColumn, wideOnlyColumn } from '../columns.ts';
 import type { Column } from '../kind.ts';
 import { labelSelectorText, compileLabelSelector } from '../selector/label-selector.ts';
 import { podSummary, restartsText } from './pod-summary.ts';
@@ -15,29 +15,34 @@ function gatesText({ spec, status }: Pod): string {
 
 export const podColumns: readonly Column<Pod>[] = [
   nameColumn,
-  text({ name: 'Ready', description: 'Containers that are ready, of all.' }, (pod) => {
+  textColumn({ name: 'Ready', description: 'Containers that are ready, of all.' }, (pod) => {
     const { ready, total } = podSummary(pod);
     return `${ready}/${total}`;
   }),
-  text({ name: 'Status', description: 'The phase, or what tells more.' }, (pod) => podSummary(pod).status),
-  text({ name: 'Restarts', description: 'How often containers were restarted, and when last.' }, (pod, { nowMs }) =>
-    restartsText(podSummary(pod), nowMs),
+  textColumn({ name: 'Status', description: 'The phase, or what tells more.' }, (pod) => podSummary(pod).status),
+  textColumn(
+    { name: 'Restarts', description: 'How often containers were restarted, and when last.' },
+    (pod, { nowMs }) => restartsText(podSummary(pod), nowMs),
   ),
   ageColumn,
-  wide(
-    text(
+  wideOnlyColumn(
+    textColumn(
       { name: 'IP', description: 'Address of the pod.' },
       ({ status }) => status?.podIPs?.[0]?.ip ?? (status?.podIP || none),
     ),
   ),
-  wide(text({ name: 'Node', description: 'Node on which the pod runs.' }, ({ spec }) => spec.nodeName || none)),
-  wide(
-    text(
+  wideOnlyColumn(
+    textColumn({ name: 'Node', description: 'Node on which the pod runs.' }, ({ spec }) => spec.nodeName || none),
+  ),
+  wideOnlyColumn(
+    textColumn(
       { name: 'Nominated Node', description: 'Node on which room is being made for the pod.' },
       ({ status }) => status?.nominatedNodeName || none,
     ),
   ),
-  wide(text({ name: 'Readiness Gates', description: 'Readiness gates that are open, of all.' }, gatesText)),
+  wideOnlyColumn(
+    textColumn({ name: 'Readiness Gates', description: 'Readiness gates that are open, of all.' }, gatesText),
+  ),
 ];
 
 export function selectorText(selector: LabelSelector | undefined): string {
@@ -52,18 +57,18 @@ type WithTemplate = KubeObject & {
 /** Containers, Images and Selector, as workloads show them with `-o wide`. */
 export function templateColumns<T extends WithTemplate>(): readonly Column<T>[] {
   return [
-    wide(
-      text({ name: 'Containers', description: 'Names of the containers of the template.' }, ({ spec }) =>
-        joined(spec.template.spec.containers.map(({ name }) => name)),
+    wideOnlyColumn(
+      textColumn({ name: 'Containers', description: 'Names of the containers of the template.' }, ({ spec }) =>
+        joinOrNone(spec.template.spec.containers.map(({ name }) => name)),
       ),
     ),
-    wide(
-      text({ name: 'Images', description: 'Images of the containers of the template.' }, ({ spec }) =>
-        joined(spec.template.spec.containers.map(({ image = '' }) => image)),
+    wideOnlyColumn(
+      textColumn({ name: 'Images', description: 'Images of the containers of the template.' }, ({ spec }) =>
+        joinOrNone(spec.template.spec.containers.map(({ image = '' }) => image)),
       ),
     ),
-    wide(
-      text({ name: 'Selector', description: 'Which pods count as its own.' }, ({ spec }) =>
+    wideOnlyColumn(
+      textColumn({ name: 'Selector', description: 'Which pods count as its own.' }, ({ spec }) =>
         selectorText(spec.selector),
       ),
     ),

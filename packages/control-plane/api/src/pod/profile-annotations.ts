@@ -1,5 +1,5 @@
 /** The deprecated annotations that name seccomp and AppArmor profiles. They must agree with the fields that replaced them. */
-import { type FieldError, collect, forbidden, invalid, quoted } from '../field-error.ts';
+import { type FieldError, collectErrors, forbidden, invalid, quoteLikeGo } from '../field-error.ts';
 import type { AppArmorProfile, Container, Pod, PodTemplateSpec, StringMap } from '../object.ts';
 import { deepEqual } from '../object-rules.ts';
 import { relativePathErrors } from '../validation/paths.ts';
@@ -37,7 +37,7 @@ function seccompProfileOf(text: string): Profile | undefined {
 export function profileAnnotationErrors({ metadata, spec }: PodTemplateSpec, path: string): readonly FieldError[] {
   if (!namesProfiles(metadata?.annotations)) return [];
   const names = new Set(allContainers(spec, '').map(([{ name }]) => name));
-  return collect(Object.entries(metadata.annotations), ([key, text]) => {
+  return collectErrors(Object.entries(metadata.annotations), ([key, text]) => {
     if (key === seccompOfPod || key.startsWith(seccompPrefix)) {
       const profile = seccompProfileOf(text);
       if (!profile) return [invalid(`${path}.${key}`, text, 'must be a valid seccomp profile')];
@@ -48,7 +48,7 @@ export function profileAnnotationErrors({ metadata, spec }: PodTemplateSpec, pat
     const isWellFormed = text === '' || appArmorProfileOf(text) !== undefined;
     return [
       ...(names.has(name) ? [] : [invalid(field, name, 'container not found')]),
-      ...(isWellFormed ? [] : [invalid(field, text, `invalid AppArmor profile name: ${quoted(text)}`)]),
+      ...(isWellFormed ? [] : [invalid(field, text, `invalid AppArmor profile name: ${quoteLikeGo(text)}`)]),
     ];
   });
 }
@@ -72,7 +72,7 @@ export function profileMismatchErrors({ metadata, spec }: PodTemplateSpec, path:
   const { seccompProfile, appArmorProfile } = spec.securityContext ?? {};
   return [
     ...mismatch(seccompOfPod, seccompProfile, path),
-    ...collect(allContainers(spec, path), ([{ name, securityContext: own }, at]) => [
+    ...collectErrors(allContainers(spec, path), ([{ name, securityContext: own }, at]) => [
       ...mismatch(seccompPrefix + name, own?.seccompProfile, at),
       ...mismatch(appArmorPrefix + name, own?.appArmorProfile ?? appArmorProfile, at),
     ]),

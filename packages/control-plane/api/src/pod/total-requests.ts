@@ -1,5 +1,5 @@
 /** The resources that the containers of a pod request together, or are limited to. */
-import { type Amounts, parseAmounts, combined, larger, toResourceList, addAmounts } from '../amounts.ts';
+import { type Amounts, parseAmounts, combineAmounts, maxQuantity, toResourceList, addAmounts } from '../amounts.ts';
 import { type Quantity, addQuantities, parseQuantity } from '../units/quantity.ts';
 import type { Container, PodSpec, ResourceList } from '../object.ts';
 
@@ -18,11 +18,11 @@ function ofContainers({ containers, initContainers = [] }: PodSpec, side: Side):
   for (const container of initContainers) {
     for (const [name, sum] of sumsWith(container)) {
       if (container.restartPolicy === 'Always') running.set(name, sum);
-      peak.set(name, larger(peak.get(name) ?? sum, sum));
+      peak.set(name, maxQuantity(peak.get(name) ?? sum, sum));
     }
   }
   for (const container of containers) for (const [name, sum] of sumsWith(container)) running.set(name, sum);
-  return combined(running, peak, larger);
+  return combineAmounts(running, peak, maxQuantity);
 }
 
 export function totalRequests(spec: PodSpec): ResourceList {
@@ -38,7 +38,7 @@ export function totalLimits(spec: PodSpec): ResourceList {
  * RuntimeClass overhead is added. Overhead is added only to limits that are set.
  */
 export function podResources(spec: PodSpec, side: Side): ResourceList {
-  const own = combined(ofContainers(spec, side), parseAmounts(spec.resources?.[side]), (_, ofPod) => ofPod);
+  const own = combineAmounts(ofContainers(spec, side), parseAmounts(spec.resources?.[side]), (_, ofPod) => ofPod);
   const overhead = [...parseAmounts(spec.overhead)].filter(([name]) => side === 'requests' || own.has(name));
   return toResourceList(addAmounts(own, new Map(overhead)));
 }

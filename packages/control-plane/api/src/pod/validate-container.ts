@@ -1,7 +1,7 @@
 /** Validation of containers: main, init and ephemeral ones. */
 import type { Container, ContainerPort, EphemeralContainer, PodSpec } from '../object.ts';
-import { type FieldError, collect, duplicate, forbidden, invalid, missing, notFound } from '../field-error.ts';
-import { each, formatted, requireOneOf, optionalFormatted, repeated } from '../validation/checks.ts';
+import { type FieldError, collectErrors, duplicate, forbidden, invalid, missing, notFound } from '../field-error.ts';
+import { each, requireFormat, requireOneOf, optionalFormatted, repeated } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import { dnsLabelProblems, portNameProblems, portNumberProblems } from '../validation/names.ts';
 import type { PodContext } from './context.ts';
@@ -55,7 +55,7 @@ function resizeErrors(
   podRestartPolicy: string | undefined,
 ): readonly FieldError[] {
   const again = repeated(resizePolicy, ({ resourceName }) => resourceName);
-  return collect(resizePolicy, ({ resourceName, restartPolicy }, index) => [
+  return collectErrors(resizePolicy, ({ resourceName, restartPolicy }, index) => [
     ...(again.has(index) ? [duplicate(`${path}[${index}]`, resourceName)] : []),
     ...requireOneOf(path, resourceName, ['cpu', 'memory']),
     ...requireOneOf(path, restartPolicy, ['NotRequired', 'RestartContainer']),
@@ -76,7 +76,7 @@ function imageErrors(image: string | undefined, field: string, context: PodConte
 function validateContainer(container: Container, path: string, context: PodContext): readonly FieldError[] {
   const { name, image, ports, imagePullPolicy, terminationMessagePolicy, resources, securityContext } = container;
   return [
-    ...formatted(`${path}.name`, name, dnsLabelProblems),
+    ...requireFormat(`${path}.name`, name, dnsLabelProblems),
     ...imageErrors(image, `${path}.image`, context),
     ...requireOneOf(`${path}.terminationMessagePolicy`, terminationMessagePolicy, ['File', 'FallbackToLogsOnError']),
     ...validatePorts(ports, `${path}.ports`),

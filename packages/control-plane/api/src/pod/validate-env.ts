@@ -10,7 +10,7 @@ import type {
 } from '../object.ts';
 import { invalid, missing, notSupported, type FieldError } from '../field-error.ts';
 import { canonicalQuantity } from '../units/quantity.ts';
-import { each, formatted, notEmpty, optionalFormatted } from '../validation/checks.ts';
+import { each, requireFormat, notEmpty, optionalFormatted } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import {
   configKeyProblems,
@@ -133,14 +133,14 @@ function validateKeyRef(
 ): readonly FieldError[] {
   return [
     ...invalidAll(`${path}.name`, name, dnsSubdomainProblems(name)),
-    ...formatted(`${path}.key`, key, configKeyProblems),
+    ...requireFormat(`${path}.key`, key, configKeyProblems),
   ];
 }
 
 function validateFileRef({ key, path: file, volumeName }: FileKeySelector, path: string): readonly FieldError[] {
   return [
-    ...formatted(`${path}.key`, key, envNameProblems),
-    ...formatted(`${path}.volumeName`, volumeName, dnsLabelProblems),
+    ...requireFormat(`${path}.key`, key, envNameProblems),
+    ...requireFormat(`${path}.volumeName`, volumeName, dnsLabelProblems),
     ...notEmpty(`${path}.path`, file),
     ...staysInside(`${path}.path`, file),
   ];
@@ -169,7 +169,7 @@ function validateSource(source: EnvVarSource, hasValue: boolean, path: string): 
 
 function validateVariable({ name, value = '', valueFrom }: EnvVar, path: string): readonly FieldError[] {
   return [
-    ...formatted(`${path}.name`, name, envNameProblems),
+    ...requireFormat(`${path}.name`, name, envNameProblems),
     ...(valueFrom ? validateSource(valueFrom, value !== '', `${path}.valueFrom`) : []),
   ];
 }
@@ -182,8 +182,8 @@ function validateFrom(
 ): readonly FieldError[] {
   return [
     ...optionalFormatted(`${path}.prefix`, prefix, envNameProblems),
-    ...(configMapRef ? formatted(`${path}.configMapRef.name`, configMapRef.name, dnsSubdomainProblems) : []),
-    ...(secretRef ? formatted(`${path}.secretRef.name`, secretRef.name, dnsSubdomainProblems) : []),
+    ...(configMapRef ? requireFormat(`${path}.configMapRef.name`, configMapRef.name, dnsSubdomainProblems) : []),
+    ...(secretRef ? requireFormat(`${path}.secretRef.name`, secretRef.name, dnsSubdomainProblems) : []),
     ...(!configMapRef && !secretRef
       ? [invalid(listPath, '', 'must specify one of: `configMapRef` or `secretRef`')]
       : []),

@@ -3,7 +3,7 @@ import type { ObjectMeta, PodResourceClaim, PodSpec, PodTemplateSpec } from '../
 import { duplicate, forbidden, invalid, notFound, type FieldError } from '../field-error.ts';
 import {
   each,
-  formatted,
+  requireFormat,
   givenFormatted,
   requireOneOf,
   optionalFormatted,
@@ -33,7 +33,7 @@ function claimErrors(claims: readonly PodResourceClaim[] | undefined, path: stri
     const { name, resourceClaimName, resourceClaimTemplateName } = claim;
     const count = [resourceClaimName, resourceClaimTemplateName].filter((source) => source !== undefined).length;
     return [
-      ...(again.has(index) ? [duplicate(`${at}.name`, name)] : formatted(`${at}.name`, name, dnsLabelProblems)),
+      ...(again.has(index) ? [duplicate(`${at}.name`, name)] : requireFormat(`${at}.name`, name, dnsLabelProblems)),
       ...(count === 2
         ? [invalid(at, claim, 'at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified')]
         : []),

@@ -1,6 +1,6 @@
 /** Validation of probes and lifecycle hooks. */
 import type { Container, HTTPGetAction, LifecycleHandler, PodSpec, Probe } from '../object.ts';
-import { type FieldError, collect, forbidden, invalid, missing } from '../field-error.ts';
+import { type FieldError, collectErrors, forbidden, invalid, missing } from '../field-error.ts';
 import { knownValue, nonNegative, notEmpty, portReference } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import { httpHeaderProblems } from '../validation/names.ts';
@@ -12,7 +12,7 @@ function validateHttpGet({ path, port, scheme, httpHeaders = [] }: HTTPGetAction
     ...notEmpty(`${at}.path`, path),
     ...portReference(`${at}.port`, port),
     ...knownValue(`${at}.scheme`, scheme, ['HTTP', 'HTTPS']),
-    ...collect(httpHeaders, ({ name }) => invalidAll(`${at}.httpHeaders`, name, httpHeaderProblems(name))),
+    ...collectErrors(httpHeaders, ({ name }) => invalidAll(`${at}.httpHeaders`, name, httpHeaderProblems(name))),
   ];
 }
 

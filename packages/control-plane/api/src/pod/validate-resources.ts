@@ -2,7 +2,7 @@
 import { getOwnEntry } from '../object-rules.ts';
 import type { PodSpec, ResourceClaim, ResourceRequirements } from '../object.ts';
 import {
-  collect,
+  collectErrors,
   duplicate,
   forbidden,
   invalid,
@@ -89,7 +89,7 @@ function requirementErrors(
   checkName: NameCheck,
 ): readonly FieldError[] {
   const listErrors = (list: typeof limits, listPath: string): readonly FieldError[] =>
-    collect(Object.entries(list), ([name, amount]) => {
+    collectErrors(Object.entries(list), ([name, amount]) => {
       const at = `${listPath}[${name}]`;
       const errors = [...checkName(at, name), ...amountErrors(at, name, amount)];
       return errors.length > 0 ? errors : pageErrors(name, amount, at);
@@ -99,7 +99,7 @@ function requirementErrors(
   return [
     ...listErrors(limits, `${path}.limits`),
     ...listErrors(requests, `${path}.requests`),
-    ...collect(Object.entries(requests), ([name, request]) =>
+    ...collectErrors(Object.entries(requests), ([name, request]) =>
       requestErrors(name, request, { limit: getOwnEntry(limits, name), path }),
     ),
     ...(onlyPages ? [forbidden(path, 'HugePages require cpu or memory')] : []),
@@ -136,7 +136,7 @@ export function validatePodResources(
   if (os?.name === 'windows') return [forbidden(path, 'may not be set for a windows pod')];
   const { limits = {}, requests = {}, claims } = resources;
   const together = totalRequests(spec);
-  const tooLittle = collect(Object.entries(requests), ([name, request]) => {
+  const tooLittle = collectErrors(Object.entries(requests), ([name, request]) => {
     const sum = getOwnEntry(together, name) ?? '0';
     const detail = `must be greater than or equal to aggregate container requests of ${sum}`;
     return compare(sum, request) > 0 ? [invalid(`${path}.requests[${name}]`, request, detail)] : [];
@@ -147,7 +147,7 @@ export function validatePodResources(
     const detail = `must be greater than or equal to aggregate container limits of ${sum}`;
     return [invalid(`${path}.limits[${name}]`, limit, detail)];
   });
-  const above = collect(containers, (container, index) =>
+  const above = collectErrors(containers, (container, index) =>
     Object.entries(container.resources?.limits ?? {}).flatMap(([name, limit]) => {
       const ofPod = getOwnEntry(limits, name);
       if (ofPod === undefined || compare(limit, ofPod) <= 0) return [];

@@ -12,8 +12,16 @@ import type {
   Toleration,
   TopologySpreadConstraint,
 } from '../object.ts';
-import { type FieldError, collect, duplicate, forbidden, invalid, missing, notSupported } from '../field-error.ts';
-import { each, knownValue, notEmpty, positive, repeated } from '../validation/checks.ts';
+import {
+  type FieldError,
+  collectErrors,
+  duplicate,
+  forbidden,
+  invalid,
+  missing,
+  notSupported,
+} from '../field-error.ts';
+import { each, knownValue, notEmpty, checkPositive, repeated } from '../validation/checks.ts';
 import { validateLabelSelector } from '../validation/label-selector.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import {
@@ -179,7 +187,7 @@ function validatePodTerm(term: PodAffinityTerm, path: string): readonly FieldErr
   return [
     ...validateLabelSelector(labelSelector, `${path}.labelSelector`),
     ...validateLabelSelector(namespaceSelector, `${path}.namespaceSelector`),
-    ...collect(namespaces, (name) => invalidAll(`${path}.namespace`, name, dnsLabelProblems(name))),
+    ...collectErrors(namespaces, (name) => invalidAll(`${path}.namespace`, name, dnsLabelProblems(name))),
     ...labelKeyErrors(term, path),
     ...notEmpty(keyField, topologyKey, 'can not be empty'),
     ...invalidAll(keyField, topologyKey, qualifiedNameProblems(topologyKey)),
@@ -217,7 +225,7 @@ function validateSpread(constraint: TopologySpreadConstraint, path: string): rea
     ...(maxSkew > 0 ? [] : [invalid(`${path}.maxSkew`, maxSkew, 'must be greater than zero')]),
     ...notEmpty(`${path}.topologyKey`, topologyKey, 'can not be empty'),
     ...knownValue(`${path}.whenUnsatisfiable`, whenUnsatisfiable, ['DoNotSchedule', 'ScheduleAnyway']),
-    ...positive(`${path}.minDomains`, minDomains),
+    ...checkPositive(`${path}.minDomains`, minDomains),
     ...(minDomains !== undefined && !hard ? [invalid(`${path}.minDomains`, minDomains, onlyHard)] : []),
     ...knownValue(`${path}.nodeAffinityPolicy`, constraint.nodeAffinityPolicy, inclusionPolicies),
     ...knownValue(`${path}.nodeTaintsPolicy`, constraint.nodeTaintsPolicy, inclusionPolicies),

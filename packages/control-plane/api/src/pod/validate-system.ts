@@ -1,6 +1,6 @@
 /** Validation of what a pod shares with its machine, and of what only some operating systems have. */
 import type { PodSpec, WindowsSecurityContextOptions } from '../object.ts';
-import { collect, forbidden, invalid, missing, notSupported, type FieldError } from '../field-error.ts';
+import { collectErrors, forbidden, invalid, missing, notSupported, type FieldError } from '../field-error.ts';
 import { givenFormatted } from '../validation/checks.ts';
 import { dnsSubdomainProblems } from '../validation/names.ts';
 import { allContainers, hasHostUsers } from './context.ts';
@@ -130,7 +130,7 @@ function hostProcessErrors(spec: PodSpec, path: string): readonly FieldError[] {
   const count = containers.filter(({ isHostProcess }) => isHostProcess).length;
   const all = 'If pod contains any hostProcess containers then all containers must be HostProcess containers';
   return [
-    ...collect(containers, ({ isHostProcess, field }) =>
+    ...collectErrors(containers, ({ isHostProcess, field }) =>
       ofPod === undefined || isHostProcess === ofPod
         ? []
         : [
@@ -153,7 +153,7 @@ export function validateWindowsOptions(spec: PodSpec, path: string): readonly Fi
   if (!holders.some((list) => list?.some(({ securityContext }) => securityContext?.windowsOptions))) return [];
   return [
     ...optionErrors(spec.securityContext?.windowsOptions, path),
-    ...collect(allContainers(spec, path), ([{ securityContext }, at]) =>
+    ...collectErrors(allContainers(spec, path), ([{ securityContext }, at]) =>
       optionErrors(securityContext?.windowsOptions, at),
     ),
     ...hostProcessErrors(spec, path),

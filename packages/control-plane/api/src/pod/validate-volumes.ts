@@ -12,11 +12,11 @@ import type {
   VolumeProjection,
   VolumeSource,
 } from '../object.ts';
-import { type FieldError, collect, duplicate, forbidden, invalid, missing } from '../field-error.ts';
+import { type FieldError, collectErrors, duplicate, forbidden, invalid, missing } from '../field-error.ts';
 import { parseQuantity } from '../units/quantity.ts';
 import {
   each,
-  formatted,
+  requireFormat,
   notEmpty,
   requireOneOf,
   optionalFormatted,
@@ -78,7 +78,10 @@ function fieldFileErrors(
 }
 
 function fieldVolumeErrors({ items = [], defaultMode }: DownwardAPIVolumeSource, path: string): readonly FieldError[] {
-  return [...modeErrors(`${path}.defaultMode`, defaultMode), ...collect(items, (file) => fieldFileErrors(file, path))];
+  return [
+    ...modeErrors(`${path}.defaultMode`, defaultMode),
+    ...collectErrors(items, (file) => fieldFileErrors(file, path)),
+  ];
 }
 
 function tokenErrors(
@@ -100,7 +103,7 @@ function projectionErrors(projection: VolumeProjection, path: string, volumePath
     ...(configMap
       ? [...notEmpty(`${path}.configMap.name`, configMap.name), ...itemErrors(configMap, `${path}.configMap`)]
       : []),
-    ...collect(downwardAPI?.items ?? [], (file) => fieldFileErrors(file, `${path}.downwardAPI`)),
+    ...collectErrors(downwardAPI?.items ?? [], (file) => fieldFileErrors(file, `${path}.downwardAPI`)),
     ...(serviceAccountToken ? tokenErrors(serviceAccountToken, `${path}.serviceAccountToken`, volumePath) : []),
     ...(count > 1 ? [forbidden(path, 'may not specify more than 1 volume type per source')] : []),
   ];
@@ -121,7 +124,7 @@ function projectedErrors({ sources, defaultMode }: ProjectedVolumeSource, path: 
   return [
     ...modeErrors(`${path}.defaultMode`, defaultMode),
     ...each(sources, `${path}.sources`, (source, at) => projectionErrors(source, at, path)),
-    ...collect(files, ([, shown], index) =>
+    ...collectErrors(files, ([, shown], index) =>
       again.has(index) ? [invalid(path, shown, 'conflicting duplicate paths')] : [],
     ),
   ];
@@ -216,7 +219,7 @@ export function checkVolumes(
       ...sourceErrors<VolumeSource>(volume, at, pod ? checksOfPods : checksOfTemplates),
       ...iscsiInterfaceErrors(name, volume.iscsi, at),
       ...ownClaimErrors(volume, at, pod),
-      ...formatted(`${at}.name`, name, dnsLabelProblems),
+      ...requireFormat(`${at}.name`, name, dnsLabelProblems),
       ...(usable.has(name) ? [duplicate(`${at}.name`, name)] : []),
     ];
     if (own.length === 0) usable.set(name, volume);

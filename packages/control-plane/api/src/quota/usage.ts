@@ -2,7 +2,7 @@
  * The usage that quotas count for an object. Each object counts as one, `count/deployments.apps`, and some under older names too. For pods,
  * services and claims, quotas also count the amounts that they request.
  */
-import { type Amounts, parseAmounts, combined, larger, toResourceList } from '../amounts.ts';
+import { type Amounts, parseAmounts, combineAmounts, maxQuantity, toResourceList } from '../amounts.ts';
 import type { Container, KubeObject, PersistentVolumeClaim, Pod, PodSpec, ResourceList, Service } from '../object.ts';
 import { isBatchResource } from '../pod/qos.ts';
 import { isFinished } from '../pod/lifecycle.ts';
@@ -93,7 +93,7 @@ function specInUse({ spec, status }: Pod): PodSpec {
     const held = reported.get(container.name);
     if (!held) return container;
     const most = (side: 'requests' | 'limits'): ResourceList =>
-      toResourceList(combined(parseAmounts(container.resources?.[side]), parseAmounts(held[side]), larger));
+      toResourceList(combineAmounts(parseAmounts(container.resources?.[side]), parseAmounts(held[side]), maxQuantity));
     return { ...container, resources: { requests: most('requests'), limits: most('limits') } };
   };
   return { ...spec, containers: spec.containers.map(inUse), initContainers: (spec.initContainers ?? []).map(inUse) };

@@ -9,7 +9,7 @@
  */
 import { type OperatingError, isRecord } from '@flotilla/base';
 import { shownPath, strictProblemsMax } from './duplicate-keys.ts';
-import { goTypes, goJsonTypeName, scalarDecoders, scalarZeros, undecodable } from './scalar.ts';
+import { goTypes, goJsonTypeName, scalarDecoders, scalarZeros, undecodableError } from './scalar.ts';
 import type { Field, Model, Schema } from './schema.ts';
 
 export interface Decoded<T> {
@@ -56,7 +56,7 @@ function goType(schema: Schema): string {
 function wrongType(schema: Schema, value: unknown, { steps, models }: Walk): OperatingError {
   const model = models.at(-1);
   const where = model ? `Go struct field ${shortName(model)}.${pathText(steps, { indexes: false })}` : 'Go value';
-  return undecodable(
+  return undecodableError(
     `json: cannot unmarshal ${goJsonTypeName(value, schema.type)} into ${where} of type ${goType(schema)}`,
   );
 }

@@ -7,7 +7,7 @@ import { canonicalQuantity } from '../units/quantity.ts';
 import type { ScalarType } from './schema.ts';
 
 /** Returns the error for a value that can't be decoded. The text names the path where the walk knows it. */
-export function undecodable(text: string): OperatingError {
+export function undecodableError(text: string): OperatingError {
   return new OperatingError('API_UNDECODABLE', text);
 }
 
@@ -53,7 +53,7 @@ function decodeBytes(value: unknown): string | undefined {
   const compact = value.replace(/[\r\n]/gu, '');
   if (base64.test(compact)) return compact;
   const position = /^[A-Za-z0-9+/]*/u.exec(compact)?.[0].length ?? 0;
-  throw undecodable(`illegal base64 data at input byte ${position}`);
+  throw undecodableError(`illegal base64 data at input byte ${position}`);
 }
 
 function decodeQuantity(value: unknown): string | undefined {
@@ -68,7 +68,7 @@ function parseTime(value: string, layout: string): { readonly seconds: string; r
   const match = rfc3339.exec(value);
   const instant = Date.parse(value);
   if (!match || Number.isNaN(instant))
-    throw undecodable(
+    throw undecodableError(
       `parsing time ${JSON.stringify(value)} as ${JSON.stringify(layout)}: cannot parse ${JSON.stringify(value)} as "2006"`,
     );
   const seconds = new Date(Math.floor(instant / 1000) * 1000).toISOString().slice(0, 19);
@@ -94,14 +94,14 @@ function decodeMicroTime(value: unknown): string | undefined {
   const { seconds, micros } = parseTime(value, layout);
   if (micros.length !== 6) {
     const rest = JSON.stringify(value.slice(19));
-    throw undecodable(`parsing time ${JSON.stringify(value)} as "${layout}": cannot parse ${rest} as ".000000"`);
+    throw undecodableError(`parsing time ${JSON.stringify(value)} as "${layout}": cannot parse ${rest} as ".000000"`);
   }
   return `${seconds}.${micros}Z`;
 }
 
 function decodeDuration(value: unknown): string | undefined {
   if (typeof value !== 'string') return undefined;
-  if (durationMs(value) === undefined) throw undecodable(`time: invalid duration ${JSON.stringify(value)}`);
+  if (durationMs(value) === undefined) throw undecodableError(`time: invalid duration ${JSON.stringify(value)}`);
   return value;
 }
 

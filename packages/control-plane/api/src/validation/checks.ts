@@ -1,6 +1,6 @@
 /** The checks that many kinds share; each returns the errors of one field. */
 import type { IntOrString } from '../object.ts';
-import { type FieldError, collect, invalid, missing, notSupported } from '../field-error.ts';
+import { type FieldError, collectErrors, invalid, missing, notSupported } from '../field-error.ts';
 import { parsePercent } from '../int-or-percent.ts';
 import { invalidAll } from './metadata.ts';
 import { dnsSubdomainProblems, portNameProblems, portNumberProblems } from './names.ts';
@@ -11,7 +11,7 @@ export function nonNegative(field: string, value: number | undefined): readonly 
   return value !== undefined && value < 0 ? [invalid(field, value, negative)] : [];
 }
 
-export function positive(field: string, value: number | undefined): readonly FieldError[] {
+export function checkPositive(field: string, value: number | undefined): readonly FieldError[] {
   return value !== undefined && value <= 0 ? [invalid(field, value, 'must be greater than zero')] : [];
 }
 
@@ -55,7 +55,7 @@ export function knownValue(
 }
 
 /** A text in a format of names.ts. */
-export function formatted(
+export function requireFormat(
   field: string,
   value: string | undefined,
   format: (value: string) => readonly string[],
@@ -63,7 +63,7 @@ export function formatted(
   return value === undefined || value === '' ? [missing(field)] : invalidAll(field, value, format(value));
 }
 
-/** As `formatted`, for a text that may be left out or empty. */
+/** As `requireFormat`, for a text that may be left out or empty. */
 export function optionalFormatted(
   field: string,
   value: string | undefined,
@@ -138,7 +138,7 @@ export function each<T, Told = FieldError>(
   path: string,
   check: (item: T, path: string, index: number) => readonly Told[],
 ): readonly Told[] {
-  return items ? collect(items, (item, index) => check(item, `${path}[${index}]`, index)) : [];
+  return items ? collectErrors(items, (item, index) => check(item, `${path}[${index}]`, index)) : [];
 }
 
 const noIndexes: ReadonlySet<number> = new Set();

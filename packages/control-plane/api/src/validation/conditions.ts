@@ -1,7 +1,7 @@
 /** The rules of Kubernetes' standard conditions (`metav1.Condition`). */
 import { type FieldError, duplicate, invalid, missing, tooLong } from '../field-error.ts';
 import type { Condition } from '../object.ts';
-import { each, formatted, knownValue, repeated } from './checks.ts';
+import { each, requireFormat, knownValue, repeated } from './checks.ts';
 import { invalidAll } from './metadata.ts';
 import { conditionReasonProblems, qualifiedNameProblems } from './names.ts';
 
@@ -17,7 +17,7 @@ function conditionErrors(condition: Condition, path: string): readonly FieldErro
       ? [invalid(`${path}.observedGeneration`, observedGeneration, 'must be greater than or equal to zero')]
       : []),
     ...(lastTransitionTime ? [] : [missing(`${path}.lastTransitionTime`)]),
-    ...formatted(`${path}.reason`, reason, conditionReasonProblems),
+    ...requireFormat(`${path}.reason`, reason, conditionReasonProblems),
     ...(Buffer.byteLength(reason) > reasonMaxBytes ? [tooLong(`${path}.reason`, reasonMaxBytes)] : []),
     ...(Buffer.byteLength(message) > messageMaxBytes ? [tooLong(`${path}.message`, messageMaxBytes)] : []),
   ];

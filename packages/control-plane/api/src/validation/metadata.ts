@@ -1,6 +1,14 @@
 /** Validation of `metadata`, the same for all kinds but the format of the name. */
 import type { ObjectMeta, OwnerReference, StringMap } from '../object.ts';
-import { collect, fieldErrorText, forbidden, invalid, missing, tooLong, type FieldError } from '../field-error.ts';
+import {
+  collectErrors,
+  fieldErrorText,
+  forbidden,
+  invalid,
+  missing,
+  tooLong,
+  type FieldError,
+} from '../field-error.ts';
 import { deepEqual } from '../object-rules.ts';
 import { dnsLabelProblems, labelValueProblems, qualifiedNameProblems } from './names.ts';
 
@@ -22,7 +30,7 @@ export function invalidAll(field: string, value: unknown, problems: readonly str
 
 export function validateLabels(labels: StringMap | undefined, path: string): readonly FieldError[] {
   // `Object.entries` is slow for large maps.
-  return collect(Object.keys(labels ?? {}), (key) => [
+  return collectErrors(Object.keys(labels ?? {}), (key) => [
     ...invalidAll(path, key, qualifiedNameProblems(key)),
     ...invalidAll(path, labels?.[key], labelValueProblems(labels?.[key] ?? '')),
   ]);
@@ -32,7 +40,7 @@ export function validateAnnotations(annotations: StringMap | undefined, path: st
   const entries = Object.entries(annotations ?? {});
   const bytes = entries.reduce((sum, [key, value]) => sum + Buffer.byteLength(key) + Buffer.byteLength(value), 0);
   return [
-    ...collect(entries, ([key]) => invalidAll(path, key, qualifiedNameProblems(key.toLowerCase()))),
+    ...collectErrors(entries, ([key]) => invalidAll(path, key, qualifiedNameProblems(key.toLowerCase()))),
     ...(bytes > annotationsMaxBytes ? [tooLong(path, annotationsMaxBytes)] : []),
   ];
 }
@@ -63,7 +71,7 @@ function validateOwners(owners: readonly OwnerReference[], path: string): readon
           ),
         ]
       : [];
-  return [...collect(owners, (owner) => validateOwner(owner, path)), ...clash];
+  return [...collectErrors(owners, (owner) => validateOwner(owner, path)), ...clash];
 }
 
 const ownFinalizers = ['kubernetes', 'orphan', 'foregroundDeletion'];
@@ -102,7 +110,7 @@ function validateFinalizers(
 ): readonly FieldError[] {
   const both = finalizers.includes('orphan') && finalizers.includes('foregroundDeletion');
   return [
-    ...collect(finalizers, (finalizer, index) =>
+    ...collectErrors(finalizers, (finalizer, index) =>
       takesPlain
         ? invalidAll(path, finalizer, qualifiedNameProblems(finalizer))
         : finalizerErrors(path, finalizer, `${path}[${index}]`),

@@ -1,5 +1,5 @@
 /** How volumes may be mounted, and the short forms that kubectl prints. */
-import { type FieldError, collect, forbidden, notSupported } from '../field-error.ts';
+import { type FieldError, collectErrors, forbidden, notSupported } from '../field-error.ts';
 
 const shortForms: Readonly<Record<string, string>> = {
   ReadWriteOnce: 'RWO',
@@ -22,7 +22,7 @@ export function accessModeErrors(modes: readonly string[] = [], path: string): r
   const known = modes.filter((mode) => accessModes.includes(mode));
   const isMixed = known.includes('ReadWriteOncePod') && known.some((mode) => mode !== 'ReadWriteOncePod');
   return [
-    ...collect(modes, (mode) => (accessModes.includes(mode) ? [] : [notSupported(path, mode, accessModes)])),
+    ...collectErrors(modes, (mode) => (accessModes.includes(mode) ? [] : [notSupported(path, mode, accessModes)])),
     ...(isMixed ? [forbidden(path, 'may not use ReadWriteOncePod with other access modes')] : []),
   ];
 }

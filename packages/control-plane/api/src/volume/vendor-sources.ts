@@ -2,9 +2,16 @@
  * Checks of the sources for particular storage systems, which predate CSI. Flotilla's kubelet mounts none of them; Kubernetes' kubelet
  * mounts some, and hands others to CSI drivers.
  */
-import { type FieldError, collect, invalid, missing, notSupported } from '../field-error.ts';
+import { type FieldError, collectErrors, invalid, missing, notSupported } from '../field-error.ts';
 import type { SecretReference, VolumeSource } from '../object.ts';
-import { formatted, givenFormatted, knownValue, notEmpty, optionalFormatted, within } from '../validation/checks.ts';
+import {
+  requireFormat,
+  givenFormatted,
+  knownValue,
+  notEmpty,
+  optionalFormatted,
+  within,
+} from '../validation/checks.ts';
 import { dnsLabelProblems } from '../validation/names.ts';
 import { requireSourceFields } from './sources.ts';
 
@@ -34,7 +41,7 @@ function iscsiErrors(source: Source<'iscsi'>, at: string): readonly FieldError[]
   const needsSecret = source.chapAuthDiscovery === true || source.chapAuthSession === true;
   return [
     ...notEmpty(`${at}.targetPortal`, targetPortal),
-    ...formatted(`${at}.iqn`, iqn, iscsiNameProblems),
+    ...requireFormat(`${at}.iqn`, iqn, iscsiNameProblems),
     ...within(`${at}.lun`, lun, luns),
     ...(needsSecret && !secretRef ? [missing(`${at}.secretRef`)] : []),
     ...givenFormatted(`${at}.initiatorname`, initiator, iscsiNameProblems),
@@ -89,7 +96,7 @@ function quobyteErrors({ registry, tenant = '', volume }: Source<'quobyte'>, at:
 function flexErrors({ driver, options = {} }: Source<'flexVolume'>, at: string): readonly FieldError[] {
   return [
     ...notEmpty(`${at}.driver`, driver),
-    ...collect(Object.keys(options), (key) =>
+    ...collectErrors(Object.keys(options), (key) =>
       /(?:^|\.)(?:kubernetes|k8s)\.io$/iu.test(key.split('/')[0] ?? '')
         ? [invalid(`${at}.options[${key}]`, key, 'kubernetes.io and k8s.io namespaces are reserved')]
         : [],
@@ -153,7 +160,7 @@ export function vendorChecks({ isPersistent }: { readonly isPersistent: boolean 
     portworxVolume: requireSourceFields<Source<'portworxVolume'>>('volumeID'),
     azureDisk: azureDiskErrors,
     storageos: ({ volumeName, volumeNamespace, secretRef }: Source<'storageos'>, at: string) => [
-      ...formatted(`${at}.volumeName`, volumeName, dnsLabelProblems),
+      ...requireFormat(`${at}.volumeName`, volumeName, dnsLabelProblems),
       ...optionalFormatted(`${at}.volumeNamespace`, volumeNamespace, dnsLabelProblems),
       ...secretErrors(secretRef, at, isPersistent),
     ],

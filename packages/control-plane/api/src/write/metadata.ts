@@ -1,7 +1,7 @@
 /** The rules of metadata that all writes share: what the server sets, and what nobody may change. */
 import { type Randomness, isRecord } from '@flotilla/base';
 import type { KubeObject, NamedMeta, ObjectMeta } from '../object.ts';
-import { collect, invalid } from '../field-error.ts';
+import { collectErrors, invalid } from '../field-error.ts';
 import { inOrder, withMetadata } from '../object-rules.ts';
 import type { Part } from '../resource.ts';
 import { badRequest, conflict, invalidObject } from '../status.ts';
@@ -84,7 +84,7 @@ export function checkManyLabels(value: unknown, { kind, name }: Target): void {
     // In a patch, null removes a label, and `$patch` is a directive.
     const keys = Object.keys(labels).filter((key) => typeof labels[key] === 'string' && !key.startsWith('$'));
     const field = `${path.join('.') || 'metadata'}.labels`;
-    const errors = collect(keys, (key) => validateLabels({ [key]: String(labels[key]) }, field));
+    const errors = collectErrors(keys, (key) => validateLabels({ [key]: String(labels[key]) }, field));
     if (errors.length > 0) throw invalidObject(kind, name || (at(['metadata', 'name']) as string), errors);
   }
 }

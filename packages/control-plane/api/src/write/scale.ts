@@ -1,5 +1,5 @@
 /** The `scale` subresource: the replica count, in one shape for all kinds. */
-import { ageColumn, integer, nameColumn } from '../columns.ts';
+import { ageColumn, integerColumn, nameColumn } from '../columns.ts';
 import type { KubeObject, LabelSelector, ReplicationController, Scale } from '../object.ts';
 import type { Part, Subresource } from '../resource.ts';
 import { loadModel } from '../schema/model-of.ts';
@@ -55,11 +55,11 @@ export const scaleSubresource: Subresource = {
   model: loadModel('autoscaling/v1', 'Scale'),
   columns: [
     nameColumn,
-    integer<Scale>(
+    integerColumn<Scale>(
       { name: 'Desired', description: 'The number of replicas that is asked for.' },
       ({ spec }) => spec.replicas ?? 0,
     ),
-    integer<Scale>(
+    integerColumn<Scale>(
       { name: 'Available', description: 'The number of replicas that exist.' },
       ({ status }) => status?.replicas ?? 0,
     ),

@@ -150,7 +150,7 @@ export function isCreation({ operation, subresource }: AdmissionAttributes): boo
 }
 
 /** The rejection of a plugin, in Kubernetes' words. */
-export function rejection({ resource, name }: AdmissionAttributes, detail: string): ApiError {
+export function admissionRejection({ resource, name }: AdmissionAttributes, detail: string): ApiError {
   return forbidden(resource, name, detail);
 }
 

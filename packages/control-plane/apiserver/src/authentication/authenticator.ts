@@ -8,7 +8,7 @@ import { type Clock, type Logger, errorMessageOf } from '@flotilla/base';
 import { ApiError, unauthorized } from '@flotilla/api';
 import type { ClientCertificate } from '@flotilla/wire';
 import { decodeJwt } from 'jose';
-import { type User, anonymous, authenticated } from '../request/user.ts';
+import { type User, anonymous, authenticatedUser } from '../request/user.ts';
 import type { Credentials } from './credentials.ts';
 import type { NodeKeyGuard } from './node-identities.ts';
 
@@ -138,7 +138,7 @@ function certifiedUser(certificate: ClientCertificate): User {
   const { commonName, organizations, der } = certificate;
   const id = der && `X509SHA256=${createHash('sha256').update(der).digest('hex')}`;
   const more = id === undefined ? {} : { extra: { 'authentication.kubernetes.io/credential-id': [id] } };
-  const user = authenticated(commonName, organizations, more);
+  const user = authenticatedUser(commonName, organizations, more);
   certifiedUsers.set(certificate, user);
   return user;
 }

@@ -6,7 +6,7 @@ import { timingSafeEqual } from 'node:crypto';
 import type { Clock } from '@flotilla/base';
 import { type Secret, parseBootstrapToken, secrets } from '@flotilla/api';
 import type { KnownObjects } from '../cache/known-objects.ts';
-import { type User, authenticated } from '../request/user.ts';
+import { type User, authenticatedUser } from '../request/user.ts';
 import type { TokenAuthenticator } from './authenticator.ts';
 
 const tokenForm = /^([a-z0-9]{6})\.([a-z0-9]{16})$/;
@@ -43,7 +43,7 @@ function secretUser(secret: Secret, shown: ShownToken, nowMs: number): User | un
   if (!isSame(token.secret, shown.secret) || token.id !== shown.id) return undefined;
   const { endMs, extraGroups, mayAuthenticate } = token;
   if (endMs <= nowMs || !mayAuthenticate || !extraGroups.every((group) => extraGroupForm.test(group))) return undefined;
-  return authenticated(`system:bootstrap:${token.id}`, [...new Set([defaultGroup, ...extraGroups])].sort());
+  return authenticatedUser(`system:bootstrap:${token.id}`, [...new Set([defaultGroup, ...extraGroups])].sort());
 }
 
 /** Compares in constant time, for secrets of the same length. */

@@ -2,7 +2,7 @@
 import { type Secret, secrets, serverTokenHash, parseServerToken, serverTokens } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { KnownObjects } from '../cache/known-objects.ts';
-import { authenticated } from '../request/user.ts';
+import { authenticatedUser } from '../request/user.ts';
 import type { TokenAuthenticator } from './authenticator.ts';
 
 /** The files that a server token is exchanged for. */
@@ -21,7 +21,7 @@ export function serverTokenUsers(objects: KnownObjects, clock: Clock): TokenAuth
     const secret = findServerToken(objects, id);
     const known = secret && parseServerToken(secret);
     if (known?.hash !== serverTokenHash(token) || known.endMs <= clock.wallMs()) return undefined;
-    return { type: 'known', user: authenticated(`flotilla:server-token:${id}`, [serverTokens.group]), audiences };
+    return { type: 'known', user: authenticatedUser(`flotilla:server-token:${id}`, [serverTokens.group]), audiences };
   };
 }
 

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { OperatingError } from '@flotilla/base';
-import { type User, authenticated } from '../request/user.ts';
+import { type User, authenticatedUser } from '../request/user.ts';
 import type { TokenAuthenticator } from './authenticator.ts';
 
 export interface TokenFile {
@@ -24,7 +24,7 @@ export function staticTokens({ path, text }: TokenFile): TokenAuthenticator {
     }
     users.set(
       digest(token),
-      authenticated(
+      authenticatedUser(
         name,
         groups.split(',').filter((group) => group !== ''),
         { uid },

@@ -8,7 +8,7 @@ import { durationMs } from '@flotilla/base';
 import { type Schema, boolean, list, oneOf, optional, record, text } from '@flotilla/base/schema';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { reviewVersions, webhookSettings } from '../egress/review-webhook.ts';
-import { expression } from '../config/expressions.ts';
+import { celExpressionSchema } from '../config/expressions.ts';
 import { type AuthorizerChoice, modeNames } from './modes.ts';
 import type { AccessWebhookSettings } from './webhook.ts';
 
@@ -25,7 +25,7 @@ const timeout: Schema<number> = (value, path, report) => {
   if (ms > longestTimeoutMs) report(path, 'must be 30s at most');
   return ms;
 };
-const condition = record({ expression: expression(accessReviewScope, ['bool']) });
+const condition = record({ expression: celExpressionSchema(accessReviewScope, ['bool']) });
 
 const webhook = record({
   authorizedTTL: optional(duration, 300_000),

@@ -76,7 +76,7 @@ export async function servedObject(kind: Kind, object: KubeObject): Promise<Kube
 }
 
 /** A written custom resource as a reader will see it: a field that the write has cleared may have a default. */
-export async function reread(kind: Kind, stored: KubeObject): Promise<KubeObject> {
+export async function rereadAsServed(kind: Kind, stored: KubeObject): Promise<KubeObject> {
   return servedObject(kind, kind.conversion?.read(stored) ?? stored);
 }
 

@@ -5,7 +5,7 @@ import { type Program, type Scope, type Value, compileExpression, isProgram } fr
 const someText = text(/\S/u, 'an expression');
 
 /** @param kinds the types that the expression may have, such as `bool` */
-export function expression(scope: Scope, kinds: readonly string[]): Schema<Program | undefined> {
+export function celExpressionSchema(scope: Scope, kinds: readonly string[]): Schema<Program | undefined> {
   return (value, path, report) => {
     const source = someText(value, path, report);
     if (source === '') return undefined;

@@ -1,7 +1,7 @@
 /** The file of `--encryption-provider-config`: which resources are encrypted in the store, and with what. */
 import { type Schema, list, optional, record, text } from '@flotilla/base/schema';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
-import { type NamedSecret, type Provider, aesCbc, aesGcm, identity, secretbox } from './providers.ts';
+import { type NamedSecret, type Provider, aesCbc, aesGcm, identity, createSecretboxProvider } from './providers.ts';
 
 export interface EncryptionRule {
   /** `secrets`, `deployments.apps`, `*.apps`, or `*.*` for all. */
@@ -103,5 +103,5 @@ function providersOf(path: string, choice: ProviderChoice): readonly Provider[] 
     });
   if (aesgcm) return made(aesGcm, [16, 24, 32], aesgcm);
   if (aescbc) return made(aesCbc, [16, 24, 32], aescbc);
-  return boxes ? made(secretbox, [32], boxes) : [identity];
+  return boxes ? made(createSecretboxProvider, [32], boxes) : [identity];
 }

@@ -76,7 +76,7 @@ export function aesCbc({ name, secret }: NamedSecret): Provider {
 const boxNonceBytes = 24;
 
 /** XSalsa20 and Poly1305. It does not authenticate the etcd key. */
-export function secretbox({ name, secret }: NamedSecret): Provider {
+export function createSecretboxProvider({ name, secret }: NamedSecret): Provider {
   return {
     prefix: `k8s:enc:secretbox:v1:${name}:`,
     encrypt(plaintext) {

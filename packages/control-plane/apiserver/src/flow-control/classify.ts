@@ -15,7 +15,7 @@ export interface Flow {
 export type Classify = (user: User, attributes: Attributes) => Flow | undefined;
 
 /** @param schemas in any order; those of less precedence are asked first, then by name. */
-export function classifier(schemas: readonly FlowSchema[]): Classify {
+export function createFlowClassifier(schemas: readonly FlowSchema[]): Classify {
   const ordered = schemas.toSorted(({ spec: a, metadata: { name } }, { spec: b, metadata: { name: other } }) => {
     return a.matchingPrecedence - b.matchingPrecedence || (name < other ? -1 : 1);
   });

@@ -1,6 +1,6 @@
 /** The priority levels of one server: how they share its seats, and which of them a request belongs to. */
 import type { FlowSchema, PriorityLevelConfiguration } from '@flotilla/api';
-import { type Classify, classifier } from './classify.ts';
+import { type Classify, createFlowClassifier } from './classify.ts';
 import { defaultLevels, defaultSchemas, isMandatory } from './defaults.ts';
 import { PriorityLevel } from './priority-level.ts';
 
@@ -36,7 +36,7 @@ export function createLevelSet(seats: number): LevelSet {
     for (const level of levels.values()) level.allocate({ seats, shares });
     const usable = schemas.filter(({ spec }) => known.has(spec.priorityLevelConfiguration.name));
     const names = new Set(usable.map(({ metadata }) => metadata.name));
-    classify = classifier([
+    classify = createFlowClassifier([
       ...usable,
       ...defaultSchemas.filter((one) => isMandatory(one) && !names.has(one.metadata.name)),
     ]);

@@ -40,7 +40,7 @@ export function isJson({ type }: MediaType): boolean {
 const plainJson: Negotiated = { shape: 'object', format: json };
 
 /** Chooses the format that the client prefers among those that can be made. @throws ApiError NotAcceptable when there is none. */
-export function negotiate(header: string | undefined, kind: Kind): Negotiated {
+export function negotiateResponseFormat(header: string | undefined, kind: Kind): Negotiated {
   if (header === undefined || header === json.contentType) return plainJson;
   for (const accepted of parseAccept(header)) {
     const format = formatOf(accepted);

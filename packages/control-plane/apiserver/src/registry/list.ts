@@ -24,7 +24,7 @@ import { servedVersions } from '../cache/served-versions.ts';
 import { type ListOptions, checkListOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext } from './request.ts';
 import { collectionPrefix } from '../store/keys.ts';
-import { type Selection, selection } from './selection.ts';
+import { type Selection, parseSelection } from './selection.ts';
 
 export interface ListResult {
   readonly revision: number;
@@ -54,7 +54,7 @@ export async function listObjects(
   context: RequestContext,
 ): Promise<ListResult> {
   checkListOptions(options);
-  const selected = selection(target.kind, options.labelSelector, options.fieldSelector);
+  const selected = parseSelection(target.kind, options.labelSelector, options.fieldSelector);
   const page = await unconvertedPage(sources, target, selected, options, context);
   const versions = await servedVersions(target.kind, page.versions);
   // Such a page may be shorter than its limit, as the API allows.

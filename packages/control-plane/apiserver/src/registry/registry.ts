@@ -36,7 +36,7 @@ import { collectionPrefix, objectKey } from '../store/keys.ts';
 import { servedObject } from '../cache/served-versions.ts';
 import type { StandingWatches } from './standing-watches.ts';
 import { readCached } from '../cache/stored-object.ts';
-import { type Transacted, transact } from './transact.ts';
+import { type Transacted, transactWrite } from './transact.ts';
 import { watchObjects } from './watch.ts';
 import {
   type AdmittedRequest,
@@ -213,7 +213,7 @@ function objectRemover(
     const { resource } = target.kind;
     for (const warning of resource.strategy.deleteWarnings?.(deleteOptions) ?? []) context.warn(warning);
     const cache = caches.of(resource);
-    const removed = await transact(target, write, {
+    const removed = await transactWrite(target, write, {
       client,
       cache,
       known: readCached(cache, objectKey(target)),

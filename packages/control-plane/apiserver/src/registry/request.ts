@@ -8,7 +8,7 @@ import {
   deleteOptionsModel,
 } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
-import { type Requester, authenticated } from '../request/user.ts';
+import { type Requester, authenticatedUser } from '../request/user.ts';
 import type { Fence } from '../elections/fence.ts';
 
 export interface RequestContext extends Requester {
@@ -35,7 +35,7 @@ export interface WriteContext extends RequestContext {
 /** The context of the writes that the server makes on its own. */
 export function systemContext(signal: AbortSignal): WriteContext {
   return {
-    user: authenticated('system:apiserver', ['system:masters']),
+    user: authenticatedUser('system:apiserver', ['system:masters']),
     impersonator: undefined,
     signal,
     fence: undefined,

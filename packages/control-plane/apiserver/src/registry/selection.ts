@@ -27,7 +27,7 @@ export interface Selection extends IndexedValues {
 const selectorMaxLength = 16 * 1024;
 
 /** @throws ApiError BadRequest on bad syntax, on field labels that the kind does not know, and on selectors that are too long. */
-export function selection(kind: Kind, labelSelector: string, fieldSelector: string): Selection {
+export function parseSelection(kind: Kind, labelSelector: string, fieldSelector: string): Selection {
   if (labelSelector.length + fieldSelector.length > selectorMaxLength) {
     throw badRequest(`selectors must be no more than ${selectorMaxLength} characters`);
   }

@@ -8,12 +8,12 @@ import type { EtcdClient, Operation } from '@flotilla/etcd-client';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { type Draft, createDraft, withRevision } from '../cache/version.ts';
 import { fenceGuards } from '../elections/fence.ts';
-import { commit } from '../store/commit.ts';
+import { commitWrite } from '../store/commit.ts';
 import type { Guard } from '../store/guard.ts';
 import { type WriteContext } from './request.ts';
 import { collectionPrefix, objectKey } from '../store/keys.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
-import { reread, servedObject } from '../cache/served-versions.ts';
+import { rereadAsServed, servedObject } from '../cache/served-versions.ts';
 import { type StoredObject, readStored, storedObject } from '../cache/stored-object.ts';
 
 /** The effect of a write on the stored object. */
@@ -56,7 +56,7 @@ const attemptsMax = 100;
  * @param target its name is that of the written object, unless that is drawn by the server.
  * @throws ApiError LeaderFenced, Conflict, or whatever `compute` throws.
  */
-export async function transact(target: Target, context: WriteContext, attempt: Attempt): Promise<Transacted> {
+export async function transactWrite(target: Target, context: WriteContext, attempt: Attempt): Promise<Transacted> {
   const { client, cache, known, compute } = attempt;
   const { kind } = target;
   const resource = cachedResource(kind.resource);
@@ -92,10 +92,10 @@ export async function transact(target: Target, context: WriteContext, attempt: A
       if (draft) cache.expect(draft);
       const operations = hasEffect ? operationsOf(key, change, draft) : [];
       const write = { key, expected: current?.revision ?? 0, guards: guardsOf(target, change, context), operations };
-      const outcome = await commit(client, write, { signal: context.signal });
+      const outcome = await commitWrite(client, write, { signal: context.signal });
       if (outcome.type === 'done') {
         if (hasEffect) written = outcome.revision;
-        const left = kind.conversion ? { ...change, object: await reread(kind, stored.object) } : change;
+        const left = kind.conversion ? { ...change, object: await rereadAsServed(kind, stored.object) } : change;
         const json = kind.conversion ? undefined : draft?.at(outcome.revision).bytes;
         const at = written ?? current?.revision;
         const object = at === undefined ? left.object : withRevision(left.object, at);

@@ -7,7 +7,7 @@ import type { Freshness } from '../cache/freshness.ts';
 import { type WatchOptions, checkWatchOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext } from './request.ts';
 import { collectionPrefix } from '../store/keys.ts';
-import { selection } from './selection.ts';
+import { parseSelection } from './selection.ts';
 import { selectedOutputs, servedOutputs } from '../cache/served-versions.ts';
 import type { StandingWatches } from './standing-watches.ts';
 import { electionIdentity } from '../request/user.ts';
@@ -40,7 +40,7 @@ export async function watchObjects(
   context: RequestContext,
 ): Promise<AsyncIterable<readonly WatchOutput[]>> {
   checkWatchOptions(options);
-  const { selects, selectsConverted, name, nodeName } = selection(
+  const { selects, selectsConverted, name, nodeName } = parseSelection(
     target.kind,
     options.labelSelector,
     options.fieldSelector,

@@ -26,7 +26,7 @@ import { objectKey } from '../store/keys.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { readCached } from '../cache/stored-object.ts';
 import type { Guard } from '../store/guard.ts';
-import { type Change, transact } from './transact.ts';
+import { type Change, transactWrite } from './transact.ts';
 
 export interface WriteSources {
   readonly client: EtcdClient;
@@ -105,7 +105,7 @@ async function written(
   const isCreation = operation === 'create' && subresource === '';
   let isNew = false;
   const cache = sources.cacheOf(target);
-  const { object, json, revision } = await transact(target, context, {
+  const { object, json, revision } = await transactWrite(target, context, {
     client,
     cache,
     known: isCreation ? 'nothing' : readCached(cache, objectKey(target)),

@@ -29,7 +29,11 @@ export const anonymous: User = { name: 'system:anonymous', groups: ['system:unau
 /** Every authenticated user is in this group. */
 const authenticatedGroup = 'system:authenticated';
 
-export function authenticated(name: string, groups: readonly string[], more: Pick<User, 'uid' | 'extra'> = {}): User {
+export function authenticatedUser(
+  name: string,
+  groups: readonly string[],
+  more: Pick<User, 'uid' | 'extra'> = {},
+): User {
   return { name, groups: groups.includes(authenticatedGroup) ? groups : [...groups, authenticatedGroup], ...more };
 }
 
@@ -83,5 +87,5 @@ export function accountGroups(namespace: string): readonly string[] {
 }
 
 export function accountUser(account: AccountName, more: Pick<User, 'uid' | 'extra'>): User {
-  return authenticated(accountUserName(account), accountGroups(account.namespace), more);
+  return authenticatedUser(accountUserName(account), accountGroups(account.namespace), more);
 }

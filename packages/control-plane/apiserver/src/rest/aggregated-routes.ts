@@ -9,7 +9,7 @@ import { isWatch } from '../http/query.ts';
 import { decodePart } from '../http/resource-path.ts';
 import { connections } from './resources.ts';
 import type { RouteRequest, Route } from './router.ts';
-import { forward } from '../subresources/forward.ts';
+import { forwardRequest } from '../subresources/forward.ts';
 import type { AggregatedApi, AggregatedApis } from '../aggregation/aggregated-apis.ts';
 import { userHeaders } from '../aggregation/user-headers.ts';
 
@@ -96,5 +96,5 @@ async function passOn({ access, isAvailable }: AggregatedApi, path: string, exch
   if (!isAvailable) throw serviceUnavailable('service unavailable');
   const { host, port, agent, isBelieved } = access;
   const destination = { host, port, path: `${path}${exchange.url.search}`, headers: userHeaders(exchange.user) };
-  return forward(exchange, { scheme: 'https', ...destination, agent, isBelieved, rejectsRedirects: true });
+  return forwardRequest(exchange, { scheme: 'https', ...destination, agent, isBelieved, rejectsRedirects: true });
 }

@@ -21,7 +21,7 @@ import type { Registry } from '../registry/registry.ts';
 import type { Dispatch } from '../subresources/dispatch.ts';
 import { readObject, readPatch } from '../http/body.ts';
 import type { Answer, Body, Exchange, StreamAnswer } from '../http/exchange.ts';
-import { negotiate } from '../http/negotiate.ts';
+import { negotiateResponseFormat } from '../http/negotiate.ts';
 import {
   parseDeleteQuery,
   parseDryRun,
@@ -137,7 +137,7 @@ class ResourceRequest {
     this.#exchange = exchange;
     this.#subresource = subresource;
     this.target = { kind, namespace, name };
-    const { format, shape } = negotiate(exchange.request.headers.accept, kind);
+    const { format, shape } = negotiateResponseFormat(exchange.request.headers.accept, kind);
     this.#rendering = {
       kind,
       subresource,

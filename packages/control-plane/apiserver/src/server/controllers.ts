@@ -16,7 +16,7 @@ import type { ApiServerOptions } from './options.ts';
 import { readinessChecks } from './readiness.ts';
 
 /** Resolves when the system objects exist and all CRDs and APIServices are served. Retries while the store is unavailable. */
-export async function bootstrap(core: Core, abort: AbortSignal | undefined): Promise<void> {
+export async function bootstrapSystemObjects(core: Core, abort: AbortSignal | undefined): Promise<void> {
   const { tasks, clock, logger } = core;
   const signal = AbortSignal.any([tasks.signal, ...(abort ? [abort] : [])]);
   // Many concurrent writes listen to it.

@@ -2,7 +2,7 @@
 import type { Running } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { checkAuditLog } from '../audit/log-file.ts';
-import { bootstrap, startControllers } from './controllers.ts';
+import { bootstrapSystemObjects, startControllers } from './controllers.ts';
 import { startCore } from './core.ts';
 import type { ApiServerOptions } from './options.ts';
 import { type Serving, startServing } from './serving.ts';
@@ -27,7 +27,7 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
   };
   try {
     serving = await startServing(core, options);
-    await bootstrap(core, options.signal);
+    await bootstrapSystemObjects(core, options.signal);
   } catch (error) {
     await stop();
     throw error;

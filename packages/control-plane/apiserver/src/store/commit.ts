@@ -39,7 +39,7 @@ const attemptsMax = 5;
  * attempt, if the first has failed although the object was unchanged.
  * @throws ApiError when a guard rejects the write; OperatingError when the store could not be asked.
  */
-export async function commit(client: EtcdClient, write: Write, limits: CallLimits = {}): Promise<Outcome> {
+export async function commitWrite(client: EtcdClient, write: Write, limits: CallLimits = {}): Promise<Outcome> {
   let hasProbes = false;
   for (let unknownOutcomes = 0; ; hasProbes = true) {
     try {

@@ -10,7 +10,7 @@ import type { ListResult } from '../registry/list.ts';
 import { type ListOptions, checkListOptions } from '../registry/read-options.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { RequestContext, Write, WriteContext } from '../registry/request.ts';
-import { selection } from '../registry/selection.ts';
+import { parseSelection } from '../registry/selection.ts';
 
 /** The handler of one subresource. A verb without a function is not allowed. */
 export interface SubresourceHandler {
@@ -79,7 +79,7 @@ export function createDispatch(registry: Registry, handlers: SubresourceHandlers
       if (!handler?.list) return registry.list(target, options, context);
       checkListOptions(options);
       const { resource } = target.kind;
-      const { selects } = selection(target.kind, options.labelSelector, options.fieldSelector);
+      const { selects } = parseSelection(target.kind, options.labelSelector, options.fieldSelector);
       const versions = (await handler.list(target, context))
         .map((object) => answeredVersion(resource, object))
         .filter(selects);

@@ -39,7 +39,7 @@ const ownHeaders = new Set([
 const userHeader = /^(impersonate-|x-remote-(user|uid|group|extra-))/;
 
 /** @throws ApiError ServiceUnavailable when the server can't be asked */
-export async function forward(exchange: Exchange, destination: Destination): Promise<StreamAnswer> {
+export async function forwardRequest(exchange: Exchange, destination: Destination): Promise<StreamAnswer> {
   const { request, method, signal } = exchange;
   const isUpgrade = isTakenOver(request);
   const { scheme, headers, isBelieved, rejectsRedirects = false, ...options } = destination;
@@ -70,14 +70,14 @@ export async function forward(exchange: Exchange, destination: Destination): Pro
     response.destroy();
     throw serviceUnavailable('the backend attempted to redirect this request, which is not permitted');
   }
-  if (!connection) return { code: statusCode, headers: passedOn(response.headers), chunks: chunks(response) };
+  if (!connection) return { code: statusCode, headers: passedOn(response.headers), chunks: readChunks(response) };
   // `pipeline` would destroy the client's socket as soon as the other server closes, with the last output still queued.
   const { socket } = request;
   socket.pipe(connection).on('error', () => connection.destroy());
   finished(socket, { writable: false }).catch(() => connection.destroy());
   socket.once('finish', () => socket.destroy());
   const upgraded = { connection: 'Upgrade', upgrade: response.headers.upgrade ?? '' };
-  return { code: 101, headers: { ...passedOn(response.headers), ...upgraded }, chunks: chunks(connection) };
+  return { code: 101, headers: { ...passedOn(response.headers), ...upgraded }, chunks: readChunks(connection) };
 }
 
 /**
@@ -115,7 +115,7 @@ function passedOn(headers: IncomingHttpHeaders, isBelieved?: Destination['isBeli
   );
 }
 
-export async function* chunks(stream: Readable): AsyncGenerator<readonly Buffer[], void> {
+export async function* readChunks(stream: Readable): AsyncGenerator<readonly Buffer[], void> {
   try {
     for await (const chunk of stream as AsyncIterable<Buffer>) yield [chunk];
   } catch (error) {

@@ -5,7 +5,7 @@ import { isTakenOver } from '../http/upgrade.ts';
 import type { Registry } from '../registry/registry.ts';
 import { admittedConnection } from './admitted-connection.ts';
 import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';
-import { type Destination, forward } from './forward.ts';
+import { type Destination, forwardRequest } from './forward.ts';
 import { type KubeletAccess, resolveContainerName } from './kubelet-access.ts';
 
 /** The parameter name of each stream: the client's, and the kubelet's. */
@@ -64,7 +64,7 @@ export function podConnectionHandlers(registry: Registry, kubelets: KubeletAcces
 
 /** Flotilla's kubelet speaks every protocol of clients. For another one, WebSockets may need translation. */
 async function connect(exchange: Exchange, kubelet: Destination): Promise<StreamAnswer> {
-  const answer = await forward(exchange, kubelet);
+  const answer = await forwardRequest(exchange, kubelet);
   if (answer.code === 101 || exchange.request.headers['sec-websocket-protocol'] === undefined) return answer;
   const { translateToSpdy } = await import('./spdy-translation.ts');
   const translated = await translateToSpdy(exchange, kubelet);

@@ -30,7 +30,7 @@ import { everything } from '../registry/read-options.ts';
 import type { Registry } from '../registry/registry.ts';
 import { type Connection, admittedConnection } from './admitted-connection.ts';
 import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';
-import { forward } from './forward.ts';
+import { forwardRequest } from './forward.ts';
 import type { KubeletAccess } from './kubelet-access.ts';
 
 export interface Proxies {
@@ -67,7 +67,7 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
       const place = { host: await proxiedAddress(found.host), port: found.port };
       const socket = scheme === 'https' ? { socket: await dial(place), rejectUnauthorized: false } : { agent };
       const headers = { host: `${place.host}:${place.port}` };
-      return forward(exchange, { scheme, ...place, ...socket, path, headers });
+      return forwardRequest(exchange, { scheme, ...place, ...socket, path, headers });
     };
 
   const pod = proxy(async (target, port, exchange) => {
@@ -122,9 +122,16 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
     if (port === '' || Number(port) === address.port) {
       // A kubelet without an address is verified by its name.
       const servername = host === address.host ? {} : { servername: address.host };
-      return forward(exchange, { scheme: 'https', ...address, host, ...servername, agent: kubelets.agent, path });
+      return forwardRequest(exchange, {
+        scheme: 'https',
+        ...address,
+        host,
+        ...servername,
+        agent: kubelets.agent,
+        path,
+      });
     }
-    return forward(exchange, { scheme: 'http', host, port: Number(port), agent, path });
+    return forwardRequest(exchange, { scheme: 'http', host, port: Number(port), agent, path });
   };
   return {
     handlers: {

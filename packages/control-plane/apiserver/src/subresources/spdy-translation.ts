@@ -11,7 +11,7 @@ import { type WebSocket, WebSocketServer, createWebSocketStream } from 'ws';
 import { answerPings } from '@flotilla/wire';
 import { readBytes } from '@flotilla/base';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
-import { type Destination, chunks, upgradedConnection } from './forward.ts';
+import { type Destination, readChunks, upgradedConnection } from './forward.ts';
 
 const commandProtocol = 'v5.channel.k8s.io';
 const forwardProtocol = 'portforward.k8s.io';
@@ -79,7 +79,7 @@ function accept({ request }: Exchange, protocol: string): Promise<{ socket: WebS
     server.on('wsClientError', ({ message }) => reject(badRequest(message)));
     // Only HTTP/1.1 has upgrades.
     server.handleUpgrade(request as IncomingMessage, client, Buffer.alloc(0), (socket) =>
-      resolve({ socket: answerPings(socket), answer: { code: 101, headers, chunks: chunks(output) } }),
+      resolve({ socket: answerPings(socket), answer: { code: 101, headers, chunks: readChunks(output) } }),
     );
   });
 }

@@ -7,7 +7,16 @@ import type { Checked, CheckedCall } from './check.ts';
 import { type CelType, dyn, optionalValue } from '../types/type.ts';
 import { costSizeOf } from '../values/value.ts';
 import { type Estimate, listCost, mapCost, objectCost, type Sized } from '../cost/model.ts';
-import { either, exactly, nothing, product, type Range, sum, unbounded, unknown } from '../cost/range.ts';
+import {
+  unionRanges,
+  exactly,
+  nothing,
+  multiplyRanges,
+  type Range,
+  sumRanges,
+  unbounded,
+  unknown,
+} from '../cost/range.ts';
 
 /** Maximum size of a value of a declared type, and of the values nested in it. */
 export interface DeclaredSize {
@@ -43,7 +52,7 @@ function isScalar(type: CelType): boolean {
 }
 
 const smallestOf = (ranges: readonly Range[]): Range =>
-  ranges.reduce(either, { min: ranges.length === 0 ? 0 : unbounded, max: 0 });
+  ranges.reduce(unionRanges, { min: ranges.length === 0 ? 0 : unbounded, max: 0 });
 
 class Estimator {
   readonly #checked: Checked;
@@ -72,12 +81,12 @@ class Estimator {
         const costs = node.elements.map(({ value }) => this.cost(value, locals));
         const sizes = node.elements.map(({ value }) => this.#sizeOf(value, locals) ?? unknown);
         this.#entries.set(node, { key: exactly(1), value: smallestOf(sizes) });
-        return sum(...costs, exactly(listCost));
+        return sumRanges(...costs, exactly(listCost));
       }
       case 'map':
         return this.#map(node, locals);
       case 'object':
-        return sum(...node.fields.map(({ value }) => this.cost(value, locals)), exactly(objectCost));
+        return sumRanges(...node.fields.map(({ value }) => this.cost(value, locals)), exactly(objectCost));
       case 'fold':
         return node.range.kind === 'list' && node.accumulator !== accumulatorName
           ? this.#binding(node, locals)
@@ -130,7 +139,7 @@ class Estimator {
     if (node.isTest) return cost;
     this.#paths.set(node, [...this.#pathOf(node.operand, locals), node.field]);
     const isObject = ['map', 'object', 'parameter'].includes(this.#typeOf(node.operand).kind);
-    return isObject ? sum(cost, exactly(1)) : cost;
+    return isObject ? sumRanges(cost, exactly(1)) : cost;
   }
 
   #map(node: MapLiteral, locals: Locals): Range {
@@ -139,7 +148,7 @@ class Estimator {
       key: smallestOf(node.entries.map(({ key }) => this.#sizeOf(key, locals) ?? unknown)),
       value: smallestOf(node.entries.map(({ value }) => this.#sizeOf(value, locals) ?? unknown)),
     });
-    return sum(...costs, exactly(mapCost));
+    return sumRanges(...costs, exactly(mapCost));
   }
 
   #sized(node: Expression, locals: Locals): Sized {
@@ -159,24 +168,25 @@ class Estimator {
     if (!call) return node.kind === 'call' ? this.#optionalField(node.args, locals) : nothing;
     const { name, args, overloads } = call;
     const costs = args.map((arg) => this.cost(arg, locals));
-    if (name === 'dyn') return this.#passOn(node, args[0], sum(...costs, exactly(1)), locals);
-    if (name === operators.and || name === operators.or) return { min: costs[0]?.min ?? 0, max: sum(...costs).max };
+    if (name === 'dyn') return this.#passOn(node, args[0], sumRanges(...costs, exactly(1)), locals);
+    if (name === operators.and || name === operators.or)
+      return { min: costs[0]?.min ?? 0, max: sumRanges(...costs).max };
     if (name === operators.conditional) return this.#conditional(node, call, costs, locals);
     if (name === operators.index) this.#index(node, args, locals);
     if (name === operators.add) this.#joinEntries(node, args, locals);
     const sized = args.map((arg) => this.#sized(arg, locals));
     const estimates = overloads.map(({ cost }) => cost.estimate(sized));
     this.#keepSize(node, estimates);
-    return sum(...costs, smallestOf(estimates.map(({ cost }) => cost)));
+    return sumRanges(...costs, smallestOf(estimates.map(({ cost }) => cost)));
   }
 
   #keepSize(node: Expression, estimates: readonly Estimate[]): void {
     const sizes = estimates.flatMap(({ size }) => (size ? [size] : []));
-    if (sizes.length > 0) this.#sizes.set(node, sizes.reduce(either));
+    if (sizes.length > 0) this.#sizes.set(node, sizes.reduce(unionRanges));
   }
 
   #optionalField(args: readonly Expression[], locals: Locals): Range {
-    return sum(...args.map((arg) => this.cost(arg, locals)), exactly(1));
+    return sumRanges(...args.map((arg) => this.cost(arg, locals)), exactly(1));
   }
 
   /** Gives `node` the size of `source`. */
@@ -193,15 +203,15 @@ class Estimator {
     const [condition = nothing, first = nothing, second = nothing] = costs;
     if (isTrue && isFalse) {
       const [a, b] = [isTrue, isFalse].map((branch) => this.#sizeOf(branch, locals) ?? unknown);
-      this.#sizes.set(node, either(a ?? unknown, b ?? unknown));
+      this.#sizes.set(node, unionRanges(a ?? unknown, b ?? unknown));
       this.#joinEntries(node, [isTrue, isFalse], locals);
     }
-    return sum(condition, either(first, second));
+    return sumRanges(condition, unionRanges(first, second));
   }
 
   #joinEntries(node: Expression, args: readonly Expression[], locals: Locals): void {
     const [a, b] = args.map((arg) => this.#entriesOf(arg, locals));
-    if (a && b) this.#entries.set(node, { key: either(a.key, b.key), value: either(a.value, b.value) });
+    if (a && b) this.#entries.set(node, { key: unionRanges(a.key, b.key), value: unionRanges(a.value, b.value) });
   }
 
   #index(node: Expression, [operand]: readonly Expression[], locals: Locals): void {
@@ -233,10 +243,10 @@ class Estimator {
 
   #fold(node: Fold, locals: Locals): Range {
     const { range, initial, condition, step, result, accumulator } = node;
-    const start = sum(this.cost(range, locals), this.cost(initial, locals));
+    const start = sumRanges(this.cost(range, locals), this.cost(initial, locals));
     const outer: Locals = new Map([...locals, [accumulator, this.#localOf(initial, locals)]]);
     const inner: Locals = new Map([...outer, ...this.#items(node, locals)]);
-    const turn = sum(this.cost(condition, inner), this.cost(step, inner));
+    const turn = sumRanges(this.cost(condition, inner), this.cost(step, inner));
     const end = this.cost(result, outer);
     const turns = this.#sizeOf(range, locals) ?? unknown;
     if (initial.kind === 'literal') this.#sizes.set(node, exactly(costSizeOf(initial.value)));
@@ -245,14 +255,14 @@ class Estimator {
       const entries = this.#entriesOf(step, inner);
       if (entries) this.#entries.set(node, entries);
     }
-    return sum(start, end, product(turns, turn));
+    return sumRanges(start, end, multiplyRanges(turns, turn));
   }
 
   #binding(node: Fold, locals: Locals): Range {
     const { range, initial, accumulator, result } = node;
-    const start = sum(this.cost(range, locals), this.cost(initial, locals));
+    const start = sumRanges(this.cost(range, locals), this.cost(initial, locals));
     const inner: Locals = new Map([...locals, [accumulator, this.#localOf(initial, locals)]]);
-    const cost = sum(start, this.cost(result, inner));
+    const cost = sumRanges(start, this.cost(result, inner));
     return this.#passOn(node, result, cost, inner);
   }
 }

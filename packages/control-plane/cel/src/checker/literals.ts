@@ -4,14 +4,14 @@ import { compilePattern } from '../functions/pattern.ts';
 import { type Expression, type ListLiteral, type MapLiteral, childExpressions } from '../syntax/expression.ts';
 import type { Issue } from '../syntax/issue.ts';
 import { parseDuration, parseTimestamp } from '../values/time.ts';
-import { is } from '../values/value.ts';
+import { hasKind } from '../values/value.ts';
 import type { Checked } from './check.ts';
 import { type CelType, dyn, optionalValue, sameType, typeText } from '../types/type.ts';
 
 /** Function name → validator for a literal first argument. */
 const literalTests = new Map<string, (text: string) => boolean>([
   ['duration', (text) => parseDuration(text) !== undefined],
-  ['timestamp', (text) => is(parseTimestamp(text), 'timestamp')],
+  ['timestamp', (text) => hasKind(parseTimestamp(text), 'timestamp')],
   ['matches', (text) => !('message' in compilePattern(text))],
 ]);
 

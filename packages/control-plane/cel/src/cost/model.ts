@@ -3,8 +3,8 @@
  * because a rule that is accepted for its low estimate must also have a low actual cost. The figures are Kubernetes'.
  */
 import { type CelType, sameType, typeText } from '../types/type.ts';
-import { listElements, is, costSizeOf, type Value } from '../values/value.ts';
-import { exactly, product, type Range, scaled, sum, unbounded } from './range.ts';
+import { listElements, hasKind, costSizeOf, type Value } from '../values/value.ts';
+import { exactly, multiplyRanges, type Range, scaleRange, sumRanges, unbounded } from './range.ts';
 
 /** The cost of reading one character. */
 export const perCharacter = 0.1;
@@ -41,11 +41,11 @@ const sizeAt = (args: readonly Sized[], index: number): Range => args[index]?.si
 const valueSize = (args: readonly Value[], index: number): number => costSizeOf(args[index] ?? null);
 const charactersCost = (size: number): number => Math.ceil(size * perCharacter);
 
-export function constant(cost: number): CostModel {
+export function constantCost(cost: number): CostModel {
   return { estimate: () => ({ cost: exactly(cost) }), actual: () => cost };
 }
 
-export const one = constant(1);
+export const one = constantCost(1);
 
 interface Scan {
   /** The index of the argument that is read. */
@@ -57,10 +57,10 @@ interface Scan {
 }
 
 /** The cost of scanning a string once. */
-export function scan({ of, times = 1, result }: Scan): CostModel {
+export function stringScanCost({ of, times = 1, result }: Scan): CostModel {
   return {
     estimate(args) {
-      const cost = scaled(sizeAt(args, of), times * perCharacter);
+      const cost = scaleRange(sizeAt(args, of), times * perCharacter);
       return result ? { cost, size: result(args) } : { cost };
     },
     actual: (args) => Math.ceil(valueSize(args, of) * times * perCharacter),
@@ -72,8 +72,8 @@ export const sizeOfFirst = (args: readonly Sized[]): Range => sizeAt(args, 0);
 /** The cost of matching the regular expression in the second argument against the string in the first. */
 export const matching: CostModel = {
   estimate(args) {
-    const text = scaled(sum(sizeAt(args, 0), exactly(1)), perCharacter);
-    return { cost: product(text, scaled(sizeAt(args, 1), perPatternCharacter)) };
+    const text = scaleRange(sumRanges(sizeAt(args, 0), exactly(1)), perCharacter);
+    return { cost: multiplyRanges(text, scaleRange(sizeAt(args, 1), perPatternCharacter)) };
   },
   actual: (args) => charactersCost(1 + valueSize(args, 0)) * Math.ceil(valueSize(args, 1) * perPatternCharacter),
 };
@@ -85,7 +85,9 @@ export const finding: CostModel = {
 
 /** The cost of a substring search. */
 export const searching: CostModel = {
-  estimate: (args) => ({ cost: product(scaled(sizeAt(args, 0), perCharacter), scaled(sizeAt(args, 1), perCharacter)) }),
+  estimate: (args) => ({
+    cost: multiplyRanges(scaleRange(sizeAt(args, 0), perCharacter), scaleRange(sizeAt(args, 1), perCharacter)),
+  }),
   actual: (args) => charactersCost(valueSize(args, 0)) * charactersCost(valueSize(args, 1)),
 };
 
@@ -96,9 +98,9 @@ const formatNameLength = 64;
 /** The cost of comparing two values of one of Kubernetes' own types; undefined for other types. */
 function estimateOpaque(name: string, other: Sized): Range | undefined {
   if (cheapTypes.has(name)) return exactly(1);
-  if (name === 'kubernetes.NamedFormat') return scaled({ min: 1, max: formatNameLength }, perCharacter);
+  if (name === 'kubernetes.NamedFormat') return scaleRange({ min: 1, max: formatNameLength }, perCharacter);
   if (name !== 'kubernetes.URL') return undefined;
-  return scaled({ min: 1, max: other.size.max === unbounded ? 1 : other.size.max }, perCharacter);
+  return scaleRange({ min: 1, max: other.size.max === unbounded ? 1 : other.size.max }, perCharacter);
 }
 
 /** A comparison ends with the shorter value. */
@@ -108,10 +110,10 @@ export const comparing: CostModel = {
     const known = a && b && sameType(a.type, b.type) ? estimateOpaque(typeText(a.type), b) : undefined;
     if (known) return { cost: known };
     const max = Math.min(sizeAt(args, 0).max, sizeAt(args, 1).max);
-    return { cost: scaled({ min: max > 0 ? 1 : 0, max }, perCharacter) };
+    return { cost: scaleRange({ min: max > 0 ? 1 : 0, max }, perCharacter) };
   },
   actual(args) {
-    if (is(args[0], 'opaque')) return 1;
+    if (hasKind(args[0], 'opaque')) return 1;
     return charactersCost(Math.min(valueSize(args, 0), valueSize(args, 1)));
   },
 };
@@ -119,15 +121,15 @@ export const comparing: CostModel = {
 /** Concatenation copies both values. */
 export const joining: CostModel = {
   estimate(args) {
-    const size = sum(sizeAt(args, 0), sizeAt(args, 1));
-    return { cost: scaled(size, perCharacter), size };
+    const size = sumRanges(sizeAt(args, 0), sizeAt(args, 1));
+    return { cost: scaleRange(size, perCharacter), size };
   },
   actual: (args) => charactersCost(valueSize(args, 0) + valueSize(args, 1)),
 };
 
 /** In Kubernetes' cost model, concatenating lists copies nothing. */
 export const joiningLists: CostModel = {
-  estimate: (args) => ({ cost: exactly(1), size: sum(sizeAt(args, 0), sizeAt(args, 1)) }),
+  estimate: (args) => ({ cost: exactly(1), size: sumRanges(sizeAt(args, 0), sizeAt(args, 1)) }),
   actual: () => 1,
 };
 
@@ -142,8 +144,9 @@ function wholeCost(value: Value): number {
   if (typeof value === 'string') return Math.trunc(Buffer.byteLength(value) * perCharacter);
   if (value instanceof Uint8Array) return Math.trunc(value.length * perCharacter);
   let cost = 0;
-  if (is(value, 'list')) for (const element of listElements(value)) cost += wholeCost(element);
-  else if (is(value, 'map')) for (const key of value.keys()) cost += wholeCost(key) + wholeCost(value.get(key) ?? null);
+  if (hasKind(value, 'list')) for (const element of listElements(value)) cost += wholeCost(element);
+  else if (hasKind(value, 'map'))
+    for (const key of value.keys()) cost += wholeCost(key) + wholeCost(value.get(key) ?? null);
   else cost = 1;
   return cost;
 }
@@ -152,10 +155,10 @@ function wholeCost(value: Value): number {
 export const reading: CostModel = {
   estimate(args) {
     const [target] = args;
-    if (target?.type.kind !== 'list') return { cost: scaled(sizeAt(args, 0), perCharacter) };
+    if (target?.type.kind !== 'list') return { cost: scaleRange(sizeAt(args, 0), perCharacter) };
     const isText = ['string', 'bytes'].includes(target.type.item.kind);
-    const each = isText ? sum(exactly(1), scaled(target.itemSize, perCharacter)) : exactly(1);
-    return { cost: product(target.size, each) };
+    const each = isText ? sumRanges(exactly(1), scaleRange(target.itemSize, perCharacter)) : exactly(1);
+    return { cost: multiplyRanges(target.size, each) };
   },
   actual: ([first = null]) => wholeCost(first),
 };
@@ -172,11 +175,11 @@ export function literalNumber(arg: Sized | undefined, otherwise: number): number
 }
 
 function newList(size: Range, factor: number): Estimate {
-  return { cost: sum(scaled(size, factor), exactly(1 + listCost)), size };
+  return { cost: sumRanges(scaleRange(size, factor), exactly(1 + listCost)), size };
 }
 
 /** The cost of creating a list whose size depends on the arguments. */
-export function filling(size: (args: readonly Sized[]) => Range): CostModel {
+export function listCreationCost(size: (args: readonly Sized[]) => Range): CostModel {
   return {
     estimate: (args) => newList(size(args), 1),
     actual: () => 1 + listCost,
@@ -196,11 +199,11 @@ export function comparingAll(keys: number): CostModel {
       const { type } = args[keys] ?? {};
       const isText = type?.kind === 'list' && ['string', 'bytes'].includes(type.item.kind);
       const size = sizeAt(args, keys);
-      return newList(product(size, size), isText ? 2 + perCharacter : 2);
+      return newList(multiplyRanges(size, size), isText ? 2 + perCharacter : 2);
     },
     actual(args) {
       const elements = args[keys];
-      const first = is(elements, 'list') && elements.size > 0 ? elements.at(0) : null;
+      const first = hasKind(elements, 'list') && elements.size > 0 ? elements.at(0) : null;
       const isText = typeof first === 'string' || first instanceof Uint8Array;
       return Math.trunc(valueSize(args, keys) ** 2 * (isText ? 2 + perCharacter : 2)) + 1 + listCost;
     },
@@ -210,13 +213,15 @@ export function comparingAll(keys: number): CostModel {
 /** The cost of finding duplicates in a list. */
 export const comparingDistinct: CostModel = {
   ...comparingAll(0),
-  estimate: (args) => newList(product(sizeAt(args, 0), sizeAt(args, 0)), 2),
+  estimate: (args) => newList(multiplyRanges(sizeAt(args, 0), sizeAt(args, 0)), 2),
 };
 
 /** The cost of comparing each element of one list with each element of another. */
 export function comparingSets(times: number): CostModel {
   return {
-    estimate: (args) => ({ cost: sum(scaled(product(sizeAt(args, 0), sizeAt(args, 1)), times), exactly(1)) }),
+    estimate: (args) => ({
+      cost: sumRanges(scaleRange(multiplyRanges(sizeAt(args, 0), sizeAt(args, 1)), times), exactly(1)),
+    }),
     actual: (args) => valueSize(args, 0) * valueSize(args, 1) * times + 1,
   };
 }

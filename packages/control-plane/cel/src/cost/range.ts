@@ -14,19 +14,19 @@ export const unknown: Range = { min: 0, max: unbounded };
 
 const capped = (value: number): number => Math.min(value, unbounded);
 
-export function sum(...ranges: readonly Range[]): Range {
+export function sumRanges(...ranges: readonly Range[]): Range {
   return ranges.reduce((a, b) => ({ min: capped(a.min + b.min), max: capped(a.max + b.max) }), nothing);
 }
 
-export function product(a: Range, b: Range): Range {
+export function multiplyRanges(a: Range, b: Range): Range {
   return { min: capped(a.min * b.min), max: capped(a.max * b.max) };
 }
 
 /** Rounded up. */
-export function scaled({ min, max }: Range, factor: number): Range {
+export function scaleRange({ min, max }: Range, factor: number): Range {
   return { min: capped(Math.ceil(min * factor)), max: capped(Math.ceil(max * factor)) };
 }
 
-export function either(a: Range, b: Range): Range {
+export function unionRanges(a: Range, b: Range): Range {
   return { min: Math.min(a.min, b.min), max: Math.max(a.max, b.max) };
 }

@@ -1,10 +1,10 @@
 /** Functions that transform strings. */
 import type { Meter } from '../cost/meter.ts';
-import { type CostModel, literalNumber, perCharacter, scan, type Sized, sizeOfFirst } from '../cost/model.ts';
-import { exactly, nothing, product, type Range, scaled, sum, unbounded } from '../cost/range.ts';
-import { type Functions, member, type Overload, plain } from './declaration.ts';
+import { type CostModel, literalNumber, perCharacter, stringScanCost, type Sized, sizeOfFirst } from '../cost/model.ts';
+import { exactly, nothing, multiplyRanges, type Range, scaleRange, sumRanges, unbounded } from '../cost/range.ts';
+import { type Functions, memberOverload, type Overload, globalOverload } from './declaration.ts';
 import * as types from '../types/type.ts';
-import { cut } from '../values/code-points.ts';
+import { sliceCodePoints } from '../values/code-points.ts';
 import {
   listElements,
   failure,
@@ -55,17 +55,17 @@ function replacedSize([text, old, fresh]: readonly Sized[]): Range {
   };
   const [maxCount, maxKept] = bound(text.size.max, old.size.min, fresh.size.max <= old.size.min);
   const [minCount, minKept] = bound(text.size.min, old.size.max, old.size.max <= fresh.size.min);
-  return sum(product({ min: minCount, max: maxCount }, fresh.size), { min: minKept, max: maxKept });
+  return sumRanges(multiplyRanges({ min: minCount, max: maxCount }, fresh.size), { min: minKept, max: maxKept });
 }
 
-const replacing = scan({ of: 0, times: 2, result: replacedSize });
-const splitting = scan({
+const replacing = stringScanCost({ of: 0, times: 2, result: replacedSize });
+const splitting = stringScanCost({
   of: 0,
   times: 2,
   result: (args) => ({ min: 0, max: literalNumber(args[2], sizeOfFirst(args).max) }),
 });
-const changing = scan({ of: 0, result: sizeOfFirst });
-const quoting = scan({
+const changing = stringScanCost({ of: 0, result: sizeOfFirst });
+const quoting = stringScanCost({
   of: 0,
   result: (args) => ({ min: sizeOfFirst(args).min + 2, max: Math.min(sizeOfFirst(args).max * 2 + 2, unbounded) }),
 });
@@ -74,8 +74,11 @@ const joining: CostModel = {
   estimate([list, separator]) {
     const { size, itemSize } = list ?? { size: nothing, itemSize: nothing };
     const gaps = { min: Math.max(0, size.min - 1), max: Math.max(0, size.max - 1) };
-    const all = sum(product(size, itemSize), separator ? product(separator.size, gaps) : exactly(0));
-    return { cost: scaled(all, perCharacter), size: all };
+    const all = sumRanges(
+      multiplyRanges(size, itemSize),
+      separator ? multiplyRanges(separator.size, gaps) : exactly(0),
+    );
+    return { cost: scaleRange(all, perCharacter), size: all };
   },
   actual: () => 0,
   ofResult: (result) => Math.ceil(costSizeOf(result) * 2 * perCharacter),
@@ -92,7 +95,7 @@ function join(list: List, separator: string, meter: Meter): Value {
 }
 
 function changed(run: (text: string) => string): readonly Overload[] {
-  return [member({ takes: [string], gives: types.string, cost: changing, run: ([text]) => run(text) })];
+  return [memberOverload({ takes: [string], gives: types.string, cost: changing, run: ([text]) => run(text) })];
 }
 
 const escapes: Readonly<Record<string, string>> = {
@@ -114,12 +117,12 @@ export const changeFunctions: Functions = new Map([
   [
     'charAt',
     [
-      member({
+      memberOverload({
         takes: [string, int],
         gives: types.string,
         run([text, index]) {
           const isEnd = index === BigInt(textSize(text));
-          return cut(text, index, isEnd ? index : index + 1n) ?? outOfRange(index);
+          return sliceCodePoints(text, index, isEnd ? index : index + 1n) ?? outOfRange(index);
         },
       }),
     ],
@@ -130,25 +133,25 @@ export const changeFunctions: Functions = new Map([
   [
     'replace',
     [
-      member({
+      memberOverload({
         takes: [string, string, string],
         gives: types.string,
         cost: replacing,
         run: ([text, old, fresh], meter) => replace([text, old, fresh, -1n], meter),
       }),
-      member({ takes: [string, string, string, int], gives: types.string, cost: replacing, run: replace }),
+      memberOverload({ takes: [string, string, string, int], gives: types.string, cost: replacing, run: replace }),
     ],
   ],
   [
     'split',
     [
-      member({
+      memberOverload({
         takes: [string, string],
         gives: texts,
         cost: splitting,
         run: ([text, by]) => createList(split(text, by, -1n)),
       }),
-      member({
+      memberOverload({
         takes: [string, string, int],
         gives: texts,
         cost: splitting,
@@ -159,19 +162,21 @@ export const changeFunctions: Functions = new Map([
   [
     'substring',
     [
-      member({
+      memberOverload({
         takes: [string, int],
         gives: types.string,
         cost: changing,
-        run: ([text, start]) => cut(text, start) ?? outOfRange(start),
+        run: ([text, start]) => sliceCodePoints(text, start) ?? outOfRange(start),
       }),
-      member({
+      memberOverload({
         takes: [string, int, int],
         gives: types.string,
         cost: changing,
         run([text, start, end]) {
           if (start > end) return failure(`invalid substring range. start: ${start}, end: ${end}`);
-          return cut(text, start, end) ?? outOfRange(start < 0n || start > BigInt(textSize(text)) ? start : end);
+          return (
+            sliceCodePoints(text, start, end) ?? outOfRange(start < 0n || start > BigInt(textSize(text)) ? start : end)
+          );
         },
       }),
     ],
@@ -179,13 +184,13 @@ export const changeFunctions: Functions = new Map([
   [
     'join',
     [
-      member({
+      memberOverload({
         takes: [listOfType(string)],
         gives: types.string,
         cost: joining,
         run: ([list], meter) => join(list, '', meter),
       }),
-      member({
+      memberOverload({
         takes: [listOfType(string), string],
         gives: types.string,
         cost: joining,
@@ -196,13 +201,16 @@ export const changeFunctions: Functions = new Map([
   [
     'format',
     [
-      member({
+      memberOverload({
         takes: [string, listOfType(dyn)],
         gives: types.string,
-        cost: scan({ of: 0 }),
+        cost: stringScanCost({ of: 0 }),
         run: ([text, args], meter) => formatText(text, args, meter),
       }),
     ],
   ],
-  ['strings.quote', [plain({ takes: [string], gives: types.string, cost: quoting, run: ([text]) => quote(text) })]],
+  [
+    'strings.quote',
+    [globalOverload({ takes: [string], gives: types.string, cost: quoting, run: ([text]) => quote(text) })],
+  ],
 ]);

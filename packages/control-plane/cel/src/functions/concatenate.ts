@@ -43,7 +43,7 @@ function jsonOf(list: List): readonly unknown[] | undefined {
   return items.every((item) => ['string', 'number', 'boolean'].includes(typeof item)) ? items : undefined;
 }
 
-export function concatenate(a: List, b: List, meter: Meter): List {
+export function concatenateLists(a: List, b: List, meter: Meter): List {
   meter.touch(isGrowing(a) ? b.size : a.size + b.size);
   if (isGrowing(a)) {
     for (const element of listElements(b)) a.values.push(element);

@@ -1,10 +1,10 @@
 /** Type conversions: `int(x)`, `string(x)` and so on. */
 import { decodeUtf8 } from '@flotilla/base';
-import { type CostModel, one, scan, sizeOfFirst } from '../cost/model.ts';
-import { scaled } from '../cost/range.ts';
-import { type Functions, type Overload, type Parameter, plain } from './declaration.ts';
+import { type CostModel, one, stringScanCost, sizeOfFirst } from '../cost/model.ts';
+import { scaleRange } from '../cost/range.ts';
+import { type Functions, type Overload, type Parameter, globalOverload } from './declaration.ts';
 import * as types from '../types/type.ts';
-import { doubleText, inInt64, int as inRange, uint as inUnsignedRange } from '../values/number.ts';
+import { doubleText, inInt64, checkedInt as inRange, checkedUint as inUnsignedRange } from '../values/number.ts';
 import {
   durationText,
   parseDuration,
@@ -21,7 +21,7 @@ const from = <T extends Value>(
   gives: types.CelType,
   run: (value: T) => Value,
   cost: CostModel = one,
-): Overload => plain({ takes: [of], gives, cost, run: ([value]) => run(value) });
+): Overload => globalOverload({ takes: [of], gives, cost, run: ([value]) => run(value) });
 
 const same = (of: Parameter): Overload => from(of, of.type, (value) => value);
 
@@ -54,11 +54,11 @@ function decodeValidUtf8(value: Uint8Array): string | Failure {
   return failure('invalid UTF-8 in bytes, cannot convert to string');
 }
 
-const toBytes = scan({
+const toBytes = stringScanCost({
   of: 0,
-  result: (args) => ({ min: sizeOfFirst(args).min, max: scaled(sizeOfFirst(args), 4).max }),
+  result: (args) => ({ min: sizeOfFirst(args).min, max: scaleRange(sizeOfFirst(args), 4).max }),
 });
-const toText = scan({
+const toText = stringScanCost({
   of: 0,
   result: (args) => ({ min: Math.trunc(sizeOfFirst(args).min / 4), max: sizeOfFirst(args).max }),
 });
@@ -67,7 +67,7 @@ export const conversions: Functions = new Map([
   [
     'type',
     [
-      plain({
+      globalOverload({
         takes: [any],
         gives: { kind: 'type', of: any.type },
         run: ([x]) => ({ kind: 'type', name: typeNameOf(x) }),

@@ -1,7 +1,7 @@
 /** Function declarations. One table has each overload's signature, implementation and cost. */
 import type { Meter } from '../cost/meter.ts';
 import { type CostModel, one } from '../cost/model.ts';
-import { is, type Value } from '../values/value.ts';
+import { hasKind, type Value } from '../values/value.ts';
 import type { CelType } from '../types/type.ts';
 
 /** A parameter's static type, and a guard for its runtime value. */
@@ -61,19 +61,19 @@ function declare<const P extends readonly Parameter[]>(
       // Some functions, such as `size`, cost one unit but scan a whole string.
       for (const value of args) if (typeof value === 'string') meter.touchText(value.length);
       const result = run(args, meter);
-      if (cost.ofResult && !is(result, 'failure')) meter.charge(cost.ofResult(result));
+      if (cost.ofResult && !hasKind(result, 'failure')) meter.charge(cost.ofResult(result));
       return result;
     },
   };
 }
 
 /** Called as `f(a, b)`. */
-export function plain<const P extends readonly Parameter[]>(declaration: Declaration<P>): Overload {
+export function globalOverload<const P extends readonly Parameter[]>(declaration: Declaration<P>): Overload {
   return declare(false, declaration);
 }
 
 /** Called as `a.f(b)`. */
-export function member<const P extends readonly Parameter[]>(declaration: Declaration<P>): Overload {
+export function memberOverload<const P extends readonly Parameter[]>(declaration: Declaration<P>): Overload {
   return declare(true, declaration);
 }
 

@@ -2,12 +2,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isRecord } from '@flotilla/base';
 import type { Meter } from '../cost/meter.ts';
-import { compareNumbers, numeric, type Sign, signOf } from '../values/number.ts';
+import { compareNumbers, asNumeric, type Sign, signOf } from '../values/number.ts';
 import {
   listElements,
   type Failure,
   failure,
-  is,
+  hasKind,
   type JsonList,
   type List,
   type Made,
@@ -29,12 +29,12 @@ function equalInAnyOrder({ items, read, identity }: JsonList, other: List, meter
   const own = new Map(items.map((item) => [listItemIdentity(item, identity), item]));
   if (!other.json) {
     const known = Array.from(own.values(), read);
-    return Array.from(listElements(other)).every((value) => known.some((item) => equal(item, value, meter)));
+    return Array.from(listElements(other)).every((value) => known.some((item) => areValuesEqual(item, value, meter)));
   }
   const { read: readOther } = other.json;
   return itemsOf(other).every((item) => {
     const key = listItemIdentity(item, identity);
-    return own.has(key) && (identity === 'set' || equal(read(own.get(key)), readOther(item), meter));
+    return own.has(key) && (identity === 'set' || areValuesEqual(read(own.get(key)), readOther(item), meter));
   });
 }
 
@@ -44,7 +44,7 @@ function equalLists(a: List, b: List, meter: Meter): boolean {
   meter.touch(a.size);
   if (a.json && a.json.identity !== 'order') return equalInAnyOrder(a.json, b, meter);
   for (let index = 0; index < a.size; index++) {
-    if (!equal(a.at(index), b.at(index), meter)) return false;
+    if (!areValuesEqual(a.at(index), b.at(index), meter)) return false;
   }
   return true;
 }
@@ -64,7 +64,7 @@ function equalMaps(a: ValueMap, b: ValueMap, meter: Meter): boolean {
   const isEqual = keys.every((key) => {
     const [own, other] = [a.get(key), b.get(key)];
     if (own === undefined || other === undefined) return own === other;
-    return equal(own, other, meter);
+    return areValuesEqual(own, other, meter);
   });
   return isEqual && equalHidden(a, b, new Set(keys));
 }
@@ -73,26 +73,26 @@ function equalMade(a: Made, b: Made, meter: Meter): boolean {
   if (a.typeName !== b.typeName || a.fields.size !== b.fields.size) return false;
   return Array.from(a.fields).every(([name, value]) => {
     const other = b.fields.get(name);
-    return other !== undefined && equal(value, other, meter);
+    return other !== undefined && areValuesEqual(value, other, meter);
   });
 }
 
 /** Values of different kinds are unequal, except for numbers. */
-export function equal(a: Value, b: Value, meter: Meter): boolean {
+export function areValuesEqual(a: Value, b: Value, meter: Meter): boolean {
   if (a === b) return true;
   if (typeof a === 'string' || a === null || b === null) return false;
-  const [x, y] = [numeric(a), numeric(b)];
+  const [x, y] = [asNumeric(a), asNumeric(b)];
   if (x !== undefined || y !== undefined) return x !== undefined && y !== undefined && compareNumbers(x, y) === 0;
   if (a instanceof Uint8Array) return b instanceof Uint8Array && Buffer.compare(a, b) === 0;
-  if (is(a, 'list')) return is(b, 'list') && equalLists(a, b, meter);
-  if (is(a, 'map')) return is(b, 'map') && equalMaps(a, b, meter);
-  if (is(a, 'timestamp')) return is(b, 'timestamp') && a.nanos === b.nanos;
-  if (is(a, 'duration')) return is(b, 'duration') && a.nanos === b.nanos;
-  if (is(a, 'type')) return is(b, 'type') && a.name === b.name;
-  if (is(a, 'opaque')) return is(b, 'opaque') && a.typeName === b.typeName && a.identity === b.identity;
-  if (is(a, 'made')) return is(b, 'made') && equalMade(a, b, meter);
-  if (!is(a, 'optional') || !is(b, 'optional')) return false;
-  return a.value !== undefined && b.value !== undefined ? equal(a.value, b.value, meter) : a.value === b.value;
+  if (hasKind(a, 'list')) return hasKind(b, 'list') && equalLists(a, b, meter);
+  if (hasKind(a, 'map')) return hasKind(b, 'map') && equalMaps(a, b, meter);
+  if (hasKind(a, 'timestamp')) return hasKind(b, 'timestamp') && a.nanos === b.nanos;
+  if (hasKind(a, 'duration')) return hasKind(b, 'duration') && a.nanos === b.nanos;
+  if (hasKind(a, 'type')) return hasKind(b, 'type') && a.name === b.name;
+  if (hasKind(a, 'opaque')) return hasKind(b, 'opaque') && a.typeName === b.typeName && a.identity === b.identity;
+  if (hasKind(a, 'made')) return hasKind(b, 'made') && equalMade(a, b, meter);
+  if (!hasKind(a, 'optional') || !hasKind(b, 'optional')) return false;
+  return a.value !== undefined && b.value !== undefined ? areValuesEqual(a.value, b.value, meter) : a.value === b.value;
 }
 
 /** Compares by code points, like the bytes in UTF-8: a surrogate is greater than every other code unit. */
@@ -107,13 +107,13 @@ function compareTexts(a: string, b: string): Sign {
   return signOf(index < length ? rank(a, index) - rank(b, index) : a.length - b.length);
 }
 
-export function compare(a: Value, b: Value): Sign | Failure {
-  const [x, y] = [numeric(a), numeric(b)];
+export function compareValues(a: Value, b: Value): Sign | Failure {
+  const [x, y] = [asNumeric(a), asNumeric(b)];
   if (x !== undefined && y !== undefined) return compareNumbers(x, y) ?? failure('NaN values cannot be ordered');
   if (typeof a === 'string' && typeof b === 'string') return compareTexts(a, b);
   if (typeof a === 'boolean' && typeof b === 'boolean') return signOf(Number(a) - Number(b));
   if (a instanceof Uint8Array && b instanceof Uint8Array) return signOf(Buffer.compare(a, b));
-  if (is(a, 'timestamp') && is(b, 'timestamp')) return signOf(a.nanos - b.nanos);
-  if (is(a, 'duration') && is(b, 'duration')) return signOf(a.nanos - b.nanos);
+  if (hasKind(a, 'timestamp') && hasKind(b, 'timestamp')) return signOf(a.nanos - b.nanos);
+  if (hasKind(a, 'duration') && hasKind(b, 'duration')) return signOf(a.nanos - b.nanos);
   return noOverload;
 }

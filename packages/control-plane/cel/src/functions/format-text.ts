@@ -3,14 +3,14 @@
  * follow from the argument types are reported at compile time.
  */
 import type { Meter } from '../cost/meter.ts';
-import { compare } from './equality.ts';
+import { compareValues } from './equality.ts';
 import { doubleText, fixedText, plainText } from '../values/number.ts';
 import { durationText, timestampText } from '../values/time.ts';
 import {
   listElements,
   failure,
   type Failure,
-  is,
+  hasKind,
   valueKindOf,
   type List,
   typeNameOf,
@@ -30,7 +30,7 @@ function innerText(value: Value, meter: Meter): string | Failure {
   if (typeof value === 'string') return JSON.stringify(text);
   if (value instanceof Uint8Array) return `b${JSON.stringify(text)}`;
   if (typeof value === 'number') return Number.isFinite(value) ? fixedText(value, 6) : JSON.stringify(text);
-  if (is(value, 'timestamp') || is(value, 'duration')) return `${value.kind}(${JSON.stringify(text)})`;
+  if (hasKind(value, 'timestamp') || hasKind(value, 'duration')) return `${value.kind}(${JSON.stringify(text)})`;
   return text;
 }
 
@@ -52,7 +52,7 @@ function mapText(value: Extract<Value, { kind: 'map' }>, meter: Meter): string |
     return failure(`error during formatting: no formatting function for map key of type ${typeNameOf(odd)}`);
   }
   const pairs = value.keys().map((key) => [innerText(key, meter), innerText(value.get(key) ?? null, meter)] as const);
-  const sorted = pairs.toSorted(([a], [b]) => Number(compare(a, b)));
+  const sorted = pairs.toSorted(([a], [b]) => Number(compareValues(a, b)));
   const text = joined(
     sorted.map(([key, item]) => (typeof key === 'string' && typeof item === 'string' ? `${key}:${item}` : item)),
   );
@@ -122,7 +122,7 @@ function scientificText(value: number, precision: number): string {
 
 function wholeOf(value: Value): bigint | undefined {
   if (typeof value === 'bigint') return value;
-  return is(value, 'uint') ? value.value : undefined;
+  return hasKind(value, 'uint') ? value.value : undefined;
 }
 
 function binaryText(value: Value): string | undefined {

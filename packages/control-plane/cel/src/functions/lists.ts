@@ -5,7 +5,7 @@ import {
   comparingDistinct,
   comparingSets,
   type CostModel,
-  filling,
+  listCreationCost,
   flattening,
   literalNumber,
   reading,
@@ -13,17 +13,17 @@ import {
 } from '../cost/model.ts';
 import { exactly, unbounded } from '../cost/range.ts';
 import { mapInsert } from '../syntax/macros.ts';
-import { type Functions, member, type Overload, type Parameter, plain } from './declaration.ts';
+import { type Functions, memberOverload, type Overload, type Parameter, globalOverload } from './declaration.ts';
 import * as types from '../types/type.ts';
-import { compare, equal } from './equality.ts';
+import { compareValues, areValuesEqual } from './equality.ts';
 import { growingMap, isGrowingMap } from '../values/map.ts';
-import { int as inRange, uint as inUnsignedRange } from '../values/number.ts';
+import { checkedInt as inRange, checkedUint as inUnsignedRange } from '../values/number.ts';
 import { createDuration } from '../values/time.ts';
 import {
   listElements,
   failure,
   type Failure,
-  is,
+  hasKind,
   type List,
   createList,
   noOverload,
@@ -49,7 +49,7 @@ import {
 function extreme(name: 'min' | 'max', elements: List): Value {
   let found: Value | undefined;
   for (const element of listElements(elements)) {
-    const sign = found === undefined ? 0 : compare(found, element);
+    const sign = found === undefined ? 0 : compareValues(found, element);
     if (typeof sign !== 'number') return sign;
     if (found === undefined || sign === (name === 'min' ? 1 : -1)) found = element;
   }
@@ -58,7 +58,7 @@ function extreme(name: 'min' | 'max', elements: List): Value {
 
 function isSorted(elements: List): Value {
   for (let index = 1; index < elements.size; index++) {
-    const sign = compare(elements.at(index - 1), elements.at(index));
+    const sign = compareValues(elements.at(index - 1), elements.at(index));
     if (typeof sign !== 'number') return sign;
     if (sign > 0) return false;
   }
@@ -66,7 +66,7 @@ function isSorted(elements: List): Value {
 }
 
 function summing<T extends Value>(item: Parameter<T>, zero: T, add: (a: T, b: T) => T | Failure): Overload {
-  return member({
+  return memberOverload({
     takes: [listOfType(item)],
     gives: item.type,
     cost: reading,
@@ -88,7 +88,7 @@ const forOrdered = (declare: (item: Parameter) => Overload): readonly Overload[]
 
 const extremes = (name: 'min' | 'max'): readonly Overload[] =>
   forOrdered((item) =>
-    member({
+    memberOverload({
       takes: [listOfType(item)],
       gives: item.type,
       cost: reading,
@@ -98,11 +98,12 @@ const extremes = (name: 'min' | 'max'): readonly Overload[] =>
 
 function position(find: (isItem: (index: number) => boolean, size: number) => number): readonly Overload[] {
   return [
-    member({
+    memberOverload({
       takes: [list, any],
       gives: types.int,
       cost: reading,
-      run: ([elements, item], meter) => BigInt(find((index) => equal(elements.at(index), item, meter), elements.size)),
+      run: ([elements, item], meter) =>
+        BigInt(find((index) => areValuesEqual(elements.at(index), item, meter), elements.size)),
     }),
   ];
 }
@@ -129,7 +130,7 @@ function flatten(elements: List, depth: bigint, meter: Meter): Value[] {
   meter.touch(elements.size);
   const flat: Value[] = [];
   for (const element of listElements(elements)) {
-    if (depth === 0n || !is(element, 'list')) flat.push(element);
+    if (depth === 0n || !hasKind(element, 'list')) flat.push(element);
     else for (const inner of flatten(element, depth - 1n, meter)) flat.push(inner);
   }
   return flat;
@@ -141,14 +142,14 @@ function sortBy(elements: List, keys: List): Value {
   const names = new Set(Array.from(listElements(keys), typeNameOf));
   if (names.size > 1) return failure('list elements must have the same type');
   const pairs = Array.from(listElements(elements), (element, index) => [keys.at(index), element] as const);
-  return createList(pairs.toSorted(([a], [b]) => Number(compare(a, b))).map(([, element]) => element));
+  return createList(pairs.toSorted(([a], [b]) => Number(compareValues(a, b))).map(([, element]) => element));
 }
 
 function distinct(elements: List, meter: Meter): List {
   const kept: Value[] = [];
   for (const element of listElements(elements)) {
     meter.touch(kept.length);
-    if (!kept.some((known) => equal(element, known, meter))) kept.push(element);
+    if (!kept.some((known) => areValuesEqual(element, known, meter))) kept.push(element);
   }
   return createList(kept);
 }
@@ -166,11 +167,13 @@ function range(size: bigint, meter: Meter): Value {
 function containsAll(elements: List, wanted: List, meter: Meter): boolean {
   meter.touch(elements.size * wanted.size);
   const known = Array.from(listElements(elements));
-  return Array.from(listElements(wanted)).every((item) => known.some((element) => equal(element, item, meter)));
+  return Array.from(listElements(wanted)).every((item) =>
+    known.some((element) => areValuesEqual(element, item, meter)),
+  );
 }
 
 function setFunction(cost: CostModel, run: (a: List, b: List, meter: Meter) => boolean): readonly Overload[] {
-  return [plain({ takes: [list, list], gives: types.bool, cost, run: ([a, b], meter) => run(a, b, meter) })];
+  return [globalOverload({ takes: [list, list], gives: types.bool, cost, run: ([a, b], meter) => run(a, b, meter) })];
 }
 
 function insert(entries: ValueMap, pairs: Iterable<readonly [Value, Value]>): Value {
@@ -189,7 +192,7 @@ function* pairsOf(entries: ValueMap): Generator<readonly [Value, Value]> {
 /** Elements that are not lists are kept as they are, if the list's type allows them. */
 const nested: Parameter<List> = { ...list, type: types.list(list.type) };
 
-const sliced = filling(([elements, start, end]) => {
+const sliced = listCreationCost(([elements, start, end]) => {
   const size = literalNumber(end, elements?.size.max ?? unbounded) - literalNumber(start, 0);
   return exactly(Math.max(0, size));
 });
@@ -198,7 +201,12 @@ export const listFunctions: Functions = new Map([
   [
     'isSorted',
     forOrdered((item) =>
-      member({ takes: [listOfType(item)], gives: types.bool, cost: reading, run: ([elements]) => isSorted(elements) }),
+      memberOverload({
+        takes: [listOfType(item)],
+        gives: types.bool,
+        cost: reading,
+        run: ([elements]) => isSorted(elements),
+      }),
     ),
   ],
   [
@@ -217,7 +225,7 @@ export const listFunctions: Functions = new Map([
   [
     'slice',
     [
-      member({
+      memberOverload({
         takes: [list, int, int],
         gives: list.type,
         cost: sliced,
@@ -228,13 +236,13 @@ export const listFunctions: Functions = new Map([
   [
     'flatten',
     [
-      member({
+      memberOverload({
         takes: [nested],
         gives: list.type,
         cost: flattening,
         run: ([elements], meter) => createList(flatten(elements, 1n, meter)),
       }),
-      member({
+      memberOverload({
         takes: [listOfType(dyn), int],
         gives: types.list(types.dyn),
         cost: flattening,
@@ -246,7 +254,7 @@ export const listFunctions: Functions = new Map([
   [
     'sort',
     forOrdered((item) =>
-      member({
+      memberOverload({
         takes: [listOfType(item)],
         gives: types.list(item.type),
         cost: comparingAll(0),
@@ -257,7 +265,7 @@ export const listFunctions: Functions = new Map([
   [
     '@sortByAssociatedKeys',
     forOrdered((key) =>
-      member({
+      memberOverload({
         takes: [list, listOfType(key)],
         gives: list.type,
         cost: comparingAll(1),
@@ -268,10 +276,10 @@ export const listFunctions: Functions = new Map([
   [
     'lists.range',
     [
-      plain({
+      globalOverload({
         takes: [int],
         gives: types.list(types.int),
-        cost: filling(([size]) => exactly(literalNumber(size, unbounded))),
+        cost: listCreationCost(([size]) => exactly(literalNumber(size, unbounded))),
         run: ([size], meter) => range(size, meter),
       }),
     ],
@@ -279,10 +287,10 @@ export const listFunctions: Functions = new Map([
   [
     'reverse',
     [
-      member({
+      memberOverload({
         takes: [list],
         gives: list.type,
-        cost: filling(sizeOfFirst),
+        cost: listCreationCost(sizeOfFirst),
         run: ([elements]) => createList(Array.from(listElements(elements)).toReversed()),
       }),
     ],
@@ -290,7 +298,7 @@ export const listFunctions: Functions = new Map([
   [
     'distinct',
     [
-      member({
+      memberOverload({
         takes: [list],
         gives: list.type,
         cost: comparingDistinct,
@@ -312,12 +320,12 @@ export const listFunctions: Functions = new Map([
   [
     mapInsert,
     [
-      plain({
+      globalOverload({
         takes: [map, any, other],
         gives: map.type,
         run: ([entries, key, value]) => insert(entries, [[key, value]]),
       }),
-      plain({ takes: [map, map], gives: map.type, run: ([entries, more]) => insert(entries, pairsOf(more)) }),
+      globalOverload({ takes: [map, map], gives: map.type, run: ([entries, more]) => insert(entries, pairsOf(more)) }),
     ],
   ],
 ]);

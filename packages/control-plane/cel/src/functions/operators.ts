@@ -1,13 +1,13 @@
 /** Operators, `size`, and the short-circuiting forms that the interpreter implements itself. */
 import { comparing, type CostModel, joining, joiningLists, lookingUp, one } from '../cost/model.ts';
 import { operators } from '../syntax/expression.ts';
-import { type Functions, member, type Overload, type Parameter, plain } from './declaration.ts';
+import { type Functions, memberOverload, type Overload, type Parameter, globalOverload } from './declaration.ts';
 import * as types from '../types/type.ts';
-import { compare, equal } from './equality.ts';
-import { int as inRange, type Sign, uint as inUnsignedRange } from '../values/number.ts';
-import { between, createDuration, createTimestamp } from '../values/time.ts';
+import { compareValues, areValuesEqual } from './equality.ts';
+import { checkedInt as inRange, type Sign, checkedUint as inUnsignedRange } from '../values/number.ts';
+import { subtractTimestamps, createDuration, createTimestamp } from '../values/time.ts';
 import { listElements, failure, type Failure, costSizeOf, type Value } from '../values/value.ts';
-import { concatenate } from './concatenate.ts';
+import { concatenateLists } from './concatenate.ts';
 import {
   any,
   bool,
@@ -59,7 +59,7 @@ const forms: Functions = new Map([
 ]);
 
 const binary = <T extends Value>(type: Parameter<T>, run: (x: T, y: T) => Value, cost?: CostModel): Overload =>
-  plain({ takes: [type, type], gives: type.type, ...(cost && { cost }), run: ([x, y]) => run(x, y) });
+  globalOverload({ takes: [type, type], gives: type.type, ...(cost && { cost }), run: ([x, y]) => run(x, y) });
 
 function divided(x: bigint, y: bigint, divide: (x: bigint, y: bigint) => Value): Value {
   return y === 0n ? failure('division by zero') : divide(x, y);
@@ -76,22 +76,22 @@ const arithmetic: Functions = new Map([
       binary(bytes, (x, y) => Buffer.concat([x, y]), joining),
       binary(double, (x, y) => x + y),
       binary(duration, (x, y) => createDuration(x.nanos + y.nanos)),
-      plain({
+      globalOverload({
         takes: [duration, timestamp],
         gives: types.timestamp,
         run: ([x, y]) => createTimestamp(x.nanos + y.nanos, y.offsetMinutes),
       }),
-      plain({
+      globalOverload({
         takes: [timestamp, duration],
         gives: types.timestamp,
         run: ([x, y]) => createTimestamp(x.nanos + y.nanos, x.offsetMinutes),
       }),
       binary(int, (x, y) => inRange(x + y)),
-      plain({
+      globalOverload({
         takes: [list, list],
         gives: listType,
         cost: joiningLists,
-        run: ([x, y], meter) => concatenate(x, y, meter),
+        run: ([x, y], meter) => concatenateLists(x, y, meter),
       }),
       binary(string, (x, y) => x + y, joining),
       binary(uint, (x, y) => inUnsignedRange(x.value + y.value)),
@@ -103,12 +103,16 @@ const arithmetic: Functions = new Map([
       binary(double, (x, y) => x - y),
       binary(duration, (x, y) => createDuration(x.nanos - y.nanos)),
       binary(int, (x, y) => inRange(x - y)),
-      plain({
+      globalOverload({
         takes: [timestamp, duration],
         gives: types.timestamp,
         run: ([x, y]) => createTimestamp(x.nanos - y.nanos, x.offsetMinutes),
       }),
-      plain({ takes: [timestamp, timestamp], gives: types.duration, run: ([x, y]) => between(x, y) }),
+      globalOverload({
+        takes: [timestamp, timestamp],
+        gives: types.duration,
+        run: ([x, y]) => subtractTimestamps(x, y),
+      }),
       binary(uint, (x, y) => inUnsignedRange(x.value - y.value)),
     ],
   ],
@@ -138,11 +142,11 @@ const arithmetic: Functions = new Map([
   [
     operators.negate,
     [
-      plain({ takes: [double], gives: types.double, run: ([x]) => -x }),
-      plain({ takes: [int], gives: types.int, run: ([x]) => inRange(-x) }),
+      globalOverload({ takes: [double], gives: types.double, run: ([x]) => -x }),
+      globalOverload({ takes: [int], gives: types.int, run: ([x]) => inRange(-x) }),
     ],
   ],
-  [operators.not, [plain({ takes: [bool], gives: types.bool, run: ([x]) => !x })]],
+  [operators.not, [globalOverload({ takes: [bool], gives: types.bool, run: ([x]) => !x })]],
 ]);
 
 const numbers = [int, uint, double];
@@ -157,22 +161,36 @@ const comparable: readonly (readonly [Parameter, Parameter])[] = [
 
 function ordering(decide: (sign: Sign) => boolean): readonly Overload[] {
   const run = ([x, y]: readonly [Value, Value]): boolean | Failure => {
-    const sign = compare(x, y);
+    const sign = compareValues(x, y);
     return typeof sign === 'number' ? decide(sign) : sign;
   };
   return comparable.map(([x, y]) =>
-    plain({ takes: [x, y], gives: types.bool, cost: x === string || x === bytes ? comparing : one, run }),
+    globalOverload({ takes: [x, y], gives: types.bool, cost: x === string || x === bytes ? comparing : one, run }),
   );
 }
 
 const relations: Functions = new Map([
   [
     operators.equals,
-    [plain({ takes: [any, any], gives: types.bool, cost: comparing, run: ([x, y], meter) => equal(x, y, meter) })],
+    [
+      globalOverload({
+        takes: [any, any],
+        gives: types.bool,
+        cost: comparing,
+        run: ([x, y], meter) => areValuesEqual(x, y, meter),
+      }),
+    ],
   ],
   [
     operators.notEquals,
-    [plain({ takes: [any, any], gives: types.bool, cost: comparing, run: ([x, y], meter) => !equal(x, y, meter) })],
+    [
+      globalOverload({
+        takes: [any, any],
+        gives: types.bool,
+        cost: comparing,
+        run: ([x, y], meter) => !areValuesEqual(x, y, meter),
+      }),
+    ],
   ],
   [operators.less, ordering((sign) => sign < 0)],
   [operators.lessEquals, ordering((sign) => sign <= 0)],
@@ -181,17 +199,17 @@ const relations: Functions = new Map([
   [
     operators.in,
     [
-      plain({
+      globalOverload({
         takes: [any, list],
         gives: types.bool,
         cost: lookingUp,
         run([item, items], meter) {
           meter.touch(items.size);
-          for (const element of listElements(items)) if (equal(element, item, meter)) return true;
+          for (const element of listElements(items)) if (areValuesEqual(element, item, meter)) return true;
           return false;
         },
       }),
-      plain({ takes: [any, map], gives: types.bool, run: ([key, entries]) => entries.get(key) !== undefined }),
+      globalOverload({ takes: [any, map], gives: types.bool, run: ([key, entries]) => entries.get(key) !== undefined }),
     ],
   ],
 ]);
@@ -200,7 +218,9 @@ const size: Functions = new Map([
   [
     'size',
     [bytes, list, map, string].flatMap((of: Parameter) =>
-      [plain, member].map((declare) => declare({ takes: [of], gives: types.int, run: ([x]) => BigInt(costSizeOf(x)) })),
+      [globalOverload, memberOverload].map((declare) =>
+        declare({ takes: [of], gives: types.int, run: ([x]) => BigInt(costSizeOf(x)) }),
+      ),
     ),
   ],
 ]);

@@ -1,10 +1,10 @@
 /** Optional values. `or` and `orValue` are built into the interpreter. */
-import { type Functions, member, plain } from './declaration.ts';
+import { type Functions, memberOverload, globalOverload } from './declaration.ts';
 import * as types from '../types/type.ts';
 import {
   listElements,
   failure,
-  is,
+  hasKind,
   type List,
   createList,
   none,
@@ -17,15 +17,15 @@ import { any, list, listParameter as listOfType, optional } from './parameters.t
 /** Whether a value is the zero value of its type, which is the value of an unset field. */
 function isZero(value: Value): boolean {
   if (value === null || value === false || value === 0n || value === 0 || value === '') return true;
-  if (value instanceof Uint8Array || is(value, 'list') || is(value, 'map')) return costSizeOf(value) === 0;
-  if (is(value, 'uint')) return value.value === 0n;
-  return is(value, 'duration') && value.nanos === 0n;
+  if (value instanceof Uint8Array || hasKind(value, 'list') || hasKind(value, 'map')) return costSizeOf(value) === 0;
+  if (hasKind(value, 'uint')) return value.value === 0n;
+  return hasKind(value, 'duration') && value.nanos === 0n;
 }
 
 function unwrap(values: List): Value {
   const present: Value[] = [];
   for (const element of listElements(values)) {
-    if (!is(element, 'optional')) return failure('value is not optional');
+    if (!hasKind(element, 'optional')) return failure('value is not optional');
     if (element.value !== undefined) present.push(element.value);
   }
   return createList(present);
@@ -34,27 +34,27 @@ function unwrap(values: List): Value {
 const [a, maybe] = [any.type, optional.type];
 
 export const optionalFunctions: Functions = new Map([
-  ['optional.of', [plain({ takes: [any], gives: maybe, run: ([value]) => createOptional(value) })]],
+  ['optional.of', [globalOverload({ takes: [any], gives: maybe, run: ([value]) => createOptional(value) })]],
   [
     'optional.ofNonZeroValue',
-    [plain({ takes: [any], gives: maybe, run: ([value]) => (isZero(value) ? none : createOptional(value)) })],
+    [globalOverload({ takes: [any], gives: maybe, run: ([value]) => (isZero(value) ? none : createOptional(value)) })],
   ],
-  ['optional.none', [plain({ takes: [], gives: maybe, run: () => none })]],
+  ['optional.none', [globalOverload({ takes: [], gives: maybe, run: () => none })]],
   [
     'value',
     [
-      member({
+      memberOverload({
         takes: [optional],
         gives: a,
         run: ([{ value }]) => value ?? (value === null ? null : failure('optional.none() dereference')),
       }),
     ],
   ],
-  ['hasValue', [member({ takes: [optional], gives: types.bool, run: ([{ value }]) => value !== undefined })]],
+  ['hasValue', [memberOverload({ takes: [optional], gives: types.bool, run: ([{ value }]) => value !== undefined })]],
   [
     'first',
     [
-      member({
+      memberOverload({
         takes: [list],
         gives: maybe,
         run: ([items]) => (items.size === 0 ? none : createOptional(items.at(0))),
@@ -64,13 +64,19 @@ export const optionalFunctions: Functions = new Map([
   [
     'last',
     [
-      member({
+      memberOverload({
         takes: [list],
         gives: maybe,
         run: ([items]) => (items.size === 0 ? none : createOptional(items.at(items.size - 1))),
       }),
     ],
   ],
-  ['optional.unwrap', [plain({ takes: [listOfType(optional)], gives: list.type, run: ([values]) => unwrap(values) })]],
-  ['unwrapOpt', [member({ takes: [listOfType(optional)], gives: list.type, run: ([values]) => unwrap(values) })]],
+  [
+    'optional.unwrap',
+    [globalOverload({ takes: [listOfType(optional)], gives: list.type, run: ([values]) => unwrap(values) })],
+  ],
+  [
+    'unwrapOpt',
+    [memberOverload({ takes: [listOfType(optional)], gives: list.type, run: ([values]) => unwrap(values) })],
+  ],
 ]);

@@ -3,7 +3,7 @@ import type { Parameter } from './declaration.ts';
 import * as types from '../types/type.ts';
 import {
   type Duration,
-  is,
+  hasKind,
   valueKindOf,
   type List,
   type Opaque,
@@ -16,12 +16,15 @@ import {
 
 export const bool: Parameter<boolean> = { type: types.bool, accepts: (value) => typeof value === 'boolean' };
 export const int: Parameter<bigint> = { type: types.int, accepts: (value) => typeof value === 'bigint' };
-export const uint: Parameter<Uint> = { type: types.uint, accepts: (value) => is(value, 'uint') };
+export const uint: Parameter<Uint> = { type: types.uint, accepts: (value) => hasKind(value, 'uint') };
 export const double: Parameter<number> = { type: types.double, accepts: (value) => typeof value === 'number' };
 export const string: Parameter<string> = { type: types.string, accepts: (value) => typeof value === 'string' };
 export const bytes: Parameter<Uint8Array> = { type: types.bytes, accepts: (value) => value instanceof Uint8Array };
-export const timestamp: Parameter<Timestamp> = { type: types.timestamp, accepts: (value) => is(value, 'timestamp') };
-export const duration: Parameter<Duration> = { type: types.duration, accepts: (value) => is(value, 'duration') };
+export const timestamp: Parameter<Timestamp> = {
+  type: types.timestamp,
+  accepts: (value) => hasKind(value, 'timestamp'),
+};
+export const duration: Parameter<Duration> = { type: types.duration, accepts: (value) => hasKind(value, 'duration') };
 
 const typeA = types.parameter('A');
 const typeB = types.parameter('B');
@@ -31,18 +34,18 @@ export const any: Parameter = { type: typeA, accepts: (value): value is Value =>
 export const other: Parameter = { type: typeB, accepts: (value): value is Value => value !== undefined };
 export const dyn: Parameter = { type: types.dyn, accepts: (value): value is Value => value !== undefined };
 
-export const list: Parameter<List> = { type: types.list(typeA), accepts: (value) => is(value, 'list') };
-export const map: Parameter<ValueMap> = { type: types.map(typeA, typeB), accepts: (value) => is(value, 'map') };
+export const list: Parameter<List> = { type: types.list(typeA), accepts: (value) => hasKind(value, 'list') };
+export const map: Parameter<ValueMap> = { type: types.map(typeA, typeB), accepts: (value) => hasKind(value, 'map') };
 export const optional: Parameter<Optional> = {
   type: types.optional(typeA),
-  accepts: (value) => is(value, 'optional'),
+  accepts: (value) => hasKind(value, 'optional'),
 };
 
 /** Only the first element is checked, as in cel-go. Functions check the others themselves. */
 export function listParameter(item: Parameter): Parameter<List> {
   return {
     type: types.list(item.type),
-    accepts: (value): value is List => is(value, 'list') && (value.size === 0 || item.accepts(value.at(0))),
+    accepts: (value): value is List => hasKind(value, 'list') && (value.size === 0 || item.accepts(value.at(0))),
   };
 }
 
@@ -63,7 +66,7 @@ export function opaqueType<T>(name: string): OpaqueType<T> {
   return {
     name,
     type: types.opaque(name),
-    accepts: (value): value is Opaque => is(value, 'opaque') && value.typeName === name,
+    accepts: (value): value is Opaque => hasKind(value, 'opaque') && value.typeName === name,
     make(content, identity, size) {
       const value: Opaque = { kind: 'opaque', typeName: name, identity, ...(size !== undefined && { size }) };
       contents.set(value, content);

@@ -1,11 +1,11 @@
 /** Substring and regular expression search. Offsets count code points. */
 import { stopsNearMatch } from '../regex/weight.ts';
 import type { Meter } from '../cost/meter.ts';
-import { type CostModel, finding, matching, reading, scan, searching } from '../cost/model.ts';
-import { type Functions, member, type Overload, plain } from './declaration.ts';
+import { type CostModel, finding, matching, reading, stringScanCost, searching } from '../cost/model.ts';
+import { type Functions, memberOverload, type Overload, globalOverload } from './declaration.ts';
 import * as types from '../types/type.ts';
 import { toCodePointIndex, toCodeUnitIndex } from '../values/code-points.ts';
-import { failure, type Failure, is, type List, createList, textSize, type Value } from '../values/value.ts';
+import { failure, type Failure, hasKind, type List, createList, textSize, type Value } from '../values/value.ts';
 import { int, string } from './parameters.ts';
 import { patternFor } from './pattern.ts';
 
@@ -22,17 +22,22 @@ function indexFrom(find: Find, [text, part, offset]: readonly [string, string, b
 }
 
 const indexFunction = (find: Find, whole: (text: string, part: string) => number): readonly Overload[] => [
-  member({
+  memberOverload({
     takes: [string, string],
     gives: types.int,
     cost: reading,
     run: ([text, part]) => toCodePointIndex(text, whole(text, part)),
   }),
-  member({ takes: [string, string, int], gives: types.int, cost: reading, run: (args) => indexFrom(find, args) }),
+  memberOverload({
+    takes: [string, string, int],
+    gives: types.int,
+    cost: reading,
+    run: (args) => indexFrom(find, args),
+  }),
 ];
 
 const test = (cost: CostModel, run: (text: string, part: string) => boolean): readonly Overload[] => [
-  member({ takes: [string, string], gives: types.bool, cost, run: ([text, part]) => run(text, part) }),
+  memberOverload({ takes: [string, string], gives: types.bool, cost, run: ([text, part]) => run(text, part) }),
 ];
 
 function matches([text, pattern]: readonly [string, string], meter: Meter): Value {
@@ -65,24 +70,24 @@ const texts = types.list(types.string);
 
 export const searchFunctions: Functions = new Map([
   ['contains', test(searching, (text, part) => text.includes(part))],
-  ['startsWith', test(scan({ of: 1 }), (text, part) => text.startsWith(part))],
-  ['endsWith', test(scan({ of: 1 }), (text, part) => text.endsWith(part))],
+  ['startsWith', test(stringScanCost({ of: 1 }), (text, part) => text.startsWith(part))],
+  ['endsWith', test(stringScanCost({ of: 1 }), (text, part) => text.endsWith(part))],
   [
     'matches',
-    [plain, member].map((declare) =>
+    [globalOverload, memberOverload].map((declare) =>
       declare({ takes: [string, string], gives: types.bool, cost: matching, run: matches }),
     ),
   ],
   [
     'find',
     [
-      member({
+      memberOverload({
         takes: [string, string],
         gives: types.string,
         cost: finding,
         run([text, pattern], meter) {
           const found = findAll([text, pattern, 1n], meter);
-          if (!is(found, 'list')) return found;
+          if (!hasKind(found, 'list')) return found;
           return found.size === 0 ? '' : found.at(0);
         },
       }),
@@ -91,13 +96,13 @@ export const searchFunctions: Functions = new Map([
   [
     'findAll',
     [
-      member({
+      memberOverload({
         takes: [string, string],
         gives: texts,
         cost: finding,
         run: ([text, pattern], meter) => findAll([text, pattern, -1n], meter),
       }),
-      member({ takes: [string, string, int], gives: texts, cost: finding, run: findAll }),
+      memberOverload({ takes: [string, string, int], gives: texts, cost: finding, run: findAll }),
     ],
   ],
   ['indexOf', indexFunction(forwards, (text, part) => text.indexOf(part))],

@@ -1,5 +1,5 @@
 /** Accessors of timestamps and durations. */
-import { type Functions, member, type Overload } from './declaration.ts';
+import { type Functions, memberOverload, type Overload } from './declaration.ts';
 import * as types from '../types/type.ts';
 import { localMs } from '../values/time.ts';
 import { failure, type Failure, type Timestamp, type Value } from '../values/value.ts';
@@ -50,8 +50,8 @@ function part(read: (date: Date) => number): readonly Overload[] {
   const at = (time: Timestamp, offset: number | Failure): Value =>
     typeof offset === 'number' ? BigInt(read(new Date(localMs(time, offset)))) : offset;
   return [
-    member({ takes: [timestamp], gives: types.int, run: ([time]) => at(time, 0) }),
-    member({
+    memberOverload({ takes: [timestamp], gives: types.int, run: ([time]) => at(time, 0) }),
+    memberOverload({
       takes: [timestamp, string],
       gives: types.int,
       run([time, zone], meter) {
@@ -63,7 +63,7 @@ function part(read: (date: Date) => number): readonly Overload[] {
 }
 
 const whole = (nanosPerUnit: bigint): Overload =>
-  member({ takes: [duration], gives: types.int, run: ([{ nanos }]) => nanos / nanosPerUnit });
+  memberOverload({ takes: [duration], gives: types.int, run: ([{ nanos }]) => nanos / nanosPerUnit });
 
 export const times: Functions = new Map([
   ['getFullYear', part((date) => date.getUTCFullYear())],

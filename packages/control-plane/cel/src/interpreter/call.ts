@@ -5,8 +5,8 @@ import { type Call, type Expression, operators } from '../syntax/expression.ts';
 import { patternFunctions } from '../syntax/literal-patterns.ts';
 import type { CheckedCall } from '../checker/check.ts';
 import type { Overload } from '../functions/declaration.ts';
-import { equal } from '../functions/equality.ts';
-import { listElements, failure, type Failure, is, noOverload, typeNameOf, type Value } from '../values/value.ts';
+import { areValuesEqual } from '../functions/equality.ts';
+import { listElements, failure, type Failure, hasKind, noOverload, typeNameOf, type Value } from '../values/value.ts';
 import { planIndex } from './path.ts';
 import {
   constantStep,
@@ -33,7 +33,7 @@ function planLogic(ending: boolean, [left, right]: readonly Run[]): Step {
       if (second === ending) return ending;
       const odd = [first, second].find((value) => value !== !ending);
       if (odd === undefined) return !ending;
-      return is(odd, 'failure') ? odd : noOverload;
+      return hasKind(odd, 'failure') ? odd : noOverload;
     },
   };
 }
@@ -43,7 +43,7 @@ function planConditional([condition, isTrue, isFalse]: readonly Step[]): Step {
   const [first, second] = [stepResolver(isTrue), stepResolver(isFalse)];
   return pathStep((frame) => {
     const value = condition.run(frame);
-    if (typeof value !== 'boolean') return is(value, 'failure') ? value : noOverload;
+    if (typeof value !== 'boolean') return hasKind(value, 'failure') ? value : noOverload;
     return value ? first(frame) : second(frame);
   }, 0);
 }
@@ -53,8 +53,8 @@ function planAlternative(isValue: boolean, [left, right]: readonly Run[]): Step 
   return {
     run(frame) {
       const first = left?.(frame) ?? noOverload;
-      if (is(first, 'failure')) return first;
-      if (!is(first, 'optional')) return noOverload;
+      if (hasKind(first, 'failure')) return first;
+      if (!hasKind(first, 'optional')) return noOverload;
       if (first.value === undefined) return right?.(frame) ?? noOverload;
       return isValue ? first.value : first;
     },
@@ -67,7 +67,7 @@ function planMembership(item: Run, items: readonly Value[]): Step {
   return {
     run(frame) {
       const value = item(frame);
-      return is(value, 'failure') ? value : items.some((known) => equal(value, known, frame.meter));
+      return hasKind(value, 'failure') ? value : items.some((known) => areValuesEqual(value, known, frame.meter));
     },
   };
 }
@@ -101,7 +101,7 @@ function planFunction({ name, overloads }: CheckedCall, steps: readonly Step[]):
       let failed: Failure | undefined;
       for (const run of runs) {
         const value = run(frame);
-        if (is(value, 'failure')) failed ??= value;
+        if (hasKind(value, 'failure')) failed ??= value;
         args.push(value);
       }
       return failed ?? invoke(name, overloads, args, frame);
@@ -110,12 +110,12 @@ function planFunction({ name, overloads }: CheckedCall, steps: readonly Step[]):
   const isConstant = foldable.has(name) && steps.length === 1 && steps[0]?.constant !== undefined;
   if (!isConstant) return step;
   const value = step.run({ variable: () => undefined, slots: [], meter: startMeter() });
-  if (is(value, 'failure')) throw new PlanProblem(value.message);
+  if (hasKind(value, 'failure')) throw new PlanProblem(value.message);
   return constantStep(value);
 }
 
 function isPrimitive(value: Value): boolean {
-  return value !== null && (typeof value !== 'object' || is(value, 'uint'));
+  return value !== null && (typeof value !== 'object' || hasKind(value, 'uint'));
 }
 
 export function planCall(node: Call, planner: Planner, locals: Locals): Step {
@@ -151,7 +151,7 @@ export function planCall(node: Call, planner: Planner, locals: Locals): Step {
     default:
   }
   const items = call?.name === operators.in ? second?.constant : undefined;
-  if (first && is(items, 'list')) {
+  if (first && hasKind(items, 'list')) {
     const known = Array.from(listElements(items));
     if (known.every(isPrimitive)) return planMembership(first.run, known);
   }

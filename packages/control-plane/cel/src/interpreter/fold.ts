@@ -2,7 +2,7 @@
 import { growingList, settledList } from '../functions/concatenate.ts';
 import { accumulatorName, type Fold } from '../syntax/expression.ts';
 import { growingMap } from '../values/map.ts';
-import { listElements, failure, is, type List, typeNameOf, type Value, type ValueMap } from '../values/value.ts';
+import { listElements, failure, hasKind, type List, typeNameOf, type Value, type ValueMap } from '../values/value.ts';
 import type { Locals, Planner, Run, Step } from './step.ts';
 
 /** The values of the two iteration variables, one pair per iteration. */
@@ -19,8 +19,8 @@ function* turnsOf(range: List | ValueMap, isPair: boolean): Generator<readonly [
 function accumulation(initial: Run): Run {
   return (frame) => {
     const value = initial(frame);
-    if (is(value, 'list') && value.size === 0) return growingList();
-    return is(value, 'map') && value.size === 0 ? growingMap() : value;
+    if (hasKind(value, 'list') && value.size === 0) return growingList();
+    return hasKind(value, 'map') && value.size === 0 ? growingMap() : value;
   };
 }
 
@@ -42,8 +42,9 @@ export function planFold(node: Fold, planner: Planner, locals: Locals): Step {
   return {
     run(frame) {
       const items = range(frame);
-      if (is(items, 'failure')) return items;
-      if (!is(items, 'list') && !is(items, 'map')) return failure(`got '${typeNameOf(items)}', expected iterable type`);
+      if (hasKind(items, 'failure')) return items;
+      if (!hasKind(items, 'list') && !hasKind(items, 'map'))
+        return failure(`got '${typeNameOf(items)}', expected iterable type`);
       const { slots } = frame;
       slots[gathered] = undefined;
       for (const turn of turnsOf(items, isPair)) {
@@ -52,7 +53,7 @@ export function planFold(node: Fold, planner: Planner, locals: Locals): Step {
         slots[gathered] = step(frame);
       }
       const value = result(frame);
-      return is(value, 'list') ? settledList(value) : value;
+      return hasKind(value, 'list') ? settledList(value) : value;
     },
   };
 }

@@ -1,27 +1,36 @@
 /** Field selection and indexing: `a.b`, `a[b]`, `a.?b`, `a[?b]` and `has(a.b)`. Each step of a path costs one unit. */
-import { failure, type Failure, is, none, createOptional, shortText, typeNameOf, type Value } from '../values/value.ts';
+import {
+  failure,
+  type Failure,
+  hasKind,
+  none,
+  createOptional,
+  shortText,
+  typeNameOf,
+  type Value,
+} from '../values/value.ts';
 import type { Select } from '../syntax/expression.ts';
 import { type Frame, pathStep, stepResolver, type Run, type Step } from './step.ts';
 
 function indexOf(key: Value): number | Failure {
   if (typeof key === 'bigint') return Number(key);
-  if (is(key, 'uint')) return Number(key.value);
+  if (hasKind(key, 'uint')) return Number(key.value);
   if (typeof key !== 'number') return failure(`unsupported index type '${typeNameOf(key)}' in list`);
   return Number.isInteger(key) ? key : failure(`unsupported index value ${key} in list`);
 }
 
 /** @returns undefined if there is no such field or index. */
 function find(container: Value, key: Value): Value | undefined {
-  if (is(container, 'map')) return container.get(key);
-  if (is(container, 'made')) return container.fields.get(shortText(key));
-  if (!is(container, 'list')) return undefined;
+  if (hasKind(container, 'map')) return container.get(key);
+  if (hasKind(container, 'made')) return container.fields.get(shortText(key));
+  if (!hasKind(container, 'list')) return undefined;
   const index = indexOf(key);
   if (typeof index !== 'number') return index;
   return index >= 0 && index < container.size ? container.at(index) : undefined;
 }
 
 function missing(container: Value, key: Value): Failure {
-  return failure(`${is(container, 'list') ? 'index out of bounds' : 'no such key'}: ${shortText(key)}`);
+  return failure(`${hasKind(container, 'list') ? 'index out of bounds' : 'no such key'}: ${shortText(key)}`);
 }
 
 /** Optional chaining: a step on an optional value is optional too. */
@@ -30,15 +39,15 @@ function step(
   key: Value,
   { isOptional, frame }: { readonly isOptional: boolean; readonly frame: Frame },
 ): Value {
-  if (is(container, 'failure')) return container;
-  if (is(key, 'failure')) return key;
-  const inner = is(container, 'optional') ? container.value : container;
+  if (hasKind(container, 'failure')) return container;
+  if (hasKind(key, 'failure')) return key;
+  const inner = hasKind(container, 'optional') ? container.value : container;
   if (inner === undefined) return none;
   const found = find(inner, key);
-  const mayMiss = isOptional || is(container, 'optional');
+  const mayMiss = isOptional || hasKind(container, 'optional');
   if (found !== undefined || !mayMiss) frame.meter.charge(1);
   if (found === undefined) return mayMiss ? none : missing(inner, key);
-  return mayMiss && !is(found, 'failure') ? createOptional(found) : found;
+  return mayMiss && !hasKind(found, 'failure') ? createOptional(found) : found;
 }
 
 export function planSelect({ field, isTest }: Select, operand: Step): Step {
@@ -46,11 +55,11 @@ export function planSelect({ field, isTest }: Select, operand: Step): Step {
   if (!isTest) return pathStep((frame) => step(container(frame), field, { isOptional: false, frame }));
   return pathStep((frame) => {
     const value = container(frame);
-    if (is(value, 'failure')) return value;
+    if (hasKind(value, 'failure')) return value;
     frame.meter.charge(1);
-    const inner = is(value, 'optional') ? value.value : value;
+    const inner = hasKind(value, 'optional') ? value.value : value;
     const found = inner === undefined ? undefined : find(inner, field);
-    return is(found, 'failure') ? found : found !== undefined;
+    return hasKind(found, 'failure') ? found : found !== undefined;
   }, 0);
 }
 

@@ -14,7 +14,7 @@ import type {
 } from '../syntax/expression.ts';
 import type { Checked } from '../checker/check.ts';
 import { createMap } from '../values/map.ts';
-import { failure, is, createList, type Value } from '../values/value.ts';
+import { failure, hasKind, createList, type Value } from '../values/value.ts';
 import { planCall } from './call.ts';
 import { planFold } from './fold.ts';
 import { planSelect } from './path.ts';
@@ -23,8 +23,8 @@ import { constantStep, type Frame, type Locals, pathStep, type Planner, type Run
 /** Evaluates an element; `undefined` for an empty optional element. */
 function readElement({ isOptional }: Element, run: Run, frame: Frame): Value | undefined {
   const value = run(frame);
-  if (!isOptional || is(value, 'failure')) return value;
-  return is(value, 'optional') ? value.value : failure('cannot initialize optional entry from non-optional value');
+  if (!isOptional || hasKind(value, 'failure')) return value;
+  return hasKind(value, 'optional') ? value.value : failure('cannot initialize optional entry from non-optional value');
 }
 
 function planList({ elements }: ListLiteral, plan: (node: Expression) => Step): Step {
@@ -33,7 +33,7 @@ function planList({ elements }: ListLiteral, plan: (node: Expression) => Step): 
     const values: Value[] = [];
     for (const { element, step } of steps) {
       const value = readElement(element, step.run, frame);
-      if (is(value, 'failure')) return value;
+      if (hasKind(value, 'failure')) return value;
       if (value !== undefined) values.push(value);
     }
     return createList(values);
@@ -66,9 +66,9 @@ function planMap({ entries }: MapLiteral, plan: (node: Expression) => Step): Ste
     const pairs: (readonly [Value, Value])[] = [];
     for (const step of steps) {
       const key = step.key.run(frame);
-      if (is(key, 'failure')) return key;
+      if (hasKind(key, 'failure')) return key;
       const value = readElement(step.entry, step.value.run, frame);
-      if (is(value, 'failure')) return value;
+      if (hasKind(value, 'failure')) return value;
       if (value !== undefined) pairs.push([key, value]);
     }
     return createMap(pairs);
@@ -81,7 +81,7 @@ function planObject({ typeName, fields }: ObjectLiteral, plan: (node: Expression
     const made = new Map<string, Value>();
     for (const { field, run } of steps) {
       const value = readElement(field, run, frame);
-      if (is(value, 'failure')) return value;
+      if (hasKind(value, 'failure')) return value;
       if (value !== undefined) made.set(field.name, value);
     }
     return { kind: 'made', typeName: typeName.replace(/^\./u, ''), fields: made };

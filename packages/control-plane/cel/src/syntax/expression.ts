@@ -141,9 +141,9 @@ export function childExpressions(expression: Expression): readonly Expression[] 
 }
 
 /** The node and all its descendants. */
-export function* walk(expression: Expression): Generator<Expression> {
+export function* walkExpression(expression: Expression): Generator<Expression> {
   yield expression;
-  for (const part of childExpressions(expression)) yield* walk(part);
+  for (const part of childExpressions(expression)) yield* walkExpression(part);
 }
 
 /** `a.b.c` for a chain of selections, which may be one qualified name. */

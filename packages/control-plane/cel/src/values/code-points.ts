@@ -4,7 +4,7 @@
 const isPlain = (text: string): boolean => !/[\ud800-\udfff\u{10000}-\u{10ffff}]/u.test(text);
 
 /** @returns undefined if the range is out of bounds. */
-export function cut(text: string, start: bigint, end?: bigint): string | undefined {
+export function sliceCodePoints(text: string, start: bigint, end?: bigint): string | undefined {
   const points = isPlain(text) ? text : Array.from(text);
   const last = end ?? BigInt(points.length);
   if (start < 0n || start > last || last > BigInt(points.length)) return undefined;

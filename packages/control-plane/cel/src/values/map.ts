@@ -1,12 +1,12 @@
 /** Maps that expressions create. Keys are strings, booleans and numbers; 1, 1u and 1.0 are the same key. */
-import { failure, type Failure, is, shortText, type Value, type ValueMap } from './value.ts';
+import { failure, type Failure, hasKind, shortText, type Value, type ValueMap } from './value.ts';
 
 /** @returns undefined for a value that can't be a key. */
 function keyText(key: Value): string | undefined {
   if (typeof key === 'string') return `"${key}`;
   if (typeof key === 'boolean' || typeof key === 'bigint') return String(key);
   if (typeof key === 'number') return Number.isInteger(key) ? String(BigInt(key)) : String(key);
-  return is(key, 'uint') ? String(key.value) : undefined;
+  return hasKind(key, 'uint') ? String(key.value) : undefined;
 }
 
 type Entries = Map<string, readonly [key: Value, value: Value]>;

@@ -1,5 +1,5 @@
 /** Arithmetic and ordering of 64-bit integers and doubles. */
-import { failure, type Failure, is, type Uint, type Value } from './value.ts';
+import { failure, type Failure, hasKind, type Uint, type Value } from './value.ts';
 
 const minInt64 = -(2n ** 63n);
 const maxInt64 = 2n ** 63n - 1n;
@@ -8,11 +8,11 @@ const maxUint64 = 2n ** 64n - 1n;
 export const inInt64 = (value: bigint): boolean => value >= minInt64 && value <= maxInt64;
 export const inUint64 = (value: bigint): boolean => value >= 0n && value <= maxUint64;
 
-export function int(value: bigint): bigint | Failure {
+export function checkedInt(value: bigint): bigint | Failure {
   return inInt64(value) ? value : failure('integer overflow');
 }
 
-export function uint(value: bigint): Uint | Failure {
+export function checkedUint(value: bigint): Uint | Failure {
   return inUint64(value) ? { kind: 'uint', value } : failure('unsigned integer overflow');
 }
 
@@ -26,9 +26,9 @@ export function signOf(value: number | bigint): Sign {
 type Numeric = bigint | number;
 
 /** @returns undefined if the value is not a number. */
-export function numeric(value: Value): Numeric | undefined {
+export function asNumeric(value: Value): Numeric | undefined {
   if (typeof value === 'bigint' || typeof value === 'number') return value;
-  return is(value, 'uint') ? value.value : undefined;
+  return hasKind(value, 'uint') ? value.value : undefined;
 }
 
 /**

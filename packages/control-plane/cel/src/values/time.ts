@@ -29,7 +29,7 @@ export function createDuration(nanos: bigint): Duration | Failure {
 }
 
 /** The first timestamp minus the second. */
-export function between(a: Timestamp, b: Timestamp): Duration | Failure {
+export function subtractTimestamps(a: Timestamp, b: Timestamp): Duration | Failure {
   const nanos = a.nanos - b.nanos;
   return inInt64(nanos) ? { kind: 'duration', nanos } : failure('integer overflow');
 }

@@ -101,7 +101,10 @@ export function valueKindOf(value: Value): ValueKind {
 }
 
 /** Type guard for one of the tagged kinds. */
-export function is<K extends Tagged['kind']>(value: Value | undefined, kind: K): value is Extract<Tagged, { kind: K }> {
+export function hasKind<K extends Tagged['kind']>(
+  value: Value | undefined,
+  kind: K,
+): value is Extract<Tagged, { kind: K }> {
   return typeof value === 'object' && value !== null && !(value instanceof Uint8Array) && value.kind === kind;
 }
 
@@ -114,14 +117,14 @@ const typeNames: Readonly<Partial<Record<ValueKind, string>>> = {
 
 /** The name of `type(value)`. */
 export function typeNameOf(value: Value): string {
-  if (is(value, 'opaque') || is(value, 'made')) return value.typeName;
+  if (hasKind(value, 'opaque') || hasKind(value, 'made')) return value.typeName;
   const kind = valueKindOf(value);
   return typeNames[kind] ?? kind;
 }
 
 /** Formats a key or an element for an error message. */
 export function shortText(value: Value): string {
-  if (is(value, 'uint')) return String(value.value);
+  if (hasKind(value, 'uint')) return String(value.value);
   return typeof value === 'object' && value !== null ? typeNameOf(value) : String(value);
 }
 
@@ -160,7 +163,7 @@ export function textSize(text: string): number {
 export function costSizeOf(value: Value): number {
   if (typeof value === 'string') return textSize(value);
   if (value instanceof Uint8Array) return value.length;
-  if (is(value, 'list') || is(value, 'map')) return value.size;
-  if (is(value, 'opaque')) return value.size ?? 1;
-  return is(value, 'optional') && value.value !== undefined ? costSizeOf(value.value) : 1;
+  if (hasKind(value, 'list') || hasKind(value, 'map')) return value.size;
+  if (hasKind(value, 'opaque')) return value.size ?? 1;
+  return hasKind(value, 'optional') && value.value !== undefined ? costSizeOf(value.value) : 1;
 }

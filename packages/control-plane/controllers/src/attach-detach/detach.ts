@@ -20,7 +20,7 @@ interface Unneeded {
 }
 
 /** @returns the milliseconds until the volume may be detached; 0 when it is being detached, Infinity while only the node can allow that. */
-export async function detach(
+export async function detachVolume(
   { caches, client }: ControllerContext,
   unneeded: Unneeded,
   signal: AbortSignal,

@@ -23,7 +23,7 @@ import { byNode } from '../pod/indexes.ts';
 import { byClaim } from '../volume-protection/claims-of-pod.ts';
 import { createAttacher, isAttached } from './attach.ts';
 import { createAttachmentWriter } from './attachment-writer.ts';
-import { detach } from './detach.ts';
+import { detachVolume } from './detach.ts';
 import { isManaged, writeListing } from './node-volumes.ts';
 import {
   findVolumeAttachments,
@@ -74,7 +74,9 @@ export const attachDetachController: ControllerDefinition = {
         }
         const sinceMs = unneededSinceMs.get(uid) ?? clock.monotonicMs();
         unneededSinceMs.set(uid, sinceMs);
-        waitsMs.push(await detach(context, { volume, attachment, unneededMs: clock.monotonicMs() - sinceMs }, signal));
+        waitsMs.push(
+          await detachVolume(context, { volume, attachment, unneededMs: clock.monotonicMs() - sinceMs }, signal),
+        );
       }
       await attach({ volume, uses, attachments }, signal);
       const requeueAfterMs = Math.min(...waitsMs.filter((waitMs) => waitMs > 0));

@@ -10,7 +10,7 @@ import { desiredReplicas } from './bounds.ts';
 import { ensureNewest } from './newest-replica-set.ts';
 import { deadlineInMs, isComplete } from './progress.ts';
 import { isResized, resizeAll } from './proportional.ts';
-import { recreate } from './recreate.ts';
+import { rollOutByRecreating } from './recreate.ts';
 import { groupReplicaSets } from './replica-sets.ts';
 import { rollOn } from './rolling.ts';
 import type { Step } from './sizing.ts';
@@ -69,7 +69,7 @@ async function advance(step: Step): Promise<void> {
     return;
   }
   if (deployment.spec.strategy.type === 'Recreate') {
-    await recreate(step);
+    await rollOutByRecreating(step);
   } else {
     await ensureNewest(step);
     await rollOn(step);

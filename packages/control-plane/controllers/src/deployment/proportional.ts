@@ -6,7 +6,7 @@ import type { ReplicaSet } from '@flotilla/api';
 import { desiredReplicasAnnotation, maxReplicasAnnotation, numberIn, revisionAnnotationOf } from './annotations.ts';
 import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 import { type Rollout, activeReplicaSets, allReplicaSets, olderFirst, wantedBy } from './replica-sets.ts';
-import { type Step, resize } from './sizing.ts';
+import { type Step, resizeReplicaSet } from './sizing.ts';
 
 /** Whether the deployment's size changed since its ReplicaSets were last sized. */
 export function isResized(rollout: Rollout): boolean {
@@ -28,11 +28,11 @@ export async function resizeAll(step: Step): Promise<void> {
   const active = activeReplicaSets(allReplicaSets(rollout));
   if (active.length <= 1) {
     const only = active[0] ?? newest ?? latestOf(rollout.old);
-    if (only) await resize(step, only, wanted);
+    if (only) await resizeReplicaSet(step, only, wanted);
   } else if (newest && isSaturated(newest, wanted)) {
-    for (const replicaSet of activeReplicaSets(rollout.old)) await resize(step, replicaSet, 0);
+    for (const replicaSet of activeReplicaSets(rollout.old)) await resizeReplicaSet(step, replicaSet, 0);
   } else if (deployment.spec.strategy.type !== 'Recreate') {
-    for (const [replicaSet, size] of proportionalSizes(rollout)) await resize(step, replicaSet, size);
+    for (const [replicaSet, size] of proportionalSizes(rollout)) await resizeReplicaSet(step, replicaSet, size);
   }
 }
 

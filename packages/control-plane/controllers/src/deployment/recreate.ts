@@ -4,15 +4,15 @@ import { byController } from '../ownership/indexes.ts';
 import { desiredReplicas } from './bounds.ts';
 import { ensureNewest } from './newest-replica-set.ts';
 import { activeReplicaSets } from './replica-sets.ts';
-import { type Step, resize } from './sizing.ts';
+import { type Step, resizeReplicaSet } from './sizing.ts';
 
-export async function recreate(step: Step): Promise<void> {
+export async function rollOutByRecreating(step: Step): Promise<void> {
   const { rollout } = step;
   const active = activeReplicaSets(rollout.old);
-  for (const replicaSet of active) await resize(step, replicaSet, 0);
+  for (const replicaSet of active) await resizeReplicaSet(step, replicaSet, 0);
   if (active.length > 0 || oldPodsRun(step)) return;
   await ensureNewest(step);
-  if (rollout.newest) await resize(step, rollout.newest, desiredReplicas(rollout.deployment.spec));
+  if (rollout.newest) await resizeReplicaSet(step, rollout.newest, desiredReplicas(rollout.deployment.spec));
 }
 
 /** A pod that is being deleted still runs. */

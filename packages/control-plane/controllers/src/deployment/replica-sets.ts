@@ -29,7 +29,7 @@ export function allReplicaSets({ newest, old }: Rollout): readonly ReplicaSet[] 
 }
 
 /** Puts a newer version of a ReplicaSet into the rollout. */
-export function replace(rollout: Rollout, replicaSet: ReplicaSet): void {
+export function replaceInRollout(rollout: Rollout, replicaSet: ReplicaSet): void {
   const { uid } = replicaSet.metadata;
   if (rollout.newest?.metadata.uid === uid) rollout.newest = replicaSet;
   rollout.old = rollout.old.map((one) => (one.metadata.uid === uid ? replicaSet : one));
@@ -41,14 +41,17 @@ export function activeReplicaSets(replicaSets: readonly ReplicaSet[]): readonly 
 }
 
 export function wantedBy(replicaSets: readonly ReplicaSet[]): number {
-  return sum(replicaSets, ({ spec }) => desiredReplicas(spec));
+  return sumOverReplicaSets(replicaSets, ({ spec }) => desiredReplicas(spec));
 }
 
 export function countAvailableReplicas(replicaSets: readonly ReplicaSet[]): number {
-  return sum(replicaSets, ({ status }) => status?.availableReplicas ?? 0);
+  return sumOverReplicaSets(replicaSets, ({ status }) => status?.availableReplicas ?? 0);
 }
 
-export function sum(replicaSets: readonly ReplicaSet[], measure: (replicaSet: ReplicaSet) => number): number {
+export function sumOverReplicaSets(
+  replicaSets: readonly ReplicaSet[],
+  measure: (replicaSet: ReplicaSet) => number,
+): number {
   return replicaSets.reduce((total, replicaSet) => total + measure(replicaSet), 0);
 }
 

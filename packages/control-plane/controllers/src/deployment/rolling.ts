@@ -7,7 +7,7 @@ import { type ReplicaSet } from '@flotilla/api';
 import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 import { newestSize } from './newest-replica-set.ts';
 import { activeReplicaSets, allReplicaSets, countAvailableReplicas, wantedBy } from './replica-sets.ts';
-import { type Step, resize } from './sizing.ts';
+import { type Step, resizeReplicaSet } from './sizing.ts';
 
 /** @returns whether anything was resized. */
 export async function rollOn(step: Step): Promise<boolean> {
@@ -19,7 +19,7 @@ async function growNewest(step: Step): Promise<boolean> {
   if (!newest) return false;
   const wanted = desiredReplicas(deployment.spec);
   const size = desiredReplicas(newest.spec) > wanted ? wanted : newestSize(step.rollout);
-  return await resize(step, newest, size);
+  return await resizeReplicaSet(step, newest, size);
 }
 
 async function shrinkOld(step: Step): Promise<boolean> {
@@ -53,7 +53,7 @@ async function shrinkEach(step: Step, { budget, by }: Shrinking): Promise<boolea
     const count = Math.min(left, by(replicaSet));
     if (count <= 0) continue;
     left -= count;
-    await resize(step, replicaSet, desiredReplicas(replicaSet.spec) - count);
+    await resizeReplicaSet(step, replicaSet, desiredReplicas(replicaSet.spec) - count);
   }
   return left < budget;
 }

@@ -8,7 +8,7 @@ import type { ControllerContext } from '../framework/controller.ts';
 import type { OwnWrites } from '../ownership/own-writes.ts';
 import { sizeAnnotations } from './annotations.ts';
 import { desiredReplicas } from './bounds.ts';
-import { type Rollout, replace } from './replica-sets.ts';
+import { type Rollout, replaceInRollout } from './replica-sets.ts';
 
 /** The state that the steps of one reconcile share. */
 export interface Step {
@@ -23,12 +23,12 @@ export async function updateReplicaSet(step: Step, replicaSet: ReplicaSet): Prom
   const { context, written, rollout, signal } = step;
   const updated = await context.client.resource(replicaSets).update(replicaSet, { signal });
   written.wrote(keyOf(rollout.deployment), updated);
-  replace(rollout, updated);
+  replaceInRollout(rollout, updated);
   return updated;
 }
 
 /** @returns whether the size changed. */
-export async function resize(step: Step, replicaSet: ReplicaSet, replicas: number): Promise<boolean> {
+export async function resizeReplicaSet(step: Step, replicaSet: ReplicaSet, replicas: number): Promise<boolean> {
   const { deployment } = step.rollout;
   const { metadata, spec } = replicaSet;
   const annotations = { ...metadata.annotations, ...sizeAnnotations(deployment) };

@@ -2,7 +2,7 @@
 import { type Deployment, type DeploymentCondition, type DeploymentStatus, timestamp } from '@flotilla/api';
 import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 import { type Condition, findDeploymentCondition, computeProgressCondition } from './progress.ts';
-import { type Rollout, allReplicaSets, countAvailableReplicas, sum, wantedBy } from './replica-sets.ts';
+import { type Rollout, allReplicaSets, countAvailableReplicas, sumOverReplicaSets, wantedBy } from './replica-sets.ts';
 
 /** Conditions of other types belong to other writers, and are kept. */
 const ownTypes = new Set(['Available', 'Progressing', 'ReplicaFailure']);
@@ -14,11 +14,11 @@ export function computeDeploymentStatus(rollout: Rollout, nowMs: number): Deploy
   const counts: DeploymentStatus = {
     ...(deployment.status?.collisionCount !== undefined && { collisionCount: deployment.status.collisionCount }),
     observedGeneration: deployment.metadata.generation,
-    replicas: sum(all, ({ status }) => status?.replicas ?? 0),
+    replicas: sumOverReplicaSets(all, ({ status }) => status?.replicas ?? 0),
     updatedReplicas: newest?.status?.replicas ?? 0,
-    readyReplicas: sum(all, ({ status }) => status?.readyReplicas ?? 0),
+    readyReplicas: sumOverReplicaSets(all, ({ status }) => status?.readyReplicas ?? 0),
     availableReplicas,
-    terminatingReplicas: sum(all, ({ status }) => status?.terminatingReplicas ?? 0),
+    terminatingReplicas: sumOverReplicaSets(all, ({ status }) => status?.terminatingReplicas ?? 0),
     unavailableReplicas: Math.max(0, wantedBy(all) - availableReplicas),
   };
   const minAvailable = desiredReplicas(deployment.spec) - rollingUpdateBounds(deployment).maxUnavailable;

@@ -18,8 +18,8 @@ import { resourceOfKind } from '../caches/every-resource.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { type Decision, decisionByBounds, decisionByLoad } from './decision.ts';
 import { createMetricsReader } from './metrics.ts';
-import { type Memory, type Round, ableToScale, report, warn } from './round.ts';
-import { type Scaling, remember } from './scaling-rules.ts';
+import { type Memory, type Round, ableToScale, reportAutoscalerStatus, recordWarning } from './round.ts';
+import { type Scaling, extendScalingHistory } from './scaling-rules.ts';
 import { collectProposals, selectorProblem } from './selection.ts';
 import { createTurns } from './turns.ts';
 
@@ -77,9 +77,9 @@ async function look(round: Round): Promise<void> {
     target = await readTarget(round);
   } catch (error) {
     if (isUnreachable(error) || round.signal.aborted) throw error;
-    warn(round, 'FailedGetScale', errorMessageOf(error));
+    recordWarning(round, 'FailedGetScale', errorMessageOf(error));
     const unable = `the HPA controller was unable to get the target's current scale: ${errorMessageOf(error)}`;
-    return await report(round, { conditions: [ableToScale('False', 'FailedGetScale', unable)] });
+    return await reportAutoscalerStatus(round, { conditions: [ableToScale('False', 'FailedGetScale', unable)] });
   }
   await decide(round, target);
 }
@@ -99,7 +99,7 @@ async function decide(round: Round, target: Target): Promise<void> {
   const current = target.scale.spec?.replicas ?? 0;
   const selector = target.scale.status?.selector ?? '';
   const known = memories.get(keyOf(autoscaler))?.history;
-  const history = known ?? remember({ recommendations: [], changes: [] }, { recommended: current }, nowMs);
+  const history = known ?? extendScalingHistory({ recommendations: [], changes: [] }, { recommended: current }, nowMs);
   memories.set(keyOf(autoscaler), { history, selector });
   const scaling: Scaling = { current, history, behavior: scalingBehavior(spec), nowMs };
 
@@ -110,12 +110,12 @@ async function decide(round: Round, target: Target): Promise<void> {
   const metrics = proposals.flatMap((one) => ('status' in one ? [one.status] : []));
   const decision = unselected ?? decisionByLoad(proposals, spec, scaling);
   if ('problem' in decision) {
-    warn(round, 'FailedComputeMetricsReplicas', decision.problem);
+    recordWarning(round, 'FailedComputeMetricsReplicas', decision.problem);
     const conditions = [gotScale, ...decision.conditions];
-    return await report(round, { current, desired: current, metrics, conditions });
+    return await reportAutoscalerStatus(round, { current, desired: current, metrics, conditions });
   }
   const { recommended } = decision;
-  memories.set(keyOf(autoscaler), { history: remember(history, { recommended }, nowMs), selector });
+  memories.set(keyOf(autoscaler), { history: extendScalingHistory(history, { recommended }, nowMs), selector });
   await resize(round, target, { ...decision, metrics });
 }
 
@@ -132,7 +132,8 @@ async function resize(round: Round, { type, scale }: Target, decision: Measured)
   const { replicas, reason, metrics } = decision;
   const current = scale.spec?.replicas ?? 0;
   const conditions = [gotScale, ...decision.conditions];
-  if (replicas === current) return await report(round, { current, desired: current, metrics, conditions });
+  if (replicas === current)
+    return await reportAutoscalerStatus(round, { current, desired: current, metrics, conditions });
   const size = `New size: ${replicas}; reason: ${reason}`;
   try {
     await writeScale(context.client, type, { ...scale, spec: { replicas } }, { signal });
@@ -140,21 +141,24 @@ async function resize(round: Round, { type, scale }: Target, decision: Measured)
     // The resize may have happened, so it counts towards the rate limits.
     if (isUnreachable(error)) rememberChange(round, replicas - current);
     if (isUnreachable(error) || isLeaderFenced(error) || isConflict(error)) throw error;
-    warn(round, 'FailedRescale', `${size}; error: ${errorMessageOf(error)}`);
+    recordWarning(round, 'FailedRescale', `${size}; error: ${errorMessageOf(error)}`);
     const unable = `the HPA controller was unable to update the target scale: ${errorMessageOf(error)}`;
     const failed = [...conditions, ableToScale('False', 'FailedUpdateScale', unable)];
-    return await report(round, { current, desired: current, metrics, conditions: failed });
+    return await reportAutoscalerStatus(round, { current, desired: current, metrics, conditions: failed });
   }
   rememberChange(round, replicas - current);
   context.recorder.record(autoscaler, { type: 'Normal', reason: 'SuccessfulRescale', message: size });
   const done = `the HPA controller was able to update the target scale to ${replicas}`;
   const succeeded = [...conditions, ableToScale('True', 'SucceededRescale', done)];
-  await report(round, { current, desired: replicas, metrics, conditions: succeeded, isResized: true });
+  await reportAutoscalerStatus(round, { current, desired: replicas, metrics, conditions: succeeded, isResized: true });
 }
 
 function rememberChange({ context, memories, autoscaler }: Round, changedBy: number): void {
   const key = keyOf(autoscaler);
   const memory = memories.get(key);
   if (!memory) return;
-  memories.set(key, { ...memory, history: remember(memory.history, { changedBy }, context.clock.wallMs()) });
+  memories.set(key, {
+    ...memory,
+    history: extendScalingHistory(memory.history, { changedBy }, context.clock.wallMs()),
+  });
 }

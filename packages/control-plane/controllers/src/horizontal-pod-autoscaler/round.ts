@@ -30,7 +30,7 @@ export function ableToScale(status: 'True' | 'False', reason: string, message: s
   return { type: 'AbleToScale', status, reason, message };
 }
 
-export function warn({ context, autoscaler }: Round, reason: string, message: string): void {
+export function recordWarning({ context, autoscaler }: Round, reason: string, message: string): void {
   context.recorder.record(autoscaler, { type: 'Warning', reason, message });
 }
 
@@ -43,7 +43,10 @@ export interface Report {
   readonly isResized?: boolean;
 }
 
-export async function report(round: Round, { conditions, isResized = false, ...found }: Report): Promise<void> {
+export async function reportAutoscalerStatus(
+  round: Round,
+  { conditions, isResized = false, ...found }: Report,
+): Promise<void> {
   const { context, autoscaler, signal } = round;
   const { status } = autoscaler;
   const now = timestamp(context.clock.wallMs());

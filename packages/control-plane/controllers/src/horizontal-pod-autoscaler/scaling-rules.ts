@@ -19,7 +19,7 @@ export interface ScalingHistory {
 /** The longest window and the longest period that an autoscaler may have. */
 const rememberedMs = 3_600_000;
 
-export function remember(
+export function extendScalingHistory(
   { recommendations, changes }: ScalingHistory,
   news: Partial<Record<'recommended' | 'changedBy', number>>,
   nowMs: number,

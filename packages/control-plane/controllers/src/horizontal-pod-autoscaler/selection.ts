@@ -12,7 +12,7 @@ import { createPacer } from '@flotilla/base';
 import { selectedPods } from '../pod/indexes.ts';
 import type { Undecided } from './decision.ts';
 import { type Proposal, type Unmeasured, proposeReplicas } from './proposals.ts';
-import { type Round, warn } from './round.ts';
+import { type Round, recordWarning } from './round.ts';
 
 const defaultTolerance = '0.1';
 
@@ -47,7 +47,7 @@ export async function collectProposals(
     if (proposals.length > 0) await pace().then(giveWay);
     proposals.push(await proposeReplicas(metric, scaled, signal));
   }
-  for (const one of proposals) if ('message' in one) warn(round, one.reason, one.message);
+  for (const one of proposals) if ('message' in one) recordWarning(round, one.reason, one.message);
   return proposals;
 }
 
@@ -59,7 +59,7 @@ export function selectorProblem(round: Round, selector: string): Undecided | und
   const { memories, autoscaler, context } = round;
   const { namespace } = autoscaler.metadata;
   if (selector === '') {
-    warn(round, 'SelectorRequired', 'selector is required');
+    recordWarning(round, 'SelectorRequired', 'selector is required');
     return inactive('InvalidSelector', "the HPA target's scale is missing a selector");
   }
   const own = selectedPods(context.caches, namespace, parseLabelSelector(selector));
@@ -71,7 +71,7 @@ export function selectorProblem(round: Round, selector: string): Undecided | und
   if (rivals.length === 0) return undefined;
   const all = [keyOf(autoscaler), ...rivals].sort().join(' ');
   const message = `pods by selector ${selector} are controlled by multiple HPAs: [${all}]`;
-  warn(round, 'AmbiguousSelector', message);
+  recordWarning(round, 'AmbiguousSelector', message);
   return inactive('AmbiguousSelector', message);
 }
 

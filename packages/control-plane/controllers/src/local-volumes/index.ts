@@ -27,7 +27,7 @@ import { isAlreadyExists, isNotFound, isUnreachable, keyOf, nameKey } from '@flo
 import { errorMessageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
-import { release } from '../ownership/finalizer.ts';
+import { removeFinalizer } from '../ownership/finalizer.ts';
 import { type VolumeLocation, type VolumePlace, hostnameOf, selectedNode, sharedMachine } from './places.ts';
 import { registerUpkeep } from './upkeep.ts';
 
@@ -186,7 +186,7 @@ async function reclaim(context: ControllerContext, { place, volume }: Reclaiming
     if (!isDying) await deleteVolume(context, volume, signal);
   }
   if (isDying && metadata.finalizers?.includes(finalizer) === true) {
-    await release(context, { type: persistentVolumes, object: volume, finalizer }, signal);
+    await removeFinalizer(context, { type: persistentVolumes, object: volume, finalizer }, signal);
   }
 }
 

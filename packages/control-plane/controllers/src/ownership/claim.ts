@@ -26,7 +26,7 @@ export interface Claim<T extends KubeObject> {
   readonly signal: AbortSignal;
 }
 
-export async function claim<T extends KubeObject>(options: Claim<T>): Promise<readonly T[]> {
+export async function claimObjects<T extends KubeObject>(options: Claim<T>): Promise<readonly T[]> {
   const { owner, selector, candidates, resource, signal } = options;
   const uid = owner.metadata.uid ?? '';
   const claimed: T[] = [];

@@ -9,7 +9,7 @@ interface Held<T extends KubeObject> {
   readonly finalizer: string;
 }
 
-export async function release<T extends KubeObject>(
+export async function removeFinalizer<T extends KubeObject>(
   { client }: Pick<ControllerContext, 'client'>,
   { type, object, finalizer }: Held<T>,
   signal: AbortSignal,

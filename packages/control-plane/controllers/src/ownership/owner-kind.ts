@@ -16,7 +16,7 @@ import {
 import { type ResourceType, keyOf } from '@flotilla/api-client';
 import type { Caches } from '../caches/caches.ts';
 import type { Concerns, ControllerContext } from '../framework/controller.ts';
-import { claim } from './claim.ts';
+import { claimObjects } from './claim.ts';
 import { byController, uncontrolled } from './indexes.ts';
 
 export interface OwnerKind<T extends KubeObject> {
@@ -92,7 +92,7 @@ export async function findDependents<O extends KubeObject, T extends KubeObject>
   const { namespace, name, uid = '' } = owner.metadata;
   const cache = caches.of(type);
   const candidates = [...cache.find(byController, uid), ...cache.find(uncontrolled, namespace ?? '')];
-  return await claim({
+  return await claimObjects({
     owner,
     selector: ownerKind.selectorOf(owner),
     candidates: candidates.filter(filter),

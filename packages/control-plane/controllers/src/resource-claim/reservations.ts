@@ -15,7 +15,7 @@ import { type Requeue, isNotFound } from '@flotilla/api-client';
 import { type BlockedDeletions, formatObjectSample } from '../framework/blocked-deletions.ts';
 import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext } from '../framework/controller.ts';
-import { release } from '../ownership/finalizer.ts';
+import { removeFinalizer } from '../ownership/finalizer.ts';
 import { type ResourceClaim, findResourceClaims } from './claims-of-pod.ts';
 
 type Consumer = resourceV1.ResourceClaimConsumerReference;
@@ -104,7 +104,7 @@ async function retire(context: ControllerContext, claim: ResourceClaim, signal: 
   const wasReserved = reservedFor.length > 0;
   if (isProtected(claim) && (wasReserved || isTerminating(claim))) {
     const object = allocation ? await resource.updateStatus({ ...claim, status: {} }, { signal }) : claim;
-    await release(context, { type: resourceClaims, object, finalizer }, signal);
+    await removeFinalizer(context, { type: resourceClaims, object, finalizer }, signal);
   } else if (wasReserved) {
     await resource.updateStatus({ ...claim, status: { ...claim.status, reservedFor: undefined } }, { signal });
   } else if (!isTerminating(claim) && hasDoneOwner(context, claim)) {

@@ -20,7 +20,7 @@ import { type ResourceType, isNotFound, keyOf } from '@flotilla/api-client';
 import type { CachedResource } from '../caches/every-resource.ts';
 import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { countedStatus, limits } from './usage.ts';
+import { countedStatus, quotaLimitsResource } from './usage.ts';
 
 /** Changes that come together are counted once. */
 const settleMs = 1_000;
@@ -44,7 +44,7 @@ export const resourceQuotaController: ControllerDefinition = {
 
     const enqueueQuotas = (type: ResourceType, { metadata }: KubeObject, isConcerned: () => boolean): void => {
       for (const quota of quotas.inNamespace(metadata.namespace)) {
-        if (limits(quota, type) && isConcerned()) queue.addAfter(keyOf(quota), settleMs);
+        if (quotaLimitsResource(quota, type) && isConcerned()) queue.addAfter(keyOf(quota), settleMs);
       }
     };
     const follow = ({ type, cache }: CachedResource): void => {
@@ -70,7 +70,7 @@ export const resourceQuotaController: ControllerDefinition = {
         objects: cache.inNamespace(quota.metadata.namespace),
       }));
       const status = countedStatus(quota, counted, clock.wallMs());
-      if (limits(quota, events)) {
+      if (quotaLimitsResource(quota, events)) {
         const dueInMs = (eventsCountedAtMs.get(key) ?? -Infinity) + recountEventsEveryMs - clock.monotonicMs();
         // Until the next count is due, the API server's running total is trusted.
         const total = dueInMs > 0 ? quota.status?.used?.[eventCount] : undefined;
@@ -95,7 +95,7 @@ async function recount(context: ControllerContext, { metadata }: ResourceQuota, 
   const quota = await readLive(client.resource(resourceQuotas), metadata, signal);
   if (!quota) return;
   const types: ResourceType[] = resourcesOf(context, quota).map(({ type }) => type);
-  if (limits(quota, events)) types.push(events);
+  if (quotaLimitsResource(quota, events)) types.push(events);
   const counted = await Promise.all(
     types.map(async (type) => {
       const { items } = await client.resource(type).list({ namespace, signal });
@@ -108,7 +108,7 @@ async function recount(context: ControllerContext, { metadata }: ResourceQuota, 
 }
 
 function resourcesOf({ everyResource }: ControllerContext, quota: ResourceQuota) {
-  return [...everyResource.all.values()].filter(({ type }) => limits(quota, type));
+  return [...everyResource.all.values()].filter(({ type }) => quotaLimitsResource(quota, type));
 }
 
 /** Compares the amounts by value, because one amount has several spellings. */

@@ -18,7 +18,7 @@ export interface Counted {
 }
 
 /** Whether a quota limits anything for which objects of this resource count. */
-export function limits({ spec }: ResourceQuota, type: ResourceType): boolean {
+export function quotaLimitsResource({ spec }: ResourceQuota, type: ResourceType): boolean {
   return type.namespaced && Object.keys(spec.hard ?? {}).some((name) => countsTowards(type, name));
 }
 

@@ -7,7 +7,7 @@ import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import { isInRanges } from '@flotilla/base';
 import type { Caches } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
-import { release } from '../ownership/finalizer.ts';
+import { removeFinalizer } from '../ownership/finalizer.ts';
 
 const finalizer = 'networking.k8s.io/service-cidr-finalizer';
 /** Time for every API server to stop allocating from a deleted range. */
@@ -56,7 +56,7 @@ export const serviceCidrController: ControllerDefinition = {
       } else if (finalizers.includes(finalizer)) {
         const requeueAfterMs = Date.parse(deletionTimestamp) + deletionGraceMs - clock.wallMs();
         if (requeueAfterMs > 0) return { requeueAfterMs };
-        await release(context, { type: serviceCidrs, object: range, finalizer }, signal);
+        await removeFinalizer(context, { type: serviceCidrs, object: range, finalizer }, signal);
       }
       return undefined;
     };

@@ -19,7 +19,7 @@ import { keyOf } from '@flotilla/api-client';
 import { blockedDeletions, formatObjectSample } from '../framework/blocked-deletions.ts';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
-import { release } from '../ownership/finalizer.ts';
+import { removeFinalizer } from '../ownership/finalizer.ts';
 import { byClaim } from './claims-of-pod.ts';
 
 const claimFinalizer = 'kubernetes.io/pvc-protection';
@@ -57,7 +57,11 @@ export const claimProtectionController: ControllerDefinition = {
       const { items } = await client.resource(pods).list({ namespace, signal });
       if (items.some((pod) => uses(pod) && byClaim.valuesOf(pod).includes(key))) return undefined;
       const object = await blocked.end(claim, signal);
-      return await release(context, { type: persistentVolumeClaims, object, finalizer: claimFinalizer }, signal);
+      return await removeFinalizer(
+        context,
+        { type: persistentVolumeClaims, object, finalizer: claimFinalizer },
+        signal,
+      );
     };
   },
 };
@@ -78,7 +82,11 @@ export const volumeProtectionController: ControllerDefinition = {
         const { namespace, name } = volume.spec.claimRef ?? {};
         return await blocked.tell(volume, `Still bound to PersistentVolumeClaim ${namespace}/${name}`, signal);
       }
-      return await release(context, { type: persistentVolumes, object: volume, finalizer: volumeFinalizer }, signal);
+      return await removeFinalizer(
+        context,
+        { type: persistentVolumes, object: volume, finalizer: volumeFinalizer },
+        signal,
+      );
     };
   },
 };
@@ -107,7 +115,11 @@ export const attributesClassProtectionController: ControllerDefinition = {
       const volumes = await client.resource(persistentVolumes).list({ signal });
       const used = [...claims.items.flatMap(claimsByClass.valuesOf), ...volumes.items.flatMap(volumesByClass.valuesOf)];
       if (used.includes(name)) return undefined;
-      return await release(context, { type: volumeAttributesClasses, object, finalizer: classFinalizer }, signal);
+      return await removeFinalizer(
+        context,
+        { type: volumeAttributesClasses, object, finalizer: classFinalizer },
+        signal,
+      );
     };
   },
 };

@@ -29,7 +29,7 @@ export function capacityText(list: ResourceList | undefined): string | undefined
 }
 
 /** The total requests of the pods while they run: those of a whole pod, or else of its containers and sidecars. */
-export function requested(pods: readonly Pod[], resource: ResourceName): number {
+export function sumPodRequests(pods: readonly Pod[], resource: ResourceName): number {
   const requesters = pods.flatMap(({ spec }) => {
     if (spec.resources?.requests?.[resource] !== undefined) return [spec.resources];
     const sidecars = spec.initContainers?.filter(({ restartPolicy }) => restartPolicy === 'Always') ?? [];

@@ -1,9 +1,9 @@
 /** A chart of a value over time, with a caption. */
 import type { ComponentChildren, VNode } from 'preact';
-import { lazy } from './lazy.tsx';
+import { lazyComponent } from './lazy.tsx';
 import type { PlotProps } from './plot.tsx';
 
-const Plot = lazy(async () => (await import('./plot.tsx')).Plot);
+const Plot = lazyComponent(async () => (await import('./plot.tsx')).Plot);
 
 export function Chart({ children, ...plot }: PlotProps & { readonly children: ComponentChildren }): VNode {
   return (

@@ -3,7 +3,9 @@ import type { FunctionComponent } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Notice } from './marks.tsx';
 
-export function lazy<Props extends object>(load: () => Promise<FunctionComponent<Props>>): FunctionComponent<Props> {
+export function lazyComponent<Props extends object>(
+  load: () => Promise<FunctionComponent<Props>>,
+): FunctionComponent<Props> {
   const Failure = () => <Notice tone="bad">Failed to load this part of the page. Reload the page.</Notice>;
   let Loaded: FunctionComponent<Props> | undefined;
   return (props) => {

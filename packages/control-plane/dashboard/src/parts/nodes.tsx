@@ -1,7 +1,7 @@
 /** The nodes, each with its pods and the share of its allocatable resources that they request. */
 import type { Node } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { parseAmount, requested, resourceNames, resourceTitles } from '../objects/amounts.ts';
+import { parseAmount, sumPodRequests, resourceNames, resourceTitles } from '../objects/amounts.ts';
 import { podsByNode } from '../objects/holdings.ts';
 import { useObjects } from '../server/use-objects.ts';
 import { type Column, List, linkColumn, stateColumn } from './list.tsx';
@@ -16,7 +16,7 @@ export function Nodes(): VNode {
     cell: ({ metadata, status }) =>
       pods.value && (
         <Meter
-          part={requested(held.get(metadata.name) ?? [], resource)}
+          part={sumPodRequests(held.get(metadata.name) ?? [], resource)}
           whole={parseAmount(status?.allocatable?.[resource])}
           resource={resource}
         />

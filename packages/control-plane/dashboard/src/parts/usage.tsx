@@ -1,7 +1,7 @@
 /** The usage of pods against their requests: as charts, and as columns of a table. */
 import type { Pod, ResourceList } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { parseAmount, amountText, requested, resourceNames, resourceTitles } from '../objects/amounts.ts';
+import { parseAmount, amountText, sumPodRequests, resourceNames, resourceTitles } from '../objects/amounts.ts';
 import { isPodRunning } from '../objects/health.ts';
 import { occupiesNode } from '../objects/holdings.ts';
 import { useUsage, usedBy } from '../server/use-usage.ts';
@@ -31,7 +31,7 @@ export function Usage({ pods: all, namespace, allocatable }: Props): VNode | nul
       value: usedBy(pods, resource, sample),
     }));
     const used = points.at(-1)?.value;
-    const level = requested(pods, resource) || undefined;
+    const level = sumPodRequests(pods, resource) || undefined;
     return (
       <Chart points={points} level={level} minTop={minTops[resource]} isBinary={resource === 'memory'} format={format}>
         <h2>{resourceTitles[resource]}</h2>
@@ -68,7 +68,7 @@ export function useUsageColumns<T>(
     cell(row) {
       const pods = podsOf(row).filter(occupiesNode);
       const used = usedBy(pods, resource, value?.at(-1));
-      return used !== undefined && <Meter part={used} whole={requested(pods, resource)} resource={resource} />;
+      return used !== undefined && <Meter part={used} whole={sumPodRequests(pods, resource)} resource={resource} />;
     },
   }));
 }

@@ -4,7 +4,7 @@
  */
 import type { LogSource, TimedLine } from '../objects/log-sources.ts';
 import { pathTo } from './discovery.ts';
-import { describeRequestError, openSocket, request } from './request.ts';
+import { describeRequestError, openSocket, fetchFromServer } from './request.ts';
 import { removeTerminalEscapes } from './use-log.ts';
 
 export const linesPerContainer = 1_000;
@@ -124,7 +124,7 @@ export class ContainerLog {
 /** A browser does not tell a page why a websocket was refused, so this asks again over HTTP. */
 async function findProblem(path: string): Promise<string> {
   try {
-    await request(`${path}&tailLines=0`);
+    await fetchFromServer(`${path}&tailLines=0`);
     return 'The server refused a websocket for a log.';
   } catch (error) {
     return describeRequestError(error);

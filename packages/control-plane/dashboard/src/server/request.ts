@@ -15,7 +15,7 @@ export class Rejection extends Error {
 export const serverUrl = (path: string): URL => new URL(`..${path}`, location.href);
 
 /** @throws Rejection; TypeError where the server can't be reached. */
-export async function request(path: string, options: RequestInit = {}): Promise<Response> {
+export async function fetchFromServer(path: string, options: RequestInit = {}): Promise<Response> {
   const response = await fetch(serverUrl(path), options);
   if (response.ok) return response;
   const isStatus = response.headers.get('content-type')?.includes('json') === true;
@@ -24,7 +24,7 @@ export async function request(path: string, options: RequestInit = {}): Promise<
 }
 
 export async function getJson<T>(path: string, signal: AbortSignal, accept = 'application/json'): Promise<T> {
-  return (await (await request(path, { signal, headers: { accept } })).json()) as T;
+  return (await (await fetchFromServer(path, { signal, headers: { accept } })).json()) as T;
 }
 
 export function openSocket(path: string, protocols: string[] = []): WebSocket {

@@ -1,5 +1,5 @@
 /** Follows the tail of a container's log, and searches it. */
-import { request } from './request.ts';
+import { fetchFromServer } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 
 /** The tail that is searched. Older output is dropped. */
@@ -14,7 +14,7 @@ export const removeTerminalEscapes = (text: string): string => text.replaceAll(t
 const follower: Reader<readonly string[]> = {
   pauseMs: 3_000,
   async read(path, { show, signal }) {
-    const { body } = await request(path, { signal });
+    const { body } = await fetchFromServer(path, { signal });
     const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
     let text = '';
     let timer: number | undefined;

@@ -1,10 +1,10 @@
-/** The changes that the page can make. Each sends what the kubectl command of its name does, and throws what `request` throws. */
+/** The changes that the page can make. Each sends what the matching kubectl command does, and throws what `fetchFromServer` throws. */
 import type { CronJob, KubeList, KubeObject, Node, Pod } from '@flotilla/api';
 import { isEvictedByDrain } from '../objects/consequences.ts';
 import { objectKeyOf } from '../objects/kinds.ts';
 import { type Revision, type RollingWorkload, changeCause } from '../objects/rollout.ts';
 import { objectPath, pathTo } from './discovery.ts';
-import { Rejection, getJson, request } from './request.ts';
+import { Rejection, getJson, fetchFromServer } from './request.ts';
 
 const manager = 'fieldManager=flotilla-dashboard';
 const drainPauseMs = 1_000;
@@ -12,16 +12,16 @@ const drainPauseMs = 1_000;
 async function send(method: 'POST' | 'DELETE' | 'PATCH', path: string, body: object): Promise<void> {
   const patchType = Array.isArray(body) ? 'json-patch+json' : 'merge-patch+json';
   const headers = { 'content-type': `application/${method === 'PATCH' ? patchType : 'json'}` };
-  await request(`${path}?${manager}`, { method, headers, body: JSON.stringify(body) });
+  await fetchFromServer(`${path}?${manager}`, { method, headers, body: JSON.stringify(body) });
 }
 
 export const patchSpec = (object: KubeObject, spec: object): Promise<void> => send('PATCH', pathTo(object), { spec });
 
-export function scale(object: KubeObject, replicas: number): Promise<void> {
+export function scaleWorkload(object: KubeObject, replicas: number): Promise<void> {
   return send('PATCH', `${pathTo(object)}/scale`, { spec: { replicas } });
 }
 
-export function restart(workload: RollingWorkload): Promise<void> {
+export function restartWorkload(workload: RollingWorkload): Promise<void> {
   const annotations = { 'kubectl.kubernetes.io/restartedAt': new Date().toISOString() };
   return patchSpec(workload, { template: { metadata: { annotations } } });
 }
@@ -35,7 +35,7 @@ export function rollBack(workload: RollingWorkload, { template, source }: Revisi
 }
 
 /** Never deletes a newer object of the same name. */
-export function remove(object: KubeObject): Promise<void> {
+export function deleteObject(object: KubeObject): Promise<void> {
   return send('DELETE', pathTo(object), {
     propagationPolicy: 'Background',
     preconditions: { uid: object.metadata.uid },
@@ -77,7 +77,7 @@ export async function sendYaml(
   path: string,
   { yaml, dryRun }: YamlRequest,
 ): Promise<YamlAnswer> {
-  const response = await request(`${path}?${manager}&fieldValidation=Strict${dryRun ? '&dryRun=All' : ''}`, {
+  const response = await fetchFromServer(`${path}?${manager}&fieldValidation=Strict${dryRun ? '&dryRun=All' : ''}`, {
     method,
     headers: { 'content-type': 'application/yaml' },
     body: yaml,
@@ -94,7 +94,7 @@ export interface Progress {
 }
 
 /** Cordons the node and evicts its pods, until they are gone or the signal aborts. It waits for disruption budgets. */
-export async function drain(node: Node, { signal, report }: Progress): Promise<void> {
+export async function drainNode(node: Node, { signal, report }: Progress): Promise<void> {
   await patchSpec(node, { unschedulable: true });
   const path = `${objectPath({ kind: 'Pod' })}?fieldSelector=spec.nodeName=${node.metadata.name}`;
   const list = async (): Promise<readonly Pod[]> => (await getJson<KubeList<Pod>>(path, signal)).items;

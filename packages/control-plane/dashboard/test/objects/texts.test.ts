@@ -4,7 +4,7 @@ import {
   parseAmount,
   amountText,
   capacityText,
-  requested,
+  sumPodRequests,
   resourceNames,
   resourceTitles,
 } from '../../dist/objects/amounts.js';
@@ -53,9 +53,9 @@ void t.test('a pod requests what it says as a whole, or else what its containers
     containers: [asks('1'), asks('2'), {}, { resources: {} }],
     initContainers: [asks('64'), { ...asks('4'), restartPolicy: 'Always' }],
   };
-  t.equal(requested([pod('a', { spec })], 'cpu'), 7);
+  t.equal(sumPodRequests([pod('a', { spec })], 'cpu'), 7);
   t.equal(
-    requested(
+    sumPodRequests(
       [pod('a', { spec: { ...spec, ...asks('16') } }), pod('b', { spec: { resources: {}, containers: [asks('1')] } })],
       'cpu',
     ),

@@ -3,7 +3,15 @@ import type { CronJob, Deployment, Job, Node, Pod } from '@flotilla/api';
 import t from 'tap';
 import { overlapWarning } from '../../dist/objects/consequences.js';
 import { checkDraft, formatYaml, rebaseDraft } from '../../dist/server/drafts.js';
-import { drain, remove, replace, restart, rollBack, runNow, scale } from '../../dist/server/writes.js';
+import {
+  drainNode,
+  deleteObject,
+  replace,
+  restartWorkload,
+  rollBack,
+  runNow,
+  scaleWorkload,
+} from '../../dist/server/writes.js';
 import { type Sent, discoverKinds, openBrowser, refusal } from '../support/browser.ts';
 import { controlledBy, object, pod } from '../support/objects.ts';
 
@@ -23,14 +31,14 @@ const summarize = ({ method, path, headers, body }: Sent): readonly unknown[] =>
 void t.test('scale, roll back and delete send what kubectl sends', async (t) => {
   const { requests } = openBrowser(t);
   const template = { metadata: { labels: { app: 'web' } }, spec: { containers: [] } };
-  await scale(web, 0);
+  await scaleWorkload(web, 0);
   await rollBack(web, {
     number: 1,
     template,
     source: object<never>('ReplicaSet', { metadata: { annotations: { [cause]: 'old' } } }),
   });
   await rollBack(web, { number: 1, template, source: object<never>('ReplicaSet') });
-  await remove(web);
+  await deleteObject(web);
   const rollback = (value: object) => [
     'PATCH',
     path + manager,
@@ -78,7 +86,7 @@ void t.test('a run by hand warns of the unfinished Jobs of its CronJob', async (
 
 void t.test('a restart stamps the pod template with the time', async (t) => {
   const { requests } = openBrowser(t);
-  await restart(web);
+  await restartWorkload(web);
   const annotations = { 'kubectl.kubernetes.io/restartedAt': /^\d{4}-.*Z$/ };
   t.match(requests.map(summarize), [
     ['PATCH', path + manager, 'merge-patch', { spec: { template: { metadata: { annotations } } } }],
@@ -146,7 +154,10 @@ void t.test('a drain cordons the node, waits for disruption budgets, and ends wh
     method === 'POST' ? (refusals.shift() ?? {}) : { items: method === 'GET' && lists.shift() },
   );
   const reports: string[] = [];
-  const drained = drain(node, { signal: new AbortController().signal, report: (sentence) => reports.push(sentence) });
+  const drained = drainNode(node, {
+    signal: new AbortController().signal,
+    report: (sentence) => reports.push(sentence),
+  });
   await browser.advance(2_000);
   await drained;
   const [cordon, list, eviction] = browser.requests as [Sent, Sent, Sent];
@@ -176,7 +187,7 @@ void t.test('a drain stops evicting when its dialog closes or an eviction is for
   const dialog = new AbortController();
   let evict = (): unknown => refusal(403, 'forbidden');
   const { requests } = openBrowser(t, ({ method }) => (method === 'POST' ? evict() : { items: [pod('a'), pod('b')] }));
-  const start = () => drain(node, { signal: dialog.signal, report: () => undefined });
+  const start = () => drainNode(node, { signal: dialog.signal, report: () => undefined });
   await t.rejects(start(), { code: 403 });
   evict = () => dialog.abort() ?? {};
   await t.rejects(start(), { name: 'AbortError' });

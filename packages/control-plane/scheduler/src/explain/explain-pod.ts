@@ -2,7 +2,7 @@
 import type { Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { systemRandomness } from '@flotilla/base';
-import { ask, prepareFilters } from '../framework/filters.ts';
+import { runFilters, prepareFilters } from '../framework/filters.ts';
 import { Nominations } from '../framework/nominations.ts';
 import type { Profile } from '../framework/profile.ts';
 import type { PluginRejection } from '../framework/rejection.ts';
@@ -51,7 +51,7 @@ export function explainPod(
   const rejectionOf = (row: number): PluginRejection | undefined => {
     if (prepared.outcome === 'rejected') return prepared.rejection;
     const isNominated = nominations.placesBefore(coming, nodes, row).length > 0;
-    return isNominated ? askBesideNominated(row) : ask(prepared.filters, coming, nodes, row);
+    return isNominated ? askBesideNominated(row) : runFilters(prepared.filters, coming, nodes, row);
   };
   const rejected: NodeExplanation[] = [];
   const fitting: number[] = [];

@@ -45,7 +45,7 @@ function rejectingOthers({ name }: AnyPlugin, rows: ReadonlySet<number>): ReadyF
 }
 
 /** @returns the first rejection, in the order of the profile; undefined when the node can take the pod */
-export function ask(
+export function runFilters(
   filters: readonly ReadyFilter[],
   pod: Pod,
   nodes: NodeTable,

@@ -8,7 +8,7 @@
  */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
-import { type ReadyFilter, ask } from './filters.ts';
+import { type ReadyFilter, runFilters } from './filters.ts';
 import { Ranking } from './ranking.ts';
 import type { PluginRejection } from './rejection.ts';
 import type { ReadyScorer } from './scorers.ts';
@@ -79,7 +79,7 @@ export class NodeResultCache {
 
   #judge(row: number): void {
     const candidate = this.#nodes.isCandidate(row);
-    const rejection = candidate ? ask(this.#filters, this.#pod, this.#nodes, row) : undefined;
+    const rejection = candidate ? runFilters(this.#filters, this.#pod, this.#nodes, row) : undefined;
     this.#rejections[row] = rejection;
     if (!candidate || rejection) return this.#ranking.set(row, -Infinity);
     let sum = 0;

@@ -9,7 +9,7 @@ import { type Randomness, createBoundedMap } from '@flotilla/base';
 import type { NodeTable } from '../nodes/node-table.ts';
 import { FeasibleNodes, drawBelow } from './feasible-nodes.ts';
 import { diagnoseRejections, diagnosisOfAll } from './diagnosis.ts';
-import { type PreparedFilters, type ReadyFilter, ask, prepareFilters } from './filters.ts';
+import { type PreparedFilters, type ReadyFilter, runFilters, prepareFilters } from './filters.ts';
 import { NodeResultCache } from './node-result-cache.ts';
 import type { Nominations } from './nominations.ts';
 import type { AnyPlugin } from './plugin.ts';
@@ -93,7 +93,7 @@ export class SchedulingCycles {
         ? diagnosisOfAll(nodes, prepared.rejection)
         : diagnoseRejections(
             nodes,
-            (at) => nominated.get(at) ?? answers?.rejection(at) ?? ask(prepared.filters, pod, nodes, at),
+            (at) => nominated.get(at) ?? answers?.rejection(at) ?? runFilters(prepared.filters, pod, nodes, at),
           );
     return { outcome: 'unschedulable', diagnosis };
   }
@@ -219,7 +219,7 @@ export class SchedulingCycles {
 const pluginsOf = (weighted: readonly WeightedPlugin[]): readonly AnyPlugin[] => weighted.map(({ plugin }) => plugin);
 
 function askPrepared(prepared: PreparedFilters, pod: Pod, nodes: NodeTable, row: number): PluginRejection | undefined {
-  return prepared.outcome === 'rejected' ? prepared.rejection : ask(prepared.filters, pod, nodes, row);
+  return prepared.outcome === 'rejected' ? prepared.rejection : runFilters(prepared.filters, pod, nodes, row);
 }
 
 /** @param row a candidate */

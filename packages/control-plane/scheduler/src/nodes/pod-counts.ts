@@ -32,7 +32,7 @@ interface Counted extends PodSelection {
 /** The most selections whose counts are kept. The least recently used one is dropped first. */
 const keptSelections = 4096;
 
-export function selects({ namespaces, selector, countsTerminating }: PodSelection, { metadata }: Pod): boolean {
+export function selectsPod({ namespaces, selector, countsTerminating }: PodSelection, { metadata }: Pod): boolean {
   return (
     (countsTerminating || metadata.deletionTimestamp === undefined) &&
     namespaces?.has(metadata.namespace ?? '') !== false &&
@@ -52,7 +52,7 @@ export class PodCounts {
     if (known) return known.byRow;
     const counted: Counted = { ...selection, byRow: new RowCounts() };
     for (const some of this.#candidates(selection) ?? [placed]) {
-      for (const { pod, row } of some) if (selects(selection, pod)) counted.byRow.add(row, 1);
+      for (const { pod, row } of some) if (selectsPod(selection, pod)) counted.byRow.add(row, 1);
     }
     this.#index.add(counted);
     this.#counted.set(selection.key, counted);
@@ -71,7 +71,7 @@ export class PodCounts {
     file(namespace);
     for (const key in labels) file(`${key}=${labels[key]}`);
     this.#index.candidates(pod, (counted) => {
-      if (selects(counted, pod)) counted.byRow.add(row, amount);
+      if (selectsPod(counted, pod)) counted.byRow.add(row, amount);
     });
   }
 

@@ -15,7 +15,10 @@ export interface Failure {
 }
 
 /** Leaves the table as it was. */
-export async function failures(scheduler: SimulatedScheduler, signal: AbortSignal): Promise<readonly Failure[]> {
+export async function simulateFailures(
+  scheduler: SimulatedScheduler,
+  signal: AbortSignal,
+): Promise<readonly Failure[]> {
   const all = [...scheduler.nodes.rows()].map((row) => scheduler.nodes.node(row));
   const zoneOf = ({ metadata }: Node): string | undefined => metadata.labels?.[zoneLabel];
   const zones = [...new Set(all.flatMap((node) => zoneOf(node) ?? []))].sort();

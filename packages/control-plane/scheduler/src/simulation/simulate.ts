@@ -11,7 +11,7 @@ import {
 import { keyOf } from '@flotilla/api-client';
 import { type ClusterSnapshot, collectNominations, buildNodeTable } from '../explain/snapshot.ts';
 import { type Compaction, compact, createSchedulerPacker } from './compaction.ts';
-import { type Failure, failures } from './failures.ts';
+import { type Failure, simulateFailures } from './failures.ts';
 import {
   type Outcome,
   type SchedulerSetup,
@@ -92,7 +92,7 @@ export async function simulate(input: SimulationInput): Promise<Simulation> {
     ...placeAll(change.pods, scheduler, placed),
     usage: computeNodeUsage(nodes),
     compaction,
-    failures: questions.includes('failures') ? await failures(scheduler, signal) : undefined,
+    failures: questions.includes('failures') ? await simulateFailures(scheduler, signal) : undefined,
   };
   if (!change.further) return { ...answers, more: undefined };
   let more = 0;

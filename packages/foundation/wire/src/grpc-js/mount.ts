@@ -25,7 +25,7 @@ import {
   type UnaryHandler,
 } from '../rpc/service.ts';
 import type { CallObserver, RpcServerOptions } from '../rpc/server.ts';
-import { RpcError, StatusCode, type Trailers, cancelled } from '../rpc/status.ts';
+import { RpcError, StatusCode, type Trailers, cancelledError } from '../rpc/status.ts';
 import { library } from './library.cts';
 
 /** A request together with the bytes it came as. */
@@ -120,7 +120,7 @@ function unaryImplementation(
     };
     const context = contextOf(call, bytes);
     const refuse = (error: unknown): void => {
-      const status = context.signal.aborted ? statusOf(cancelled(error)) : toStatus(error);
+      const status = context.signal.aborted ? statusOf(cancelledError(error)) : toStatus(error);
       observer?.ended(status.code as StatusCode, started);
       callback(status);
     };
@@ -235,7 +235,7 @@ function sinkOf(call: WritableCall, context: CallContext, { observer, toStatus }
       if (ended) return;
       ended = true;
       // An error after the client has left is no bug.
-      const status = signal.aborted ? statusOf(cancelled(error)) : error && toStatus(error);
+      const status = signal.aborted ? statusOf(cancelledError(error)) : error && toStatus(error);
       observer?.ended((status?.code ?? StatusCode.OK) as StatusCode, started);
       if (signal.aborted) return;
       if (status) call.emit('error', status);

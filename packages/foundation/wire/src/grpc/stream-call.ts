@@ -4,7 +4,7 @@ import { runSize } from '../http2/message-run.ts';
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
 import { runPushed } from '../rpc/push-form.ts';
 import { Encoded, type EncodedRun, type ResponseSink } from '../rpc/service.ts';
-import { RpcError, StatusCode, cancelled } from '../rpc/status.ts';
+import { RpcError, StatusCode, cancelledError } from '../rpc/status.ts';
 import { failureBlock, okAlone, okTrailers, responseHead } from './answers.ts';
 import type { ServerCallContext } from './call-context.ts';
 import type { Expiring } from './deadlines.ts';
@@ -98,7 +98,7 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
   }
 
   onClosed(): void {
-    this.#cut(cancelled());
+    this.#cut(cancelledError());
   }
 
   onWritable(): void {

@@ -138,7 +138,7 @@ export type PushHandler<Input, ResIn> = (
   context: CallContext,
 ) => Promise<void> | void;
 
-/** A handler in the push form; created by {@link pushed}. */
+/** A handler in the push form; created by {@link pushStreamHandler}. */
 export class Pushed<Input, ResIn> {
   readonly handler: PushHandler<Input, ResIn>;
 
@@ -148,10 +148,10 @@ export class Pushed<Input, ResIn> {
 }
 
 /**
- * Registers a stream's handler in the push form: `Watch: pushed((requests, sink, context) => …)`. The input is the request
+ * Registers a stream's handler in the push form: `Watch: pushStreamHandler((requests, sink, context) => …)`. The input is the request
  * of a server stream and the {@link RequestStream} of a bidirectional one.
  */
-export function pushed<Input, ResIn>(handler: PushHandler<Input, ResIn>): Pushed<Input, ResIn> {
+export function pushStreamHandler<Input, ResIn>(handler: PushHandler<Input, ResIn>): Pushed<Input, ResIn> {
   return new Pushed(handler);
 }
 
@@ -182,7 +182,7 @@ export function messageCodec<In, Out>(type: MessageClass<In, Out>): Codec<In, Ou
   };
 }
 
-export function unary<ReqIn, Req, ResIn, Res>(
+export function unaryMethod<ReqIn, Req, ResIn, Res>(
   path: string,
   request: MessageClass<ReqIn, Req>,
   response: MessageClass<ResIn, Res>,
@@ -198,7 +198,7 @@ export function serverStream<ReqIn, Req, ResIn, Res>(
   return { kind: 'serverStream', path, request: messageCodec(request), response: messageCodec(response) };
 }
 
-export function bidi<ReqIn, Req, ResIn, Res>(
+export function bidiMethod<ReqIn, Req, ResIn, Res>(
   path: string,
   request: MessageClass<ReqIn, Req>,
   response: MessageClass<ResIn, Res>,

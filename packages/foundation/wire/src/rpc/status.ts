@@ -51,6 +51,6 @@ export function isRpcError(thrown: unknown, status?: StatusCode): thrown is RpcE
 }
 
 /** The error of a cancelled call. @param error what its handler threw, if anything; that is never treated as a bug */
-export function cancelled(error?: unknown): RpcError {
+export function cancelledError(error?: unknown): RpcError {
   return error instanceof RpcError ? error : new RpcError(StatusCode.CANCELLED, 'context canceled', { cause: error });
 }

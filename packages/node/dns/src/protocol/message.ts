@@ -41,7 +41,7 @@ export function isSmallEnoughToKeep({ question, answer }: Readonly<Record<'quest
 export function lifetimeSeconds(answer: Buffer): number {
   const code = answer.readUInt8(3) & responseCodeBits;
   if (isTruncated(answer) || (code !== 0 && code !== unknownName)) return 0;
-  const records = lifetimes(answer);
+  const records = findRecordTtls(answer);
   // A negative answer is kept as long as the zone's SOA record says.
   const isEmpty = answer.readUInt16BE(6) === 0;
   if (isEmpty && !records.some(({ type }) => type === soaType)) return 0;
@@ -58,7 +58,7 @@ export function ageAnswer(answer: Buffer, { question, seconds }: AgeOptions): Bu
   const aged = Buffer.from(answer);
   question.copy(aged, 0, 0, 2);
   question.copy(aged, headerBytes, headerBytes, questionEnd(question));
-  for (const record of lifetimes(answer)) aged.writeUInt32BE(Math.max(0, record.seconds - seconds), record.at);
+  for (const record of findRecordTtls(answer)) aged.writeUInt32BE(Math.max(0, record.seconds - seconds), record.at);
   return aged;
 }
 
@@ -73,7 +73,7 @@ function isTruncated(message: Buffer): boolean {
 }
 
 /** Finds none in a truncated message, which may end in the middle of a record. @throws RangeError for another message that ends too early */
-export function lifetimes(message: Buffer): readonly Lifetime[] {
+export function findRecordTtls(message: Buffer): readonly Lifetime[] {
   if (isTruncated(message)) return [];
   const records = message.readUInt16BE(6) + message.readUInt16BE(8) + message.readUInt16BE(10);
   const found: Lifetime[] = [];

@@ -30,11 +30,11 @@ const idleMs = 10_000;
 /** Rejects with Node's own errors, e.g. code `EACCES`. */
 export async function listen(options: ListenOptions): Promise<Listeners> {
   const sockets = await takePort(options.port, options.address);
-  return { port: portOf(sockets.server), close: serve(sockets, options) };
+  return { port: portOf(sockets.server), close: serveDnsQueries(sockets, options) };
 }
 
 /** Answers the questions that arrive at bound sockets, until they are closed by the result. */
-export function serve(
+export function serveDnsQueries(
   { server, datagrams }: Sockets,
   { responder, logger }: Pick<ListenOptions, 'responder' | 'logger'>,
 ): EndStep {

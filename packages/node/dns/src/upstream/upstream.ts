@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { dialTcp } from '@flotilla/base';
-import { lifetimes, questionText, responseCodeBits } from '../protocol/message.ts';
+import { findRecordTtls, questionText, responseCodeBits } from '../protocol/message.ts';
 import { type Protocol, readMessages, withLength } from '../protocol/transports.ts';
 
 export interface ServerPlace {
@@ -31,7 +31,7 @@ export async function askServer(
     if (!answer) return undefined;
     const code = answer.readUInt8(3) & responseCodeBits;
     // An answer whose records cannot be read throws here, and counts as none.
-    lifetimes(answer);
+    findRecordTtls(answer);
     return code === failed || code === refused ? undefined : answer;
   } catch {
     // Refused, unreachable, unreadable or too late: the next server may be better.

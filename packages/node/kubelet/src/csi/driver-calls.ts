@@ -24,7 +24,7 @@ export interface VolumeCall {
 
 type Strings = Readonly<Record<string, string>>;
 
-export async function stage(call: VolumeCall, publishContext: Strings): Promise<void> {
+export async function stageVolume(call: VolumeCall, publishContext: Strings): Promise<void> {
   const { driver, spec, stagingPath = '' } = call;
   const request = {
     volume_id: spec.handle,
@@ -37,7 +37,7 @@ export async function stage(call: VolumeCall, publishContext: Strings): Promise<
   await driver.call('NodeStageVolume', request);
 }
 
-export async function publish(call: VolumeCall, publishContext: Strings, tokens: PodTokens): Promise<void> {
+export async function publishVolume(call: VolumeCall, publishContext: Strings, tokens: PodTokens): Promise<void> {
   const { driver, settings, pod, spec, targetPath, stagingPath = '' } = call;
   const tokenEntry = await tokensFor(call, tokens);
   const areTokensSecret = settings.serviceAccountTokenInSecrets === true;
@@ -59,7 +59,7 @@ export async function publish(call: VolumeCall, publishContext: Strings, tokens:
   await driver.call('NodePublishVolume', request);
 }
 
-export async function expand(call: VolumeCall, bytes: number): Promise<void> {
+export async function expandVolume(call: VolumeCall, bytes: number): Promise<void> {
   const { driver, spec, targetPath, stagingPath = '' } = call;
   const request = {
     volume_id: spec.handle,
@@ -73,7 +73,10 @@ export async function expand(call: VolumeCall, bytes: number): Promise<void> {
 }
 
 /** Undefined if the driver has no statistics. */
-export async function measure({ driver, spec, targetPath }: VolumeCall, nowMs: number): Promise<FsStats | undefined> {
+export async function readVolumeStats(
+  { driver, spec, targetPath }: VolumeCall,
+  nowMs: number,
+): Promise<FsStats | undefined> {
   if (!(await driver.supports('GET_VOLUME_STATS'))) return undefined;
   const { usage } = await driver.call('NodeGetVolumeStats', { volume_id: spec.handle, volume_path: targetPath });
   const { BYTES, INODES } = csi.v1.VolumeUsage.Unit;

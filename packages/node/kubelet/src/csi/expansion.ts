@@ -5,7 +5,7 @@
 import { type PersistentVolumeClaim, persistentVolumeClaims, quantityUnits, timestamp } from '@flotilla/api';
 import { type Clock, OperatingError, errorMessageOf } from '@flotilla/base';
 import type { BoundClaim } from '../volume/claims.ts';
-import { type VolumeCall, expand } from './driver-calls.ts';
+import { type VolumeCall, expandVolume } from './driver-calls.ts';
 import { failedWith } from './driver-client.ts';
 
 export interface Expansion extends BoundClaim {
@@ -38,7 +38,7 @@ export async function expandIfPending(call: VolumeCall, expansion: Expansion): P
       bytes > knownBytes &&
       call.spec.accessModes.includes('ReadWriteMany') &&
       claim.metadata.annotations?.['volume.kubernetes.io/node-expansion-not-required'] === undefined;
-    if (isNeeded) await expand(call, bytes);
+    if (isNeeded) await expandVolume(call, bytes);
     return isNeeded ? bytes : undefined;
   }
   const isPending =
@@ -69,7 +69,7 @@ async function expandClaim(call: VolumeCall, { claim, clock }: Expansion, size: 
 
   if (hasState) await write('NodeResizeInProgress');
   try {
-    await expand(call, quantityUnits(size));
+    await expandVolume(call, quantityUnits(size));
   } catch (error) {
     const isInfeasible = failedWith(error, ['INVALID_ARGUMENT', 'OUT_OF_RANGE', 'NOT_FOUND']);
     const condition = {

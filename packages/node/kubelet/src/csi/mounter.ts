@@ -13,7 +13,7 @@ import { podIdentityOf } from '../pod/pod-identity.ts';
 import { giveToGroup } from '../volume/ownership.ts';
 import type { PodTokens } from '../volume/service-account-tokens.ts';
 import type { Attachments } from './attachments.ts';
-import { type VolumeCall, groupForDriver, publish, stage } from './driver-calls.ts';
+import { type VolumeCall, groupForDriver, publishVolume, stageVolume } from './driver-calls.ts';
 import { isUncertain } from './driver-client.ts';
 import { uniqueVolumeName } from './layout.ts';
 import type { PluginRegistry } from './plugin-registry.ts';
@@ -69,12 +69,12 @@ export function createMounter({ records, attachments, plugins, runtime }: Mounte
       await attempt(begun, afterStaging, async () => {
         if (stagingPath === undefined || staged.has(stagingPath)) return;
         mkdirSync(stagingPath, { recursive: true, mode: 0o750 });
-        await stage(call, publishContext);
+        await stageVolume(call, publishContext);
         staged.add(stagingPath);
       });
       await attempt(afterStaging, { ...afterStaging, mayBePublished: true }, async () => {
         mkdirSync(dirname(targetPath), { recursive: true, mode: 0o751 });
-        await publish(call, publishContext, tokens);
+        await publishVolume(call, publishContext, tokens);
       });
       if (runtime.missesMount?.(targetPath) === true) {
         const message = `containers would not see the mount at ${targetPath}: run "mount --make-rshared /" on the machine before Flotilla starts`;

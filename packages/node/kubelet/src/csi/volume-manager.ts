@@ -22,7 +22,7 @@ import { readClaim } from '../volume/claims.ts';
 import type { CsiVolume, CsiVolumes } from '../volume/csi-volumes.ts';
 import { type PodTokens, createPodTokens } from '../volume/service-account-tokens.ts';
 import { createAttachments } from './attachments.ts';
-import { type VolumeCall, measure, publish } from './driver-calls.ts';
+import { type VolumeCall, readVolumeStats, publishVolume } from './driver-calls.ts';
 import { claimCapacityOf, expandIfPending } from './expansion.ts';
 import { createKeyedLock } from '../pod/keyed-lock.ts';
 import { registryName, stagingPathOf, targetPathOf, uniqueVolumeName } from './layout.ts';
@@ -206,9 +206,10 @@ class VolumeManager implements CsiVolumes {
       await this.#exclusively(uniqueVolumeName(record), async () => {
         const call = await this.#callOf(pod, buildVolumeSpec(pod, source), signal);
         const known = this.#mounted.get(record.targetPath);
-        if (known && call.settings.requiresRepublish === true) await publish(call, known.publishContext, known.tokens);
+        if (known && call.settings.requiresRepublish === true)
+          await publishVolume(call, known.publishContext, known.tokens);
         if (known) await this.#expand(call, source, known);
-        await this.#measure(call, source, known ?? (await this.#mount(call, source)));
+        await this.#readVolumeStats(call, source, known ?? (await this.#mount(call, source)));
       });
     } catch (error) {
       const message = `MountVolume.SetUp failed for volume "${volume.name}" : ${errorMessageOf(error)}`;
@@ -233,10 +234,10 @@ class VolumeManager implements CsiVolumes {
     }
   }
 
-  async #measure(call: VolumeCall, { volume: { name }, bound }: CsiVolume, mounted: Mounted): Promise<void> {
+  async #readVolumeStats(call: VolumeCall, { volume: { name }, bound }: CsiVolume, mounted: Mounted): Promise<void> {
     const { clock, logger } = this.#options;
     const pod = podIdentityOf(call.pod);
-    const usage = await measure(call, clock.wallMs()).catch((error: unknown) =>
+    const usage = await readVolumeStats(call, clock.wallMs()).catch((error: unknown) =>
       logger.debug('failed to measure a volume', { ...pod, volume: name, reason: errorMessageOf(error) }),
     );
     const claim = bound && { pvcRef: { name: bound.claim.metadata.name, namespace: pod.namespace } };

@@ -59,7 +59,7 @@ export type RunHook = (hook: LifecycleHandler, request: CheckRequest) => Promise
 /** Runs postStart and preStop hooks: the action of a probe, or a sleep. */
 export function hookRunner(options: CheckOptions): RunHook {
   return async (hook, request) => {
-    if (!hook.sleep) return check(hook, { ...request, ...options, isHook: true });
+    if (!hook.sleep) return runProbeAction(hook, { ...request, ...options, isHook: true });
     await sleep(options.clock, Math.min(hook.sleep.seconds * 1000, request.timeoutMs), request.signal);
     return { success: true };
   };
@@ -74,7 +74,10 @@ function commandOf(command: readonly string[], { container, isHook }: CheckTarge
 }
 
 /** Runs the action of a probe once. Never rejects. */
-export async function check(action: Partial<Probe> & LifecycleHandler, target: CheckTarget): Promise<CheckResult> {
+export async function runProbeAction(
+  action: Partial<Probe> & LifecycleHandler,
+  target: CheckTarget,
+): Promise<CheckResult> {
   try {
     if (action.httpGet) return await checkHttp(action.httpGet, target);
     if (action.tcpSocket) return await checkTcp(action.tcpSocket, target);

@@ -10,7 +10,7 @@ import type { Container, Pod, Probe } from '@flotilla/api';
 import { sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
-import { check } from './check.ts';
+import { runProbeAction } from './check.ts';
 
 export interface ProbedContainer {
   readonly pod?: Pod | undefined;
@@ -113,7 +113,7 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
     while (!signal.aborted) {
       const timeoutMs = timeoutSeconds * 1000;
       const target = { runtime, dial, targets, clock, pod, container, containerId, podAddress, timeoutMs, signal };
-      const result = await check(probe, target);
+      const result = await runProbeAction(probe, target);
       if (signal.aborted) return;
       count({ container: container.name, kind, result: result.success ? 'successful' : 'failed' });
       successes = result.success ? successes + 1 : 0;

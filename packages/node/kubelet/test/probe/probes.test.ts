@@ -5,7 +5,7 @@ import type { AddressInfo, Server } from 'node:net';
 import t, { type Test } from 'tap';
 import { events, type HTTPGetAction, type Probe } from '@flotilla/api';
 import { createManualClock, dialTcp } from '@flotilla/base';
-import { check, createProber } from '@flotilla/kubelet';
+import { runProbeAction, createProber } from '@flotilla/kubelet';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';
 import { isReady, main, openKubelet } from '../support/kubelet-bench.ts';
 import { openMemoryRuntime } from '../support/memory-runtime.ts';
@@ -43,7 +43,7 @@ async function openSite(test: Test) {
     signal: new AbortController().signal,
   };
   const get = (action: Partial<HTTPGetAction>, more: { readonly isHook?: boolean } = {}) =>
-    check({ httpGet: { port, ...action } as HTTPGetAction }, { ...target, ...more });
+    runProbeAction({ httpGet: { port, ...action } as HTTPGetAction }, { ...target, ...more });
   return { port, requests, get };
 }
 

@@ -9,7 +9,7 @@ import { type ImageLibrary, platform } from '../image-library.ts';
 import { createUnpacker } from '../layers/unpacking.ts';
 import { blobDigestsOf } from '../store/image-store.ts';
 import { type Dockerfile, type StageSource, parseDockerfile } from './dockerfile/parser.ts';
-import { invalid } from './dockerfile/words.ts';
+import { instructionError } from './dockerfile/words.ts';
 import { memoize, openContext, readBuildFile } from './files/context.ts';
 import { parseIgnoreRules } from './files/patterns.ts';
 import { instructionWords } from './instructions/config.ts';
@@ -95,7 +95,8 @@ export async function build(request: BuildRequest, options: BuildOptions): Promi
         await options.provideImage(name, { pull: request.pull ?? false });
         const stored = library.find(name)?.stored;
         if (stored) cache.hold({ blobs: blobDigestsOf(stored.manifest) });
-        if (!stored?.manifest.layers.every(library.store.hasBlob)) throw invalid(`${name} was removed meanwhile`);
+        if (!stored?.manifest.layers.every(library.store.hasBlob))
+          throw instructionError(`${name} was removed meanwhile`);
         progress.done();
         return stageOfImage(library.store, stored, platform);
       },

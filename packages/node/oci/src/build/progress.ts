@@ -17,7 +17,7 @@ export function createProgress(report: (line: string) => void, clock: Clock): (t
     const say = (text: string): void => report(`#${number} ${text}`);
     const seconds = (digits: number): string => ((clock.monotonicMs() - startMs) / 1000).toFixed(digits);
     if (number > 1) report('');
-    say(shorten(title));
+    say(shortenInstruction(title));
     return {
       log: (line) => say(`${seconds(3)} ${line}`),
       done: () => say(`DONE ${seconds(1)}s`),
@@ -26,7 +26,7 @@ export function createProgress(report: (line: string) => void, clock: Clock): (t
   };
 }
 
-export function shorten(instruction: string): string {
+export function shortenInstruction(instruction: string): string {
   const text = instruction.replace(/\s+/g, ' ');
   return text.length > titleMaxLength ? `${text.slice(0, titleMaxLength - 1)}…` : text;
 }

@@ -3,12 +3,12 @@ import { setImmediate } from 'node:timers/promises';
 import { OperatingError, assert, errorMessageOf } from '@flotilla/base';
 import { formatPlatform } from '../format/manifest.ts';
 import { type Dockerfile, type Instruction, type StageSource, failureAt } from './dockerfile/parser.ts';
-import { expandWord, invalid } from './dockerfile/words.ts';
+import { expandWord, instructionError } from './dockerfile/words.ts';
 import { configInstructions, declaredArgs, parseTrigger } from './instructions/config.ts';
 import { planCopy, planWorkdir } from './instructions/copy.ts';
 import { planRun } from './instructions/run.ts';
 import type { Build, LayerStep, Scope } from './instructions/scope.ts';
-import { type StepProgress, shorten } from './progress.ts';
+import { type StepProgress, shortenInstruction } from './progress.ts';
 import { type StepResult, hashCacheKey } from './stage/cache.ts';
 import { type Stage, newStage, stageVariables } from './stage/stage.ts';
 
@@ -39,7 +39,7 @@ export async function buildStage(target: StageSource, options: StagesOptions): P
   const built = new Map<StageSource | string, Stage | undefined>();
 
   const need = async (source: StageSource | string): Promise<Stage> => {
-    if (built.has(source) && !built.get(source)) throw invalid('circular dependency between stages');
+    if (built.has(source) && !built.get(source)) throw instructionError('circular dependency between stages');
     const known = built.get(source);
     if (known) return known;
     built.set(source, undefined);
@@ -149,7 +149,7 @@ async function located<T>(instruction: Instruction, { signal }: StagesOptions, w
     if (error instanceof OperatingError && error.code === 'BUILD_FAILED') throw error;
     if (!isExpected && !signal.aborted) throw error;
     const reason = signal.aborted ? 'interrupted' : errorMessageOf(error);
-    throw failureAt(instruction.location, `${shorten(instruction.source)}: ${reason}`, error);
+    throw failureAt(instruction.location, `${shortenInstruction(instruction.source)}: ${reason}`, error);
   }
 }
 
@@ -179,5 +179,5 @@ export function checkPlatform(wanted: string, { platform }: Pick<Build, 'platfor
     .replace('aarch64', 'arm64')
     .replace(/(?<=amd64)\/v1$|(?<=arm64)\/v8$/, '');
   if (![own, platform.os, platform.architecture].includes(normalized))
-    throw invalid(`the platform ${wanted} is not supported: this machine builds for ${own}`);
+    throw instructionError(`the platform ${wanted} is not supported: this machine builds for ${own}`);
 }

@@ -14,12 +14,20 @@ import {
 } from '../../dist/build/files/archives.js';
 import { openContext, readBuildFile } from '../../dist/build/files/context.js';
 import { glob, parseIgnoreRules } from '../../dist/build/files/patterns.js';
-import { type FileNode, fromLatin1, newDirectory, nodeAt, put, resolve, walk } from '../../dist/build/files/tree.js';
+import {
+  type FileNode,
+  fromLatin1,
+  newDirectory,
+  nodeAt,
+  putInTree,
+  resolveInTree,
+  walkTree,
+} from '../../dist/build/files/tree.js';
 import { type Files, writeFiles } from '../support/build-files.ts';
 import { type LayerEntry, packTar } from '../support/image-bench.ts';
 import { sha256 } from '../support/library.ts';
 
-const listPaths = (root: FileNode) => [...walk(root)].map(([path]) => fromLatin1(path));
+const listPaths = (root: FileNode) => [...walkTree(root)].map(([path]) => fromLatin1(path));
 
 function openFiles(t: Test, files: Files, ignored: readonly string[] = []) {
   const directory = createDirectory(t);
@@ -94,11 +102,11 @@ t.test('symlinks are resolved as if the tree were the root', async (t) => {
     'b/c/file/x': ['b/c/file/x', undefined],
   };
   for (const [path, expected] of Object.entries(cases))
-    t.strictSame([resolve(root, path).path, resolve(root, path).node?.type], expected);
-  t.throws(() => resolve(root, 'loop'), { message: 'too many levels of symbolic links in loop' });
+    t.strictSame([resolveInTree(root, path).path, resolveInTree(root, path).node?.type], expected);
+  t.throws(() => resolveInTree(root, 'loop'), { message: 'too many levels of symbolic links in loop' });
   t.equal(nodeAt(root, 'a/absolute/c'), undefined);
-  put(root, 'b/c/file/x', newDirectory());
-  put(root, 'b', newDirectory({ mode: 0o700 }));
+  putInTree(root, 'b/c/file/x', newDirectory());
+  putInTree(root, 'b', newDirectory({ mode: 0o700 }));
   t.strictSame(
     [nodeAt(root, 'b')?.mode, nodeAt(root, 'b/c/file/x')?.mode],
     [0o700, 0o755],
@@ -182,7 +190,7 @@ t.test('owners, attributes, devices and hard links survive the copy from one arc
     { name: 'null', type: 'character-device', devmajor: 1, devminor: 3 },
     { name: 'soft', type: 'symlink', linkname: '../file' },
   ]);
-  const placed = [...walk(root, (path) => path === 'unused')];
+  const placed = [...walkTree(root, (path) => path === 'unused')];
   const written = await buffer(writeEntries(placed));
   const { entries } = await listEntries(t, written);
   const plain = { size: 0, mode: 0o644, uid: 0, gid: 0, mtime: 0 };

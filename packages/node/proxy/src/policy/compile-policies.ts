@@ -10,7 +10,7 @@ import {
   type ParsedPorts,
   type ParsedRule,
   directions,
-  isolates,
+  isolatesDirection,
   parseRules,
 } from './parsed-policy.ts';
 import { type PodIndex, type PodIndexInput, type Selection, indexPods } from './pod-index.ts';
@@ -123,7 +123,7 @@ async function compileAllowance(
     return size.total <= namespaceSizeMax;
   };
   const rules: Record<Direction, readonly Rule[]> = { ingress: [], egress: [] };
-  for (const direction of directions.filter((one) => isolates(policy, one))) {
+  for (const direction of directions.filter((one) => isolatesDirection(policy, one))) {
     if (!(await mayContinue())) return undefined;
     const compiler = createDirectionCompiler({ policy, direction, builder, shared });
     for (const rule of parseRules(policy, direction, shared.input.family)) {

@@ -34,7 +34,10 @@ export interface ParsedPorts {
   readonly named: readonly string[];
 }
 
-export function isolates({ spec: { policyTypes = ['Ingress'] } }: NetworkPolicy, direction: Direction): boolean {
+export function isolatesDirection(
+  { spec: { policyTypes = ['Ingress'] } }: NetworkPolicy,
+  direction: Direction,
+): boolean {
   return policyTypes.includes(direction === 'ingress' ? 'Ingress' : 'Egress');
 }
 

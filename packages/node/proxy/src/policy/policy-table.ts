@@ -9,9 +9,9 @@ import { type IpFamily, ipText } from '@flotilla/base';
 import type { TableKeeper } from '@flotilla/linux';
 import { type NftTable, createNftTable } from '../nftables/nft-table.ts';
 import { type FamilySyntax, type Part, familySyntax } from '../nftables/ruleset.ts';
-import { addressRanges, addressText, allAddresses, includes, mergeRanges } from '../table/ranges.ts';
+import { addressRanges, addressText, allAddresses, rangesInclude, mergeRanges } from '../table/ranges.ts';
 import type { CompiledPolicies, CompiledPolicy } from './compile-policies.ts';
-import { type Direction, directions, isolates } from './parsed-policy.ts';
+import { type Direction, directions, isolatesDirection } from './parsed-policy.ts';
 import type { Selection } from './pod-index.ts';
 import { type Rule, type RuleBuilder, countSteps, createRuleBuilder } from './rule-builder.ts';
 
@@ -101,7 +101,9 @@ export function policyRuleset(
     for (const [key, part] of policy.allowance?.parts ?? []) parts.set(key, part);
   }
   for (const direction of directions) {
-    const isolating = [...byNamespace.values()].map((all) => all.filter(({ policy }) => isolates(policy, direction)));
+    const isolating = [...byNamespace.values()].map((all) =>
+      all.filter(({ policy }) => isolatesDirection(policy, direction)),
+    );
     const rules = isolating.flatMap((policies) =>
       namespaceRules(
         policies.filter((one) => !isWithheld(one)),
@@ -113,8 +115,8 @@ export function policyRuleset(
       rules.map(({ text }) => text),
     );
     const isolated = allSubjects(isolating.flat());
-    const open = index.list(index.onNode & ~isolated).filter(({ address }) => includes(ranges, address));
-    const hasPolicy = input.policies.some((policy) => isolates(policy, direction));
+    const open = index.list(index.onNode & ~isolated).filter(({ address }) => rangesInclude(ranges, address));
+    const hasPolicy = input.policies.some((policy) => isolatesDirection(policy, direction));
     fill(
       `isolated-${direction}`,
       index.list(isolated).map(({ address }) => ipText(address, family)),

@@ -41,7 +41,7 @@ export function addressRanges(cidr: string, family: IpFamily): readonly Range[] 
   return range?.family === family ? [{ first: range.first, last: range.last }] : [];
 }
 
-export function includes(ranges: readonly Range[], number: bigint): boolean {
+export function rangesInclude(ranges: readonly Range[], number: bigint): boolean {
   return ranges.some(({ first, last }) => first <= number && number <= last);
 }
 

@@ -8,7 +8,7 @@ export interface PeerHash {
 }
 
 /** Whether two hashes cover the same revisions and still differ. */
-export function contradict(a: MemberHash, b: MemberHash): boolean {
+export function hashesContradict(a: MemberHash, b: MemberHash): boolean {
   return a.revision === b.revision && a.compactRevision === b.compactRevision && a.hash !== b.hash;
 }
 
@@ -18,7 +18,7 @@ export function contradict(a: MemberHash, b: MemberHash): boolean {
  * - a peer that is ahead of the leader, although the leader confirmed its leadership in between;
  * - a peer with a different hash of the same changes.
  */
-export function damaged(
+export function findDamagedMembers(
   self: NodeId,
   {
     before,
@@ -30,16 +30,16 @@ export function damaged(
     ({ hash }) =>
       hash.currentRevision > after.currentRevision ||
       hash.compactRevision > after.compactRevision ||
-      contradict(hash, before),
+      hashesContradict(hash, before),
   );
   const ids = found.map(({ id }) => id);
-  return contradict(before, after) ? [self, ...ids] : ids;
+  return hashesContradict(before, after) ? [self, ...ids] : ids;
 }
 
 /**
  * Returns the members whose hash differs from that of the majority of all members; `undecided` when hashes differ and none has a majority.
  */
-export function minority(hashes: readonly PeerHash[], memberCount: number): readonly NodeId[] | 'undecided' {
+export function findMinorityMembers(hashes: readonly PeerHash[], memberCount: number): readonly NodeId[] | 'undecided' {
   const holders = new Map<number, NodeId[]>();
   for (const { id, hash } of hashes) holders.set(hash.hash, [...(holders.get(hash.hash) ?? []), id]);
   if (holders.size <= 1) return [];

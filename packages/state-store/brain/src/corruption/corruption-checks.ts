@@ -13,7 +13,7 @@ import type { StateMachine } from '../driver/state-machine.ts';
 import { idText } from '../log/startup-errors.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { CorruptionSettings } from '../config/corruption-options.ts';
-import { type PeerHash, contradict, damaged, minority } from './comparison.ts';
+import { type PeerHash, hashesContradict, findDamagedMembers, findMinorityMembers } from './comparison.ts';
 import { encodeHashAnswer, hashMemberState, hashQuestion, readHashAnswer, readHashQuestion } from './member-hash.ts';
 
 /** A peer that can't be reached yet is tried again after this time. */
@@ -62,7 +62,7 @@ export class CorruptionChecks {
     const deadlineMs = clock.monotonicMs() + electionTimeoutMs;
     const own = await hashMemberState(machine, revision);
     const peers = own ? await this.#hashesOfOthers(revision, deadlineMs) : [];
-    const different = own ? peers.filter(({ hash }) => contradict(hash, own)) : [];
+    const different = own ? peers.filter(({ hash }) => hashesContradict(hash, own)) : [];
     if (different.length > 0) throw differs(different, revision);
     logger.info('corruption check finished', { revision, members: peers.map(({ id }) => idText(id)) });
   }
@@ -102,7 +102,7 @@ export class CorruptionChecks {
     await reads.confirm();
     const after = await hashMemberState(machine, machine.store.revision);
     if (!after) return;
-    for (const id of damaged(self, { before, after, peers })) await this.#raise(id);
+    for (const id of findDamagedMembers(self, { before, after, peers })) await this.#raise(id);
   }
 
   /** Compares the state after the last compaction, once for each compaction. */
@@ -115,7 +115,7 @@ export class CorruptionChecks {
     const peers = await this.#hashesOfOthers(compactRevision);
     const comparable = peers.filter(({ hash }) => hash.compactRevision === own.compactRevision);
     const memberCount = this.#options.others().length + 1;
-    const found = minority([{ id: self, hash: own }, ...comparable], memberCount);
+    const found = findMinorityMembers([{ id: self, hash: own }, ...comparable], memberCount);
     if (found === 'undecided') await this.#raise(nobody);
     else for (const id of found) await this.#raise(id);
     // A member that could not be asked is asked again.

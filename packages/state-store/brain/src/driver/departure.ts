@@ -6,7 +6,7 @@
  * asks at regular intervals.
  */
 import type { Clock } from '@flotilla/base';
-import { type NodeId, type Raft, isVoter, members } from '@flotilla/raft';
+import { type NodeId, type Raft, isVoter, allMemberIds } from '@flotilla/raft';
 import { decodeValue, encodeValue } from '../transport/frame.ts';
 import type { PeerTransport } from '../transport/transport.ts';
 import type { Leadership } from './leadership.ts';
@@ -56,7 +56,7 @@ export class Departure {
     if (this.#hasLeft || nowMs - this.#askedMs < electionTimeoutMs / 2 || !this.#hasReasonToAsk(nowMs)) return;
     this.#askedMs = nowMs;
     const { raft, peerList } = this.#options;
-    const known = members(raft.config);
+    const known = allMemberIds(raft.config);
     for (const id of known.length > 0 ? known : peerList.others) void this.#ask(id);
   }
 

@@ -11,7 +11,7 @@ import { type Clock, type Logger, OperatingError, allEnded, errorCodeOf, errorMe
 import { type DurableLog, createLog, openDurableLog } from './durable-log.ts';
 import type { Files } from './files.ts';
 import { type ReadLog, type RecoveredLog, type RecoveryOptions, readLog } from './recovery.ts';
-import { type MemberIdentity, missing } from './startup-errors.ts';
+import { type MemberIdentity, dataMissingError } from './startup-errors.ts';
 import { rejectRemoved } from './removal.ts';
 import { type Witness, createWitness, openWitness, witnessName, witnessOwner, witnessPath } from './witness.ts';
 
@@ -122,7 +122,7 @@ async function openOrCreate(
   const names = await readable(files, directory);
   const populated = isPopulated(names);
   const witness = await unlessOnlyBegun(names, () => openWitness(files, directory, identity));
-  if (!witness && populated) throw missing(witnessPath(directory), `${directory} holds a log or state`);
+  if (!witness && populated) throw dataMissingError(witnessPath(directory), `${directory} holds a log or state`);
   if (witness?.state.stage === 'complete') return { witness, isNew: false };
   if (witness) {
     logger.warn('the data directory was incompletely initialized; recreating it', { directory });

@@ -14,7 +14,7 @@ import { type Logger, assert } from '@flotilla/base';
 import type { Entry, EntryId, HardState } from '@flotilla/raft';
 import type { Files } from './files.ts';
 import { type LogRecord, laterBatchFollows, readRecord } from './record.ts';
-import { type MemberIdentity, corrupt, missing } from './startup-errors.ts';
+import { type MemberIdentity, dataCorruptError, dataMissingError } from './startup-errors.ts';
 import type { SegmentTail } from './segment-writer.ts';
 import {
   type SegmentHeader,
@@ -145,7 +145,7 @@ export async function readLog(options: RecoveryOptions): Promise<ReadLog> {
     .sort((a, b) => a - b);
   const newest = numbers.at(-1);
   if (newest === undefined || newest < witness.segment) {
-    throw missing(join(directory, segmentName(witness.segment)), 'the witness records this log segment');
+    throw dataMissingError(join(directory, segmentName(witness.segment)), 'the witness records this log segment');
   }
   const replay = new Replay();
   const repairs: Repair[] = [];
@@ -153,7 +153,7 @@ export async function readLog(options: RecoveryOptions): Promise<ReadLog> {
   for (const number of numbers) {
     const path = join(directory, segmentName(number));
     if (tail && !numbers.includes(number - 1)) {
-      throw missing(join(directory, segmentName(number - 1)), 'later log segments exist');
+      throw dataMissingError(join(directory, segmentName(number - 1)), 'later log segments exist');
     }
     const next = await readSegment(
       options,
@@ -164,15 +164,15 @@ export async function readLog(options: RecoveryOptions): Promise<ReadLog> {
   }
   const { last } = replay;
   const path = join(directory, segmentName(newest));
-  if (!tail) throw corrupt(path, 0, 'the log header is damaged');
+  if (!tail) throw dataCorruptError(path, 0, 'the log header is damaged');
   const marked = replay.entries[witness.mark.index - replay.base.index - 1];
   if (last.index < witness.mark.index) {
     const what = `the log ends with entry ${last.index}, but entry ${witness.mark.index} had been synced`;
-    throw corrupt(path, tail.offset, what);
+    throw dataCorruptError(path, tail.offset, what);
   }
   if (marked && marked.term !== witness.mark.term) {
     const what = `entry ${witness.mark.index} has term ${marked.term}, but had been synced with term ${witness.mark.term}`;
-    throw corrupt(path, tail.offset, what);
+    throw dataCorruptError(path, tail.offset, what);
   }
   const { base, entries, installing, segments } = replay;
   const hardState = newerHardState(replay.hardState, witness, path);
@@ -222,7 +222,7 @@ function newerHardState(log: HardState, witness: WitnessState, path: string): Ha
   if (witness.term > log.term) return { term: witness.term, vote: witness.vote, commit: log.commit };
   if (witness.term < log.term || witness.vote === log.vote || witness.vote === 0n) return log;
   if (log.vote === 0n) return { ...log, vote: witness.vote };
-  throw corrupt(path, 0, `the log and the witness record different votes in term ${log.term}`);
+  throw dataCorruptError(path, 0, `the log and the witness record different votes in term ${log.term}`);
 }
 
 /** Repairs an unfinished last write. It runs only after the log has been accepted. */
@@ -257,16 +257,16 @@ async function readSegment(
     return undefined;
   }
   const { header, crc: headerCrc } = decoded;
-  if (header.number !== number) throw corrupt(path, 32, `this is segment ${header.number}, renamed`);
+  if (header.number !== number) throw dataCorruptError(path, 32, `this is segment ${header.number}, renamed`);
   if (before && (header.previousCrc !== before.crc || header.previousBatch !== before.batch)) {
-    throw corrupt(path, 56, 'this log segment does not continue the previous one');
+    throw dataCorruptError(path, 56, 'this log segment does not continue the previous one');
   }
   const marks = readMarks(bytes, path, headerCrc);
   replay.beginSegment(header);
   replay.keepsSegment = marks.offset * 2 > bytes.length;
   const end = readRecords(replay, { path, bytes }, { crc: headerCrc, batch: header.previousBatch });
   if (end.offset < marks.offset) {
-    throw corrupt(path, end.offset, `the log ends here, but had been synced up to offset ${marks.offset}`);
+    throw dataCorruptError(path, end.offset, `the log ends here, but had been synced up to offset ${marks.offset}`);
   }
   const { offset, crc, batch } = end;
   // Zeros are written ahead of the records, so they end a log as well as the end of the file does.
@@ -282,7 +282,7 @@ function removalOfBegun(
   bytes: Buffer,
 ): Repair {
   if (!last || number <= witness.segment || laterBatchFollows(bytes, recordsOffset, -1)) {
-    throw corrupt(path, 0, 'the header of this log segment is damaged');
+    throw dataCorruptError(path, 0, 'the header of this log segment is damaged');
   }
   return async () => {
     logger.warn('removed an incomplete log segment', { path });
@@ -302,7 +302,7 @@ function readRecords(
     const found = readRecord(bytes, end.offset);
     if (!found || found.previous !== end.crc || found.batch < end.batch) return end;
     if (!replay.apply(found.record)) {
-      throw corrupt(path, end.offset, `a log record (${found.record.kind}) is out of sequence`);
+      throw dataCorruptError(path, end.offset, `a log record (${found.record.kind}) is out of sequence`);
     }
     end = { offset: found.end, crc: found.crc, batch: found.batch, batchEnded: found.endsBatch };
   }
@@ -316,7 +316,7 @@ function cutOfTail(
 ): Repair {
   const torn = end.batchEnded ? end.batch + 1 : end.batch;
   if (!last || laterBatchFollows(bytes, end.offset, torn)) {
-    throw corrupt(path, end.offset, 'a log record is damaged, and synced records follow it');
+    throw dataCorruptError(path, end.offset, 'a log record is damaged, and synced records follow it');
   }
   return async () => {
     const bytesCut = bytes.length - end.offset;

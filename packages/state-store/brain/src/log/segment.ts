@@ -15,7 +15,7 @@
  */
 import { crc32 } from '@flotilla/base';
 import type { FileWrite } from './files.ts';
-import { type MemberIdentity, corrupt, foreignDirectoryError, unknownFormat } from './startup-errors.ts';
+import { type MemberIdentity, dataCorruptError, foreignDirectoryError, unknownFormat } from './startup-errors.ts';
 
 /** The offset of the first record. */
 export const recordsOffset = 12_288;
@@ -138,7 +138,7 @@ export interface FoundMarks {
 export function readMarks(bytes: Buffer, path: string, headerCrc: number): FoundMarks {
   const [first, second] = [readMark(bytes, markOffsets[0], headerCrc), readMark(bytes, markOffsets[1], headerCrc)];
   if (first === undefined && second === undefined) {
-    throw corrupt(path, markOffsets[0], 'both sync marks of this log segment are damaged');
+    throw dataCorruptError(path, markOffsets[0], 'both sync marks of this log segment are damaged');
   }
   const newest: MarkSlot = (second ?? -1) > (first ?? -1) ? 1 : 0;
   return { offset: Math.max(first ?? 0, second ?? 0), nextSlot: otherSlot(newest) };

@@ -19,12 +19,12 @@ const remedy =
   'directory away and add it again; otherwise restore the directory from a backup';
 
 /** Something that was durable is damaged or gone. */
-export function corrupt(path: string, offset: number, what: string): OperatingError {
+export function dataCorruptError(path: string, offset: number, what: string): OperatingError {
   return new OperatingError('DATA_CORRUPT', `${path}, offset ${offset}: ${what}. ${remedy}`);
 }
 
 /** A file that must be there is not. */
-export function missing(path: string, why: string): OperatingError {
+export function dataMissingError(path: string, why: string): OperatingError {
   return new OperatingError('DATA_MISSING', `${path} is missing: ${why}. ${remedy}`);
 }
 

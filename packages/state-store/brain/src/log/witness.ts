@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { allEnded, crc32 } from '@flotilla/base';
 import type { EntryId } from '@flotilla/raft';
 import type { Files, OpenFile } from './files.ts';
-import { type MemberIdentity, corrupt, foreignDirectoryError, unknownFormat } from './startup-errors.ts';
+import { type MemberIdentity, dataCorruptError, foreignDirectoryError, unknownFormat } from './startup-errors.ts';
 
 const slotBytes = 96;
 /** Apart, so that no disk block holds both. */
@@ -100,7 +100,7 @@ async function readNewest(files: Files, path: string): Promise<ReadSlot | undefi
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
   const slots = [0, slotStride].map((offset) => readSlot(bytes, offset, path)).filter((slot) => slot !== undefined);
   const newest = slots.sort((a, b) => b.sequence - a.sequence)[0];
-  if (!newest) throw corrupt(path, 0, 'both of its slots are damaged');
+  if (!newest) throw dataCorruptError(path, 0, 'both of its slots are damaged');
   return newest;
 }
 

@@ -6,7 +6,7 @@ import { StateMachine } from '../driver/state-machine.ts';
 import { type DataDirectory, openDataDirectory } from '../log/data-directory.ts';
 import { type FittingLog, forceNewCluster } from '../bootstrap/force-new-cluster.ts';
 import { toInitialMembership } from '../cluster/membership.ts';
-import { corrupt, missing } from '../log/startup-errors.ts';
+import { dataCorruptError, dataMissingError } from '../log/startup-errors.ts';
 import type { BrainSettings } from '../config/options.ts';
 import { HeldState } from './held-state.ts';
 import type { MemberEnvironment } from './environment.ts';
@@ -52,7 +52,7 @@ export async function openData(
       clock,
       logger,
       openState: async ({ directory, isNew, onLocked }) => {
-        if (!isNew && (await files.list(directory)).length === 0) throw missing(directory, 'the log exists');
+        if (!isNew && (await files.list(directory)).length === 0) throw dataMissingError(directory, 'the log exists');
         const onWrite = (durationMs: number): void => metrics.stateWriteSeconds.observe(durationMs / 1000);
         opened = await openState({
           directory,
@@ -100,7 +100,7 @@ function clearly(directory: string, error: unknown): unknown {
 }
 
 /** Fits log and state together, and starts state machine and raft from them. */
-export async function recover(
+export async function recoverMember(
   settings: BrainSettings,
   environment: DataEnvironment,
   { data, opened, fail }: Omit<OpenedData, 'heldState'> & { readonly fail: (error: unknown) => void },
@@ -150,7 +150,7 @@ async function fitTogether(directory: string, { data, opened }: Omit<OpenedData,
   const { log, recovered } = data;
   const { base, entries, hardState } = recovered;
   const { appliedIndex, appliedTerm } = opened.store;
-  const rejection = (what: string): Error => corrupt(directory, 0, what);
+  const rejection = (what: string): Error => dataCorruptError(directory, 0, what);
   if (appliedIndex < base.index) {
     throw rejection(`the log begins after entry ${base.index}, but the state ends with ${appliedIndex}`);
   }

@@ -23,7 +23,7 @@ import { type Ticking, startTicking } from '../driver/ticking.ts';
 import { idText } from '../log/startup-errors.ts';
 import type { BrainMetrics } from '../metrics/metrics.ts';
 import type { BrainSettings } from '../config/options.ts';
-import { openData, recover } from './data.ts';
+import { openData, recoverMember } from './data.ts';
 import { createFailure } from './failure.ts';
 import { type MemberCore, type MemberParts, createParts } from './parts.ts';
 import type { MemberEnvironment } from './environment.ts';
@@ -60,7 +60,7 @@ export async function startMember(settings: BrainSettings, environment: MemberEn
   const { data, opened, heldState } = await openData(settings, environment, failure.fail);
   let running: Running;
   try {
-    const { machine, raft } = await recover(settings, environment, { data, opened, fail: failure.fail });
+    const { machine, raft } = await recoverMember(settings, environment, { data, opened, fail: failure.fail });
     running = run({ settings, environment, log: data.log, heldState, machine, raft, failure }, jwtKeys);
   } catch (error) {
     return await endAfter(error, [() => opened.state.close(), () => data.log.close()]);

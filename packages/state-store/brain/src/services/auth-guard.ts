@@ -3,7 +3,14 @@
  * must be authenticated. `root`: the caller must have the role root. A method that is not listed needs neither.
  */
 import { toRpcError } from '@flotilla/store';
-import { type CallContext, type Handlers, Pushed, type ServiceTable, etcdserverpb, pushed } from '@flotilla/wire';
+import {
+  type CallContext,
+  type Handlers,
+  Pushed,
+  type ServiceTable,
+  etcdserverpb,
+  pushStreamHandler,
+} from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 
 type Access = 'caller' | 'root';
@@ -47,7 +54,7 @@ export const maintenanceGuards: Guards = {
 type Handler = (request: unknown, context: CallContext) => unknown;
 
 /** Wraps handlers so that they check the caller first. */
-export function guarded<T extends ServiceTable>(
+export function guardHandlers<T extends ServiceTable>(
   { authentication }: Pick<Member, 'authentication'>,
   { table, handlers, guards }: { readonly table: T; readonly handlers: Handlers<T>; readonly guards: Guards },
 ): Handlers<T> {
@@ -66,7 +73,7 @@ export function guarded<T extends ServiceTable>(
     if (!handler || !method) continue;
     const accessOf = typeof guard === 'function' ? guard : () => guard;
     if (handler instanceof Pushed) {
-      result[name] = pushed<unknown, unknown>(async (request, sink, context) => {
+      result[name] = pushStreamHandler<unknown, unknown>(async (request, sink, context) => {
         await admit(accessOf(request), context);
         await handler.handler(request, sink, context);
       });

@@ -1,7 +1,7 @@
 /** Checks the metadata in which etcd clients name their version. Any value is allowed if it is valid UTF-8. */
 import { isUtf8 } from 'node:buffer';
 import { toRpcError } from '@flotilla/store';
-import { type CallContext, type Handlers, Pushed, type ServiceTable, pushed } from '@flotilla/wire';
+import { type CallContext, type Handlers, Pushed, type ServiceTable, pushStreamHandler } from '@flotilla/wire';
 
 export const clientVersionKey = 'client-api-version';
 
@@ -13,7 +13,7 @@ export function readableClients<T extends ServiceTable>(handlers: Handlers<T>): 
   for (const [name, value] of Object.entries(result)) {
     const handler = value as Handler | Pushed<unknown, unknown>;
     if (handler instanceof Pushed) {
-      result[name] = pushed<unknown, unknown>(async (request, sink, context) => {
+      result[name] = pushStreamHandler<unknown, unknown>(async (request, sink, context) => {
         checkVersion(context);
         await handler.handler(request, sink, context);
       });

@@ -8,7 +8,7 @@ import {
   type etcdserverpb,
   kvService,
   maintenanceService,
-  pushed,
+  pushStreamHandler,
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 
@@ -34,7 +34,7 @@ export function rejectedByLearners<T extends ServiceTable>(
       if (!isOwnCopy) throw toRpcError('notSupportedForLearner');
     };
     if (handler instanceof Pushed) {
-      result[name] = pushed<unknown, unknown>(async (request, sink, context) => {
+      result[name] = pushStreamHandler<unknown, unknown>(async (request, sink, context) => {
         reject(request);
         await handler.handler(request, sink, context);
       });

@@ -7,7 +7,15 @@ import {
   rejectedLeaseKeys,
   toRpcError,
 } from '@flotilla/store';
-import { type CallContext, type Handlers, etcdserverpb, fromId, type leaseService, pushed, toId } from '@flotilla/wire';
+import {
+  type CallContext,
+  type Handlers,
+  etcdserverpb,
+  fromId,
+  type leaseService,
+  pushStreamHandler,
+  toId,
+} from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { endWithoutLeader, requireLeader } from './require-leader.ts';
 import { createHeaderMaker, requireAnswer } from './response-header.ts';
@@ -59,7 +67,7 @@ export function leaseHandlers(
       const outcome = await member.proposals.submit('leaseRevoke', context.requestBytes, caller);
       return { header: header(requireAnswer(outcome).revision) };
     },
-    LeaseKeepAlive: pushed(async (requests, sink, context) => {
+    LeaseKeepAlive: pushStreamHandler(async (requests, sink, context) => {
       requireLeader(member, context);
       const stopWaiting = endWithoutLeader({ member, clock }, context, () => sink.end(toRpcError('noLeader')));
       try {

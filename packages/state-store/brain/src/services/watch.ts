@@ -7,7 +7,7 @@ import {
   RpcError,
   StatusCode,
   type etcdserverpb,
-  pushed,
+  pushStreamHandler,
   type watchService,
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
@@ -20,7 +20,7 @@ export function watchHandlers(member: Member, clock: Clock): Handlers<typeof wat
   const { membership, maxRequestBytes } = member.settings;
   const ids = { clusterId: membership.clusterId, memberId: membership.self.id };
   return {
-    Watch: pushed((requests, sink, context) => {
+    Watch: pushStreamHandler((requests, sink, context) => {
       requireLeader(member, context);
       let stopWaiting = (): void => undefined;
       const stream = member.machine.watchHub.openStream({

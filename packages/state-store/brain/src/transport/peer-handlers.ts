@@ -1,6 +1,6 @@
 /** The receiving side of `flotilla.v1.Peer`. */
 import type { NodeId } from '@flotilla/raft';
-import { type CallContext, type Handlers, RpcError, StatusCode, pushed } from '@flotilla/wire';
+import { type CallContext, type Handlers, RpcError, StatusCode, pushStreamHandler } from '@flotilla/wire';
 import { limitStalls, systemClock } from '@flotilla/base';
 import { decodeFrame, encodeValue } from './frame.ts';
 import { type Hello, peerService, readHello, removedText } from './peer-service.ts';
@@ -22,7 +22,7 @@ const snapshotStallMs = 120_000;
 export function peerHandlers(options: PeerHandlersOptions): Handlers<typeof peerService> {
   const { receiver, onReceived } = options;
   return {
-    Exchange: pushed(async (requests, sink, context) => {
+    Exchange: pushStreamHandler(async (requests, sink, context) => {
       const hello = greet(options, context);
       const reason = receiver.admit(hello.from, hello.lastIndex);
       if (reason !== undefined) throw new RpcError(StatusCode.DATA_LOSS, reason);

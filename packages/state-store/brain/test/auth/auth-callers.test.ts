@@ -1,6 +1,13 @@
 /** Callers are identified, and the methods of each service check their rights. */
 import t from 'tap';
-import { Authentication, clusterGuards, guarded, kvGuards, leaseGuards, maintenanceGuards } from '@flotilla/brain';
+import {
+  Authentication,
+  clusterGuards,
+  guardHandlers,
+  kvGuards,
+  leaseGuards,
+  maintenanceGuards,
+} from '@flotilla/brain';
 import { createStore } from '@flotilla/store';
 import { addUsers, authStore } from '@flotilla/store/test/support/auth-harness';
 import {
@@ -97,7 +104,7 @@ t.test('what each method asks', async (t) => {
   for (const [service, [table, guards]] of Object.entries(services)) {
     for (const enabled of [true, false]) {
       const { authentication } = createAuthentication({ clientCertAuth: false, enabled });
-      const handlers = guarded({ authentication }, { table, handlers: idle(table as ServiceTable), guards });
+      const handlers = guardHandlers({ authentication }, { table, handlers: idle(table as ServiceTable), guards });
       for (const [name, handler] of Object.entries(handlers)) {
         const run = handler as (request: unknown, context: CallContext) => Promise<unknown> | AsyncIterable<unknown>;
         const call = (metadata: Record<string, string>) => rejection(run({ action: 0 }, contextOf({ metadata })));

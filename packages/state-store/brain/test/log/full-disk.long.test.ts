@@ -1,7 +1,7 @@
 /** A disk without room, under a log and under whole members: they wait, say so, and go on. */
 import { markHandled } from '@flotilla/base';
 import { type Brain, type Files, createSystemFiles } from '@flotilla/brain';
-import { type OpenDatabase, openDiskDatabase, spent } from '@flotilla/store';
+import { type OpenDatabase, openDiskDatabase, stateSpentError } from '@flotilla/store';
 import { toId } from '@flotilla/wire';
 import t from 'tap';
 import { connect, ignoreTransient, planCluster, startMember, until } from '../support/cluster.ts';
@@ -184,7 +184,7 @@ t.test('a member whose state was caught says so, answers on, and goes on or stop
       close: () => database.close(),
       async batch(changes, how) {
         if (disk.error) disk.rejections++;
-        failure ??= disk.error && spent(options.directory, disk.error);
+        failure ??= disk.error && stateSpentError(options.directory, disk.error);
         if (failure) throw failure;
         await database.batch(changes, how);
       },

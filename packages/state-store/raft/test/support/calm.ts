@@ -1,5 +1,5 @@
 /** When a healed cluster is at rest, and who is no part of it any more. */
-import { isJoint, members } from '@flotilla/raft';
+import { isJoint, allMemberIds } from '@flotilla/raft';
 import { expect } from './checks.ts';
 import type { Node } from './node.ts';
 
@@ -9,8 +9,8 @@ import type { Node } from './node.ts';
  */
 export function outsiders(nodes: readonly Node[], { lastConfChange }: { lastConfChange: number }): Set<bigint> {
   const informed = nodes.filter(({ state }) => state.meta.index >= lastConfChange);
-  const insider = informed.find(({ id, state }) => members(state.meta.config).includes(id));
-  const current = insider === undefined ? [] : members(insider.state.meta.config);
+  const insider = informed.find(({ id, state }) => allMemberIds(state.meta.config).includes(id));
+  const current = insider === undefined ? [] : allMemberIds(insider.state.meta.config);
   const known = current.length > 0 && current.every((id) => informed.some((node) => node.id === id));
   return new Set(nodes.map(({ id }) => id).filter((id) => known && !current.includes(id)));
 }
@@ -21,7 +21,7 @@ export function isSettled(nodes: readonly Node[], { jointAllowed }: { jointAllow
   if (leader === undefined) return false;
   const { transferee, confChangePending, config } = leader.raft.status();
   if (transferee !== 0n || confChangePending || (isJoint(config) && !jointAllowed)) return false;
-  if (members(config).length !== nodes.length) return false;
+  if (allMemberIds(config).length !== nodes.length) return false;
   const { term, commit } = leader.raft;
   return nodes.every(({ raft }) => raft.leader === leader.id && raft.term === term && raft.commit === commit);
 }

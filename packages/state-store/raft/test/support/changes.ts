@@ -1,6 +1,13 @@
 /** Membership changes as a seed draws them: sensible ones, the ones that nobody should ask for, and all in between. */
 import type { Randomness } from '@flotilla/base';
-import { type Config, type ConfChange, isJoint, type MemberChange, members, type Transition } from '@flotilla/raft';
+import {
+  type Config,
+  type ConfChange,
+  isJoint,
+  type MemberChange,
+  allMemberIds,
+  type Transition,
+} from '@flotilla/raft';
 
 const encoder = new TextEncoder();
 
@@ -34,7 +41,7 @@ export function drawChange(scene: Scene): DrawnChange {
 
 function drawMembers(scene: Scene): [name: string, list: readonly MemberChange[]] {
   const { random, config, self, ids } = scene;
-  const others = ids.filter((id) => !members(config).includes(id));
+  const others = ids.filter((id) => !allMemberIds(config).includes(id));
   const newcomer = pick(random, others);
   const drawn = random.next();
   if (drawn < 0.2 && newcomer !== undefined) return ['add', [{ type: 'voter', id: newcomer }]];

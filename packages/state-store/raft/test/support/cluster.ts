@@ -9,7 +9,7 @@ import {
   isJoint,
   isVoter,
   type MemberChange,
-  members,
+  allMemberIds,
   type Message,
   type Ready,
 } from '@flotilla/raft';
@@ -166,7 +166,7 @@ class Cluster {
       const asked = raft.proposeConfChange(changeOf(change));
       expect(asked === 'accepted', `a healed leader takes membership changes, but: ${asked}`);
       this.heal();
-      const after = members(onlyLeader(this.#active()).raft.status().config);
+      const after = allMemberIds(onlyLeader(this.#active()).raft.status().config);
       expect(after.includes(change.id) !== (change.type === 'remove'), `the change of ${change.id} has no effect`);
     }
     this.#mark('rebuilt');

@@ -13,7 +13,7 @@ import {
   type KeyState,
   type KeyspaceState,
   emptyKeyspace,
-  execute,
+  applyEtcdInput,
 } from '../linearizability/etcd-model.ts';
 import { type AuthModel, applyAuthEntry, authOff, mayAccess, mayApply } from './auth-model.ts';
 import type { CommitPace } from './commit-pace.ts';
@@ -160,7 +160,7 @@ export class Ledger {
   /** The rows that a range request at this revision must return. */
   rowsAt(revision: number, interval: { readonly key: string; readonly end: string | undefined }): readonly KeyRow[] {
     const state = this.#states[revision] ?? emptyKeyspace;
-    const { answers } = execute(state, { kind: 'range', ...interval }).output;
+    const { answers } = applyEtcdInput(state, { kind: 'range', ...interval }).output;
     return answers[0]?.kind === 'range' ? answers[0].rows : [];
   }
 
@@ -178,7 +178,7 @@ export class Ledger {
     switch (meaning.kind) {
       case 'input': {
         if (!this.#mayApply(entry, meaning.input, before)) return before;
-        const { state: after, output } = execute(before, meaning.input);
+        const { state: after, output } = applyEtcdInput(before, meaning.input);
         const isForeign = after.revision > before.revision && isOfLocks(meaning.input);
         if (isForeign) this.foreignChanges.push({ input: meaning.input, stamp: this.#time.stamp(), output });
         if (before.leases !== after.leases) this.#leaseChanged(meaning.input, before, after);

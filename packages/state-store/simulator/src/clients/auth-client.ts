@@ -7,7 +7,7 @@ import { type CallContext, authpb, etcdserverpb } from '@flotilla/wire';
 import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import { buildCallContext } from './calls.ts';
-import { type ClientContext, pass } from './client-context.ts';
+import { type ClientContext, sleepSimulated } from './client-context.ts';
 
 const roles = ['low', 'high'] as const;
 export const users = ['u1', 'u2'] as const;
@@ -27,10 +27,10 @@ export class AuthClient {
 
   async run(): Promise<void> {
     const { scheduler } = this.#shared;
-    await pass(scheduler, this.#chance.between(0, 2000));
+    await sleepSimulated(scheduler, this.#chance.between(0, 2000));
     for (const change of this.#beginning()) await this.#insist(change);
     while (!this.#shared.isOver) {
-      await pass(scheduler, this.#chance.magnitude(10, 1000));
+      await sleepSimulated(scheduler, this.#chance.magnitude(10, 1000));
       await this.#insist(this.#drawChange());
     }
   }
@@ -93,7 +93,7 @@ export class AuthClient {
         /already exists|not found|not granted|is not enabled/.test(errorMessageOf(result.error))
       )
         return;
-      await pass(scheduler, this.#chance.between(5, 100));
+      await sleepSimulated(scheduler, this.#chance.between(5, 100));
     }
   }
 }

@@ -37,6 +37,6 @@ export interface ClientContext {
 }
 
 /** Resolves after `delayMs` of simulated time. */
-export function pass(scheduler: Scheduler, delayMs: number): Promise<void> {
+export function sleepSimulated(scheduler: Scheduler, delayMs: number): Promise<void> {
   return new Promise((resolve) => void scheduler.after(delayMs, resolve));
 }

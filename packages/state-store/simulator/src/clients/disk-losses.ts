@@ -5,7 +5,7 @@
 import { isJoint } from '@flotilla/raft';
 import type { Machine } from '../machines/machine.ts';
 import type { Chance } from '../environment/chance.ts';
-import { type ClientContext, pass } from './client-context.ts';
+import { type ClientContext, sleepSimulated } from './client-context.ts';
 
 /** With this many voters, one may be lost even while a change is under way. */
 const plentyVoters = 5;
@@ -58,7 +58,7 @@ export class DiskLosses {
     if (isPutBack) {
       // The disk's content at this stop is the copy that is put back later.
       machine.stop();
-      await pass(scheduler, this.#chance.magnitude(300, 2000));
+      await sleepSimulated(scheduler, this.#chance.magnitude(300, 2000));
     }
     if (!(await this.#until(timeoutMs, () => machine.member !== undefined && this.#canBeSpared(machine)))) return;
     const { diskFaults } = machine;
@@ -101,7 +101,7 @@ export class DiskLosses {
     const limitMs = scheduler.nowMs + withinMs;
     while (!condition()) {
       if (this.#shared.isOver || scheduler.nowMs >= limitMs) return false;
-      await pass(scheduler, lookMs);
+      await sleepSimulated(scheduler, lookMs);
     }
     return !this.#shared.isOver;
   }

@@ -11,9 +11,9 @@ import type { MemberRun } from '../machines/member-run.ts';
 import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import { type CallResult, buildCallContext } from './calls.ts';
-import { type ClientContext, pass } from './client-context.ts';
+import { type ClientContext, sleepSimulated } from './client-context.ts';
 import { headerRevision, txnRequest } from '../checks/requests.ts';
-import { decoded } from './streams.ts';
+import { decodeResponse } from './streams.ts';
 
 type LeaderKey = v3electionpb.LeaderKey.$Properties;
 type LeaderResponse = v3electionpb.LeaderResponse.$Properties;
@@ -41,13 +41,13 @@ export class ElectionClient {
   async #stand(): Promise<void> {
     const { scheduler, marks } = this.#shared;
     while (!this.#shared.isOver) {
-      await pass(scheduler, this.#chance.between(20, 300));
+      await sleepSimulated(scheduler, this.#chance.between(20, 300));
       const lease = await this.#grant();
       const leader = lease !== undefined && (await this.#campaign(lease));
       if (!leader) continue;
       marks.hit('election won');
       for (let i = this.#chance.within(1, 6); i > 0 && !this.#shared.isOver; i--) {
-        await pass(scheduler, this.#chance.magnitude(1, 800));
+        await sleepSimulated(scheduler, this.#chance.magnitude(1, 800));
         if (this.#chance.happens(0.3)) await this.#proclaim(leader);
         else await this.#write(leader);
       }
@@ -58,7 +58,7 @@ export class ElectionClient {
   async #grant(): Promise<bigint | undefined> {
     const bytes = etcdserverpb.LeaseGrantRequest.encode({ TTL: termSeconds, ID: fromId(0n) }).finish();
     const result = await this.#call(async ({ lease }) =>
-      decoded(
+      decodeResponse(
         await lease.LeaseGrant(etcdserverpb.LeaseGrantRequest.decode(bytes), this.#context(bytes)),
         etcdserverpb.LeaseGrantResponse,
       ),
@@ -74,7 +74,7 @@ export class ElectionClient {
     });
     const result = await this.#call(({ election }) => election.Campaign(request, this.#context()));
     if (result.kind !== 'answered') return undefined;
-    return decoded(result.value, v3electionpb.CampaignResponse).leader ?? undefined;
+    return decodeResponse(result.value, v3electionpb.CampaignResponse).leader ?? undefined;
   }
 
   async #proclaim(leader: LeaderKey): Promise<void> {
@@ -95,7 +95,10 @@ export class ElectionClient {
     const compares = [{ key: textOfBytes(key), target: 'createRevision', equals: clampInteger(rev) } as const];
     const bytes = etcdserverpb.TxnRequest.encode(txnRequest({ compares, success: [put], failure: [] })).finish();
     const result = await this.#call(async ({ kv }) =>
-      decoded(await kv.Txn(etcdserverpb.TxnRequest.decode(bytes), this.#context(bytes)), etcdserverpb.TxnResponse),
+      decodeResponse(
+        await kv.Txn(etcdserverpb.TxnRequest.decode(bytes), this.#context(bytes)),
+        etcdserverpb.TxnResponse,
+      ),
     );
     if (result.kind === 'answered' && result.value.succeeded !== true)
       this.#shared.marks.hit('fence kept a deposed leader out');
@@ -105,12 +108,12 @@ export class ElectionClient {
   async #look(): Promise<void> {
     const { scheduler } = this.#shared;
     while (!this.#shared.isOver) {
-      await pass(scheduler, this.#chance.magnitude(20, 1000));
+      await sleepSimulated(scheduler, this.#chance.magnitude(20, 1000));
       const request = v3electionpb.LeaderRequest.create({ name: electionName });
       const revision = this.#shared.knownRevision;
       const result = await this.#call(({ election }) => election.Leader(request, this.#context()));
       if (result.kind !== 'answered') continue;
-      const answer = decoded(result.value, v3electionpb.LeaderResponse);
+      const answer = decodeResponse(result.value, v3electionpb.LeaderResponse);
       if (headerRevision(answer.header) < revision) {
         this.#violate(
           `is told who led at revision ${headerRevision(answer.header)}, after revision ${revision} was known`,
@@ -125,7 +128,7 @@ export class ElectionClient {
     const { scheduler } = this.#shared;
     const request = v3electionpb.LeaderRequest.create({ name: electionName });
     while (!this.#shared.isOver) {
-      await pass(scheduler, this.#chance.between(20, 300));
+      await sleepSimulated(scheduler, this.#chance.between(20, 300));
       const abort = new AbortController();
       const forMs = this.#chance.magnitude(100, 3000);
       await this.#call(async ({ election }, { process }) => {
@@ -134,7 +137,7 @@ export class ElectionClient {
         const { Observe: observe } = election;
         if (typeof observe !== 'function') throw new Error('observing is a stream of its own');
         for await (const answer of observe(request, { ...this.#context(), signal: abort.signal })) {
-          last = this.#observed(decoded(answer, v3electionpb.LeaderResponse), last);
+          last = this.#observed(decodeResponse(answer, v3electionpb.LeaderResponse), last);
         }
       });
     }

@@ -7,8 +7,8 @@ import type { MemberRun } from '../machines/member-run.ts';
 import type { Chance } from '../environment/chance.ts';
 import { users } from './auth-client.ts';
 import { type CallResult, buildCallContext } from './calls.ts';
-import { type ClientContext, pass } from './client-context.ts';
-import { decoded } from './streams.ts';
+import { type ClientContext, sleepSimulated } from './client-context.ts';
+import { decodeResponse } from './streams.ts';
 import {
   deleteOutput,
   deleteRequest,
@@ -69,10 +69,10 @@ export class KeyClient {
     for (let i = 0; !this.#shared.isOver; i++) {
       // After enough operations the client slows down: the run then waits only for leader changes and faults.
       const thinkMs = this.#shared.acknowledged < plan.operations ? plan.thinkMs : 5 * plan.thinkMs;
-      if (i % plan.burst === 0) await pass(scheduler, plan.burst * thinkMs * this.#chance.between(0, 2));
+      if (i % plan.burst === 0) await sleepSimulated(scheduler, plan.burst * thinkMs * this.#chance.between(0, 2));
       const ok = await this.#work(this.#chance.pickWeighted(this.#mix));
       if (ok && !this.#chance.happens(0.02)) continue;
-      if (!ok) await pass(scheduler, this.#chance.between(5, 100));
+      if (!ok) await sleepSimulated(scheduler, this.#chance.between(5, 100));
       this.#machine = this.#chance.pick(this.#shared.machines);
     }
   }
@@ -110,7 +110,7 @@ export class KeyClient {
     const input = this.#drawPut(this.#key());
     const bytes = etcdserverpb.PutRequest.encode(putRequest(input)).finish();
     return await this.#write(input, bytes, async ({ kv }, context) =>
-      putOutput(decoded(await kv.Put(etcdserverpb.PutRequest.decode(bytes), context), etcdserverpb.PutResponse)),
+      putOutput(decodeResponse(await kv.Put(etcdserverpb.PutRequest.decode(bytes), context), etcdserverpb.PutResponse)),
     );
   }
 
@@ -119,7 +119,7 @@ export class KeyClient {
     const bytes = etcdserverpb.DeleteRangeRequest.encode(deleteRequest(input)).finish();
     return await this.#write(input, bytes, async ({ kv }, context) =>
       deleteOutput(
-        decoded(
+        decodeResponse(
           await kv.DeleteRange(etcdserverpb.DeleteRangeRequest.decode(bytes), context),
           etcdserverpb.DeleteRangeResponse,
         ),
@@ -148,7 +148,7 @@ export class KeyClient {
     const input: EtcdInput = { kind: 'txn', compares, success, failure };
     const bytes = etcdserverpb.TxnRequest.encode(txnRequest(input)).finish();
     return await this.#write(input, bytes, async ({ kv }, context) =>
-      txnOutput(decoded(await kv.Txn(etcdserverpb.TxnRequest.decode(bytes), context), etcdserverpb.TxnResponse)),
+      txnOutput(decodeResponse(await kv.Txn(etcdserverpb.TxnRequest.decode(bytes), context), etcdserverpb.TxnResponse)),
     );
   }
 
@@ -234,7 +234,7 @@ export class KeyClient {
   #range(request: etcdserverpb.RangeRequest.$Properties): Promise<CallResult<etcdserverpb.RangeResponse.$Properties>> {
     const bytes = etcdserverpb.RangeRequest.encode(request).finish();
     return this.#shared.calls.make(this.#name, this.#machine, async ({ kv }) =>
-      decoded(
+      decodeResponse(
         await kv.Range(
           etcdserverpb.RangeRequest.decode(bytes),
           buildCallContext(this.#name, bytes, neverAborted, this.#user),

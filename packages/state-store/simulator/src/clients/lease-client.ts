@@ -10,8 +10,8 @@ import { clampInteger, etcdserverpb, fromId, toId } from '@flotilla/wire';
 import type { Machine } from '../machines/machine.ts';
 import type { Chance } from '../environment/chance.ts';
 import { buildCallContext } from './calls.ts';
-import { callStream, decoded } from './streams.ts';
-import { type ClientContext, pass } from './client-context.ts';
+import { callStream, decodeResponse } from './streams.ts';
+import { type ClientContext, sleepSimulated } from './client-context.ts';
 
 interface HeldLease {
   readonly name: string;
@@ -59,12 +59,12 @@ export class LeaseClient {
       const lease = await this.#grant();
       this.isAsking = false;
       if (!lease) {
-        await pass(scheduler, this.#chance.between(20, 200));
+        await sleepSimulated(scheduler, this.#chance.between(20, 200));
         continue;
       }
       // Leases that are never renewed show best how much time a change of leader adds.
       if (this.#chance.happens(0.5)) {
-        await pass(scheduler, lease.ttlMs * this.#chance.between(0.05, 0.3));
+        await sleepSimulated(scheduler, lease.ttlMs * this.#chance.between(0.05, 0.3));
         continue;
       }
       if (plan.seeksDeposed && lease.ttlMs >= 3000 && this.#chance.happens(0.8)) {
@@ -73,11 +73,11 @@ export class LeaseClient {
       }
       const renewals = this.#chance.below(8);
       for (let i = 0; i < renewals && !this.#shared.isOver; i++) {
-        await pass(scheduler, lease.ttlMs * this.#chance.between(0.1, 0.8));
+        await sleepSimulated(scheduler, lease.ttlMs * this.#chance.between(0.1, 0.8));
         await this.#renew(lease);
       }
       if (this.#chance.happens(0.3)) await this.#revoke(lease);
-      else await pass(scheduler, lease.ttlMs * this.#chance.between(0.5, 2));
+      else await sleepSimulated(scheduler, lease.ttlMs * this.#chance.between(0.5, 2));
     }
   }
 
@@ -136,7 +136,7 @@ export class LeaseClient {
       async ({ lease }) => await lease.LeaseGrant(etcdserverpb.LeaseGrantRequest.decode(body), this.#context(body)),
     );
     if (result.kind !== 'answered') return undefined;
-    const { ID, TTL } = decoded(result.value, etcdserverpb.LeaseGrantResponse);
+    const { ID, TTL } = decodeResponse(result.value, etcdserverpb.LeaseGrantResponse);
     const held = {
       name: toId(ID).toString(16),
       ttlMs: 1000 * clampInteger(TTL),
@@ -168,7 +168,7 @@ export class LeaseClient {
       const isLong = scheduler.nowMs - newest.sinceMs >= noticedMs + this.#electionTimeoutMs;
       const replaced = leaders.find((machine) => this.#isReplaced(machine));
       if (isLong && replaced) return this.#renew(held, replaced);
-      await pass(scheduler, lookMs);
+      await sleepSimulated(scheduler, lookMs);
     }
   }
 
@@ -195,7 +195,7 @@ export class LeaseClient {
       for await (const answer of answers) {
         requests.end();
         controller.abort();
-        return clampInteger(decoded(answer, etcdserverpb.LeaseKeepAliveResponse).TTL);
+        return clampInteger(decodeResponse(answer, etcdserverpb.LeaseKeepAliveResponse).TTL);
       }
       throw new Error('the stream ended without an answer');
     });

@@ -8,9 +8,9 @@ import type { Machine } from '../machines/machine.ts';
 import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import { type CallResult, buildCallContext } from './calls.ts';
-import { type ClientContext, pass } from './client-context.ts';
+import { type ClientContext, sleepSimulated } from './client-context.ts';
 import { rangeRequest, txnRequest } from '../checks/requests.ts';
-import { decoded } from './streams.ts';
+import { decodeResponse } from './streams.ts';
 
 const lockName = Buffer.from('lock');
 const lockSeconds = 1;
@@ -30,7 +30,7 @@ export class LockClient {
   async run(): Promise<void> {
     const { scheduler } = this.#shared;
     while (!this.#shared.isOver) {
-      await pass(scheduler, this.#chance.between(20, 300));
+      await sleepSimulated(scheduler, this.#chance.between(20, 300));
       const lease = await this.#grant();
       const key = lease !== undefined && (await this.#lock(lease));
       if (!key) continue;
@@ -38,7 +38,7 @@ export class LockClient {
       if (token === 0) continue;
       this.#shared.marks.hit('lock held');
       for (let i = this.#chance.within(1, 6); i > 0 && !this.#shared.isOver; i--) {
-        await pass(scheduler, this.#chance.magnitude(1, 800));
+        await sleepSimulated(scheduler, this.#chance.magnitude(1, 800));
         await this.#write(key, token);
       }
       await this.#unlock(key);
@@ -48,7 +48,7 @@ export class LockClient {
   async #grant(): Promise<bigint | undefined> {
     const bytes = etcdserverpb.LeaseGrantRequest.encode({ TTL: lockSeconds, ID: fromId(0n) }).finish();
     const result = await this.#call(async ({ lease }) =>
-      decoded(
+      decodeResponse(
         await lease.LeaseGrant(etcdserverpb.LeaseGrantRequest.decode(bytes), this.#context(bytes)),
         etcdserverpb.LeaseGrantResponse,
       ),
@@ -60,7 +60,7 @@ export class LockClient {
     const request = v3lockpb.LockRequest.create({ name: lockName, lease: fromId(lease) });
     const result = await this.#call(({ lock }) => lock.Lock(request, this.#context(new Uint8Array(0))));
     return result.kind === 'answered'
-      ? Buffer.from(decoded(result.value, v3lockpb.LockResponse).key).toString()
+      ? Buffer.from(decodeResponse(result.value, v3lockpb.LockResponse).key).toString()
       : undefined;
   }
 
@@ -73,7 +73,7 @@ export class LockClient {
   async #createRevisionOf(key: string): Promise<number> {
     const bytes = etcdserverpb.RangeRequest.encode(rangeRequest({ key, end: undefined })).finish();
     const result = await this.#call(async ({ kv }) =>
-      decoded(
+      decodeResponse(
         await kv.Range(etcdserverpb.RangeRequest.decode(bytes), this.#context(bytes)),
         etcdserverpb.RangeResponse,
       ),
@@ -91,7 +91,10 @@ export class LockClient {
     const compares = [{ key, target: 'createRevision', equals: token } as const];
     const bytes = etcdserverpb.TxnRequest.encode(txnRequest({ compares, success: [put], failure: [] })).finish();
     const result = await this.#call(async ({ kv }) =>
-      decoded(await kv.Txn(etcdserverpb.TxnRequest.decode(bytes), this.#context(bytes)), etcdserverpb.TxnResponse),
+      decodeResponse(
+        await kv.Txn(etcdserverpb.TxnRequest.decode(bytes), this.#context(bytes)),
+        etcdserverpb.TxnResponse,
+      ),
     );
     if (result.kind === 'answered' && result.value.succeeded !== true)
       this.#shared.marks.hit('fence kept a late holder out');

@@ -15,7 +15,7 @@ import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { Members } from '../checks/membership-model.ts';
 import { type CallResult, buildCallContext } from './calls.ts';
-import { type ClientContext, pass } from './client-context.ts';
+import { type ClientContext, sleepSimulated } from './client-context.ts';
 import type { DiskLosses } from './disk-losses.ts';
 
 /** A change as it is called, and how the log shows that it has happened. */
@@ -57,7 +57,7 @@ export class MembershipClient {
 
   async #changeAll(): Promise<void> {
     while (!this.#shared.isOver) {
-      await pass(this.#shared.scheduler, this.#plan.everyMs * this.#chance.between(0, 2));
+      await sleepSimulated(this.#shared.scheduler, this.#plan.everyMs * this.#chance.between(0, 2));
       if (!(await this.#tendDisks())) await this.#one(this.#chance.pickWeighted(this.#plan.changes));
       if (this.#chance.happens(0.3)) await this.#list();
     }
@@ -171,7 +171,7 @@ export class MembershipClient {
     const [url] = this.#members.byId.get(machine.id)?.peerUrls ?? [];
     const gone = url === undefined ? undefined : await this.#remove();
     if (!gone || gone !== machine) return;
-    while (!machine.hasLeft && !this.#shared.isOver) await pass(this.#shared.scheduler, lookMs);
+    while (!machine.hasLeft && !this.#shared.isOver) await sleepSimulated(this.#shared.scheduler, lookMs);
     if (this.#shared.isOver || url === undefined) return;
     await this.#add(url, { isLearner: this.#chance.happens(0.3) });
     if (this.#members.config.voters.length > 0) this.#shared.marks.hit('member replaced');
@@ -190,7 +190,7 @@ export class MembershipClient {
       }
       if (result.kind !== 'unreached') this.#losses?.changeIsUncertain();
       if (result.kind === 'failed') this.#failed(errorMessageOf(result.error));
-      await pass(scheduler, this.#chance.between(20, 200));
+      await sleepSimulated(scheduler, this.#chance.between(20, 200));
     }
   }
 
@@ -224,14 +224,14 @@ export class MembershipClient {
   async #clearAway(chance: Chance): Promise<void> {
     const { scheduler, machines } = this.#shared;
     for (;;) {
-      await pass(scheduler, lookMs);
+      await sleepSimulated(scheduler, lookMs);
       for (const machine of machines.filter(({ hasLeft }) => hasLeft)) {
         // A machine without a data directory would try to join again, so its operator does not start it.
         if (chance.happens(0.5) && !machine.isBlank) {
           machine.isHeld = false;
           machine.start();
           // The member refuses to start and is held again, unless it crashes first.
-          for (let i = 0; i < 20 && !machine.isHeld; i++) await pass(scheduler, lookMs);
+          for (let i = 0; i < 20 && !machine.isHeld; i++) await sleepSimulated(scheduler, lookMs);
         }
         this.#fleet.retire(machine);
       }

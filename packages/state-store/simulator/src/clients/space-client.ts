@@ -2,8 +2,8 @@
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { Chance } from '../environment/chance.ts';
 import { buildCallContext } from './calls.ts';
-import { type ClientContext, pass } from './client-context.ts';
-import { decoded } from './streams.ts';
+import { type ClientContext, sleepSimulated } from './client-context.ts';
+import { decodeResponse } from './streams.ts';
 
 const { GET, DEACTIVATE } = etcdserverpb.AlarmRequest.AlarmAction;
 const { NOSPACE } = etcdserverpb.AlarmType;
@@ -21,7 +21,7 @@ export class SpaceClient {
   async run(): Promise<void> {
     const { scheduler, marks } = this.#shared;
     for (;;) {
-      await pass(scheduler, this.#chance.between(50, 300));
+      await sleepSimulated(scheduler, this.#chance.between(50, 300));
       const alarms = await this.#alarms(etcdserverpb.AlarmRequest.create({ action: GET }));
       if (alarms.length === 0) continue;
       marks.hit('alarm about space');
@@ -40,7 +40,7 @@ export class SpaceClient {
       's1',
       this.#chance.pick(this.#shared.machines),
       async ({ maintenance }) =>
-        decoded(
+        decodeResponse(
           await maintenance.Alarm(etcdserverpb.AlarmRequest.decode(bytes), this.#context(bytes)),
           etcdserverpb.AlarmResponse,
         ),

@@ -57,6 +57,6 @@ export function callStream<ReqIn, Req, ResIn, Res>(
 }
 
 /** A response as its receiver has it, whether the handler encoded it or not. */
-export function decoded<T>(response: Encoded | object, type: { decode(bytes: Uint8Array): T }): T {
+export function decodeResponse<T>(response: Encoded | object, type: { decode(bytes: Uint8Array): T }): T {
   return response instanceof Encoded ? type.decode(response.bytes) : (response as T);
 }

@@ -10,7 +10,7 @@ import type { MemberRun } from '../machines/member-run.ts';
 import type { Chance } from '../environment/chance.ts';
 import { buildCallContext } from './calls.ts';
 import { callStream } from './streams.ts';
-import { type ClientContext, pass } from './client-context.ts';
+import { type ClientContext, sleepSimulated } from './client-context.ts';
 import { headerRevision, toKeyRow } from '../checks/requests.ts';
 
 type WatchResponse = etcdserverpb.WatchResponse.$Properties;
@@ -47,7 +47,7 @@ export class WatchClient {
     const { scheduler } = this.#shared;
     for (;;) {
       if (!this.#isOpen) this.#open();
-      await pass(scheduler, this.#chance.between(20, 200));
+      await sleepSimulated(scheduler, this.#chance.between(20, 200));
       // Streams also end because clients go away.
       if (!this.#shared.isOver && this.#chance.happens(0.01)) this.#ended();
     }

@@ -79,7 +79,7 @@ export class Drive {
     if (!this.failsNextSync) return;
     this.failsNextSync = false;
     this.failures++;
-    throw failure('EIO', 'i/o error');
+    throw errnoError('EIO', 'i/o error');
   }
 
   async read(process: Process): Promise<void> {
@@ -89,7 +89,7 @@ export class Drive {
   /** The error of a write to the full drive. */
   diskFull(): Error {
     this.rejections++;
-    return failure('ENOSPC', 'no space left on device');
+    return errnoError('ENOSPC', 'no space left on device');
   }
 
   async #take(process: Process, usualMs: number): Promise<void> {
@@ -100,6 +100,6 @@ export class Drive {
   }
 }
 
-export function failure(code: string, message: string): Error {
+export function errnoError(code: string, message: string): Error {
   return Object.assign(new Error(`${code}: ${message}`), { code });
 }

@@ -2,7 +2,7 @@
 import { dirname } from 'node:path';
 import type { Files, OpenFile } from '@flotilla/brain';
 import type { Process } from '../environment/process.ts';
-import { type Drive, failure } from './drive.ts';
+import { type Drive, errnoError } from './drive.ts';
 import { StoredFile, type Volume } from './volume.ts';
 
 export interface FilesOptions {
@@ -33,8 +33,8 @@ export function createSimulatedFiles(options: FilesOptions): Files {
     },
     async open(path, mode) {
       const there = volume.files.get(path);
-      if (mode === 'existing' && !there) throw failure('ENOENT', path);
-      if (mode === 'create' && there) throw failure('EEXIST', path);
+      if (mode === 'existing' && !there) throw errnoError('ENOENT', path);
+      if (mode === 'create' && there) throw errnoError('EEXIST', path);
       if (there) return openFile(options, path, there);
       await drive.write(process);
       const file = new StoredFile();

@@ -12,12 +12,12 @@ import {
   type StateDatabase,
   type StateDirectory,
   isDiskFull,
-  spent,
+  stateSpentError,
 } from '@flotilla/store';
 import type { Chance } from '../environment/chance.ts';
 import type { Marks } from '../environment/marks.ts';
 import type { Process } from '../environment/process.ts';
-import { type Drive, failure as failureOf } from './drive.ts';
+import { type Drive, errnoError as failureOf } from './drive.ts';
 import { StoredDatabase, applyChanges, nameOfRow } from './stored-database.ts';
 import type { Volume } from './volume.ts';
 
@@ -61,7 +61,7 @@ function openDatabase(
   const fail = (error: unknown): Error => {
     if (!isDiskFull(error)) return error as Error;
     marks.hit('database spent by a full disk');
-    return (failure = spent(directory, error));
+    return (failure = stateSpentError(directory, error));
   };
   /** Whether a compaction has met a full drive since the last batch. */
   const compactionFailed = (): boolean => {

@@ -68,7 +68,7 @@ export interface EtcdOutput {
 export const emptyKeyspace: KeyspaceState = { revision: 1, keys: new Map(), leases: new Set() };
 
 /** Applies an input to the state: the oracle of the model, and of the simulator's own copy of the state. */
-export function execute(state: KeyspaceState, input: EtcdInput): { state: KeyspaceState; output: EtcdOutput } {
+export function applyEtcdInput(state: KeyspaceState, input: EtcdInput): { state: KeyspaceState; output: EtcdOutput } {
   switch (input.kind) {
     case 'put':
     case 'delete':
@@ -105,7 +105,7 @@ export interface LogFacts {
 /** Compares values and counts only, not revisions and versions. */
 export function plainEtcdModel(): Model<EtcdInput, EtcdOutput, KeyspaceState> {
   return modelOf(emptyKeyspace, (state, input, output) => {
-    const { state: after, output: expected } = execute(state, input);
+    const { state: after, output: expected } = applyEtcdInput(state, input);
     return output && !agree(output, expected, { revisions: false }) ? undefined : after;
   });
 }
@@ -125,7 +125,7 @@ export function revisionAwareEtcdModel(
   const initial = { ...emptyKeyspace, leases: new Set(log?.leases) };
   return modelOf(initial, (state, input, output) => {
     if (output && !mayBeServed(state, input, output)) return undefined;
-    const { state: after, output: expected } = execute(state, input);
+    const { state: after, output: expected } = applyEtcdInput(state, input);
     if (output) return agree(output, expected, { revisions: true }) ? after : undefined;
     if (after.revision === state.revision) return after;
     if (written) {

@@ -26,7 +26,7 @@ export interface Model<Input, Output, State> {
 }
 
 /** Splits a history into histories of independent objects: it is linearizable if each of them is. */
-export function partition<Input, Output>(
+export function partitionHistory<Input, Output>(
   history: History<Input, Output>,
   partOf: (input: Input) => string,
 ): ReadonlyMap<string, History<Input, Output>> {

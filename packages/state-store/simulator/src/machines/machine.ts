@@ -7,7 +7,7 @@ import {
   type BrainSettings,
   type Member,
   type MemberEnvironment,
-  publish,
+  publishMemberAttributes,
   settleMembership,
   startMember,
 } from '@flotilla/brain';
@@ -228,7 +228,7 @@ export class Machine {
     const publishing = new AbortController();
     const clientUrls = this.settings.advertiseClientUrls;
     const { lastIndex: committed } = this.#runContext.ledger;
-    publish({ member, environment, clientUrls, signal: publishing.signal }).then(
+    publishMemberAttributes({ member, environment, clientUrls, signal: publishing.signal }).then(
       () => checkCaughtUp(this.name, { store: member.machine.store, committed }, this.#runContext),
       (error: unknown) => error,
     );

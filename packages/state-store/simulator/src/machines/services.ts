@@ -7,7 +7,7 @@ import {
   clusterGuards,
   clusterHandlers,
   electionHandlers,
-  guarded,
+  guardHandlers,
   kvGuards,
   kvHandlers,
   leaseGuards,
@@ -50,7 +50,7 @@ export function createMemberServices(member: Member, environment: MemberEnvironm
     handlers: Handlers<T>,
     guards: Guards = {},
   ): Required<Handlers<T>> =>
-    rejectedByLearners(member, { table, handlers: guarded(member, { table, handlers, guards }) }) as Required<
+    rejectedByLearners(member, { table, handlers: guardHandlers(member, { table, handlers, guards }) }) as Required<
       Handlers<T>
     >;
   const clientOf = localClient(member, environment);

@@ -15,7 +15,7 @@ import type { Mutant } from './mutants.ts';
 const awake = 'awakeMutant';
 
 /** Wakes the mutant of that name, and puts all others to sleep. */
-export function wake(name: string | undefined): void {
+export function activateMutant(name: string | undefined): void {
   Reflect.set(globalThis, awake, name);
 }
 

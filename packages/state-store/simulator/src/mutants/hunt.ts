@@ -47,7 +47,7 @@ const has: Readonly<Record<SeedTrait, (plan: Plan) => boolean>> = {
 };
 
 /** Whether the patched code still exists: otherwise the mutant would prove nothing. */
-export function fits(mutant: Mutant): boolean {
+export function isMutantApplicable(mutant: Mutant): boolean {
   return bodyAround(readFileSync(new URL(mutant.file, packages), 'utf8'), mutant) !== undefined;
 }
 

@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { catchingSeeds } from './catching-seeds.ts';
-import { type Hunter, fits, seedsFor, startHunter } from './hunt.ts';
+import { type Hunter, isMutantApplicable, seedsFor, startHunter } from './hunt.ts';
 import { type Mutant, mutants } from './mutants.ts';
 
 const count = Number(process.env['SEEDS'] ?? 40);
@@ -23,7 +23,7 @@ let missed = 0;
 
 async function look(hunter: Hunter, mutant: Mutant): Promise<void> {
   const { name } = mutant;
-  if (!fits(mutant)) {
+  if (!isMutantApplicable(mutant)) {
     missed++;
     return print(`STALE PATCH  ${name}`);
   }

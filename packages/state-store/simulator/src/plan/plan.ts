@@ -10,7 +10,7 @@ import { Chance } from '../environment/chance.ts';
 import type { FaultPoint } from './fault-points.ts';
 import { type MembershipPlan, drawMembershipPlan } from './membership-plan.ts';
 import { type ScenarioName, bendToScenario, drawScenario } from './scenario-names.ts';
-import { type ProfileName, bend, profileNames } from './profiles.ts';
+import { type ProfileName, applyProfile, profileNames } from './profiles.ts';
 
 export const faultNames = [
   'kill',
@@ -100,7 +100,7 @@ export function drawPlan(seed: number, chance: Chance): Plan {
   const even = drawEvenPlan(seed, chance, membership);
   // A leader can be overtaken only where there is a majority without it.
   const profile = even.settings.length >= 3 && chance.happens(0.6) ? chance.pick(profileNames) : 'even';
-  const bent = bend(even, profile, chance);
+  const bent = applyProfile(even, profile, chance);
   const plan = bent.seeksDeposed && profile === 'deposed leaders' ? seeking(bent) : bent;
   const scenario = drawScenario(plan, Chance.about(seed, 'plot'));
   return bendToScenario(membership ? changing(plan, membership) : plan, scenario);

@@ -106,6 +106,6 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
   }),
 };
 
-export function bend(plan: Plan, profile: ProfileName, chance: Chance): Plan {
+export function applyProfile(plan: Plan, profile: ProfileName, chance: Chance): Plan {
   return { ...plan, ...bends[profile](plan, chance), profile };
 }

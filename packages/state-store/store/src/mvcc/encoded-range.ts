@@ -8,7 +8,7 @@ import { framedLength, withHeader, writeFramed } from '../encoding/framing.ts';
 import { varintLength, writeVarint } from '../encoding/varint.ts';
 import type { Outcome } from '../requests/errors.ts';
 import { toKeyInterval } from '../requests/interval.ts';
-import { type RangeRequest, type ReadView, findVersions, hasFilters, range, resolveReadRevision } from './range.ts';
+import { type RangeRequest, type ReadView, findVersions, hasFilters, readRange, resolveReadRevision } from './range.ts';
 
 /** Makes the bytes of the `ResponseHeader` of a revision. */
 export type EncodedHeader = (revision: number) => Uint8Array;
@@ -21,7 +21,7 @@ export function encodedRange(view: ReadView, request: RangeRequest, headerOf: En
   if (typeof revision !== 'number') return revision;
   const header = headerOf(view.revision);
   if (!isPlain(request)) {
-    const outcome = range(view, request);
+    const outcome = readRange(view, request);
     return outcome.ok
       ? { ...outcome, response: withHeader(header, etcdserverpb.RangeResponse.encode(outcome.response).finish()) }
       : outcome;

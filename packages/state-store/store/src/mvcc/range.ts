@@ -1,7 +1,7 @@
 /** Answers a Range from a keyspace as of one moment. */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
-import { type Outcome, type Rejection, reject } from '../requests/errors.ts';
+import { type Outcome, type Rejection, storeRejection } from '../requests/errors.ts';
 import { type Interval, toKeyInterval } from '../requests/interval.ts';
 import type { KeyId } from './key-table.ts';
 import { type KeyVersion, toMessage } from './key-value.ts';
@@ -29,12 +29,12 @@ const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
 /** The revision that a request is about, where 0 or less is the newest; or why it is refused. */
 export function resolveReadRevision(view: ReadView, request: RangeRequest): number | Rejection {
   const asked = clampInteger(request.revision);
-  if (asked > view.revision) return reject('futureRevision');
+  if (asked > view.revision) return storeRejection('futureRevision');
   const revision = asked <= 0 ? view.revision : asked;
-  return revision < view.compactRevision ? reject('compacted') : revision;
+  return revision < view.compactRevision ? storeRejection('compacted') : revision;
 }
 
-export function range(view: ReadView, request: RangeRequest): Outcome<RangeResponse> {
+export function readRange(view: ReadView, request: RangeRequest): Outcome<RangeResponse> {
   const revision = resolveReadRevision(view, request);
   if (typeof revision !== 'number') return revision;
   const interval = toKeyInterval(request.key, request.range_end);

@@ -15,7 +15,7 @@ import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { noBytes } from '../encoding/bytes.ts';
 import { type Framed, framedLength, writeFramed } from '../encoding/framing.ts';
 import { varintLength, writeVarint } from '../encoding/varint.ts';
-import { type Outcome, reject } from '../requests/errors.ts';
+import { type Outcome, storeRejection } from '../requests/errors.ts';
 import { type Interval, toKeyInterval } from '../requests/interval.ts';
 import { type EncodedHeader, encodedRange } from './encoded-range.ts';
 import type { KeyId } from './key-table.ts';
@@ -86,7 +86,7 @@ function* oneAttempt(
   const pieces = [header];
   for (;;) {
     const { keyspace, compactRevision } = viewOf();
-    if (revision < compactRevision) return clampInteger(request.revision) > 0 ? reject('compacted') : undefined;
+    if (revision < compactRevision) return clampInteger(request.revision) > 0 ? storeRejection('compacted') : undefined;
     const piece = reading.read(keyspace, limits);
     if (piece.length > 0) pieces.push(piece);
     if (reading.isDone) break;

@@ -5,11 +5,11 @@
 import { assert } from '@flotilla/base';
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
-import { type Outcome, type StoreErrorCode, reject } from '../requests/errors.ts';
-import { type Interval, contains, toKeyInterval } from '../requests/interval.ts';
+import { type Outcome, type StoreErrorCode, storeRejection } from '../requests/errors.ts';
+import { type Interval, intervalContains, toKeyInterval } from '../requests/interval.ts';
 import type { KeyId } from './key-table.ts';
 import type { Keyspace } from './keyspace.ts';
-import { type RangeRequest, type ReadView, range } from './range.ts';
+import { type RangeRequest, type ReadView, readRange } from './range.ts';
 import { WriteTxn } from './write-txn.ts';
 
 type TxnRequest = etcdserverpb.TxnRequest.$Properties;
@@ -33,7 +33,7 @@ const { CompareResult, CompareTarget } = etcdserverpb.Compare;
 export function applyReadOnlyTxn(view: ReadView, request: TxnRequest): Outcome<TxnResponse> {
   const branch = chooseBranch(view, request);
   const rejected = rejectedOperation(view, branch);
-  const outcome = rejected ? reject(rejected) : runBranch(view, branch);
+  const outcome = rejected ? storeRejection(rejected) : runBranch(view, branch);
   view.keyspace.counts.endRun();
   return outcome;
 }
@@ -44,7 +44,7 @@ export function applyTxn(view: ReadView, request: TxnRequest): Outcome<TxnRespon
   const branch = chooseBranch(view, request);
   const rejected = rejectedOperation(view, branch) ?? rejectedAfterDelete(branch, []);
   counts.endRun();
-  if (rejected) return reject(rejected);
+  if (rejected) return storeRejection(rejected);
   const outcome = runBranch(view, branch);
   counts.endRun();
   return outcome;
@@ -179,7 +179,8 @@ function rejectedAfterDelete(branch: Branch, deleted: Interval[]): StoreErrorCod
     const op = branch.ops[i] as RequestOp;
     const nested = branch.nested?.[i];
     const put = op.request_put;
-    if (put && keeps(put) && deleted.some((interval) => contains(interval, put.key ?? noBytes))) return 'keyNotFound';
+    if (put && keeps(put) && deleted.some((interval) => intervalContains(interval, put.key ?? noBytes)))
+      return 'keyNotFound';
     const rejected = nested && rejectedAfterDelete(nested, deleted);
     if (rejected) return rejected;
     const request = op.request_delete_range;
@@ -220,7 +221,7 @@ function runOp(txn: WriteTxn, op: RequestOp, nested: Branch | undefined): Respon
   }
   assert(Boolean(op.request_range), 'a txn holds an empty operation');
   txn.keyspace.counts.ranges++;
-  const outcome = range(txn, op.request_range ?? {});
+  const outcome = readRange(txn, op.request_range ?? {});
   assert(outcome.ok, 'a range that was checked is refused');
   return { response_range: { header: { revision: outcome.revision }, ...outcome.response } };
 }

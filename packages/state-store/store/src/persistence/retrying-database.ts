@@ -14,7 +14,7 @@
 import { join } from 'node:path';
 import { OperatingError, errorCodeOf, endAll } from '@flotilla/base';
 import { generationName, recordGeneration } from './generations.ts';
-import { isDiskFull, spent } from './database/disk-full.ts';
+import { isDiskFull, stateSpentError } from './database/disk-full.ts';
 import { decodeHead, headKey, openRow, stateDamaged } from './format/rows.ts';
 import type { OpenDatabase, RowChange, StateDatabase, StateSnapshot } from './database/state-database.ts';
 import type { StateDirectory } from './state-directory.ts';
@@ -187,7 +187,7 @@ export class RetryingDatabase implements StateDatabase {
     try {
       const before = generationName(this.#now.number);
       const isWhole = await directory.copyGeneration(before, name);
-      if (!isWhole) throw spent(join(directory.path, before), new Error('its files are still being changed'));
+      if (!isWhole) throw stateSpentError(join(directory.path, before), new Error('its files are still being changed'));
       database = await openDatabase({ directory: join(directory.path, name), createIfMissing: false });
       if (this.#isCurrent) await this.#check(database);
       return { number, database };

@@ -6,7 +6,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { RecordCursor } from '../mvcc/page.ts';
-import { type Outcome, reject } from '../requests/errors.ts';
+import { type Outcome, storeRejection } from '../requests/errors.ts';
 import { isKept } from '../state-hash.ts';
 import type { StateMachine } from '../state-machine.ts';
 import type { StateDatabase, StateSnapshot } from './database/state-database.ts';
@@ -44,7 +44,7 @@ export async function hashStored(options: HashOptions): Promise<Outcome<StoredHa
   for (;;) {
     await settled();
     const { compactRevision } = machine;
-    if (upTo < compactRevision) return reject('compacted');
+    if (upTo < compactRevision) return storeRejection('compacted');
     const snapshot = database.snapshot();
     try {
       const hash = await hashSnapshot(snapshot, options);

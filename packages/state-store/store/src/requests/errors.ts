@@ -156,6 +156,6 @@ export interface Rejection {
 
 export type Outcome<R> = Answer<R> | Rejection;
 
-export function reject(code: StoreErrorCode): Rejection {
+export function storeRejection(code: StoreErrorCode): Rejection {
   return { ok: false, error: { code } };
 }

@@ -19,7 +19,7 @@ export function toKeyInterval(key: Uint8Array | null | undefined, rangeEnd: Uint
   return { start, end: rangeEnd, isPoint: false };
 }
 
-export function contains({ start, end }: Interval, key: Uint8Array): boolean {
+export function intervalContains({ start, end }: Interval, key: Uint8Array): boolean {
   return compareBytes(key, start) >= 0 && (end === undefined || compareBytes(key, end) < 0);
 }
 

@@ -4,7 +4,7 @@
  * _class_, which is visited once.
  */
 import { bytesToText } from '../encoding/bytes.ts';
-import { type Interval, contains } from '../requests/interval.ts';
+import { type Interval, intervalContains } from '../requests/interval.ts';
 import type { Watcher } from './watcher.ts';
 
 /** Watchers of one interval that get the same events. */
@@ -51,7 +51,7 @@ export class WatcherIndex {
   match(key: Uint8Array, visit: (watchers: WatcherClass) => void): void {
     if (this.#points.size > 0) this.#points.get(bytesToText(key))?.classes.forEach(visit);
     for (const { interval, classes } of this.#ranges.values()) {
-      if (contains(interval, key)) classes.forEach(visit);
+      if (intervalContains(interval, key)) classes.forEach(visit);
     }
   }
 

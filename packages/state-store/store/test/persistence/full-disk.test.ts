@@ -16,7 +16,7 @@ import {
   isDiskFull,
   openDiskDatabase,
   openState,
-  spent,
+  stateSpentError,
 } from '@flotilla/store';
 import t from 'tap';
 import { openOn, puts, listValueFiles } from '../support/disk-harness.ts';
@@ -97,7 +97,7 @@ class TestDisk {
 
   #rejection(): Error {
     this.rejections++;
-    return spent('a test', new Error('no space left on device'));
+    return stateSpentError('a test', new Error('no space left on device'));
   }
 }
 

@@ -23,7 +23,7 @@ export interface Site {
   readonly namespace: string;
 }
 
-export function stateOf(objects: readonly StackService[], allPods: readonly Pod[]): ProjectState {
+export function buildProjectState(objects: readonly StackService[], allPods: readonly Pod[]): ProjectState {
   const rank = ({ metadata }: Pod): string =>
     `${metadata.labels?.[slotLabel]?.padStart(6)} ${metadata.creationTimestamp} ${metadata.name}`;
   const sorted = allPods.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1));
@@ -42,7 +42,7 @@ export async function readState({ api, namespace }: Site): Promise<ProjectState>
     unlessNotFound(api.resource(stackServices).list({ namespace, labelSelector: projectLabel })),
     api.resource(pods).list({ namespace, labelSelector: serviceLabel }),
   ]);
-  return stateOf(services?.items ?? [], items);
+  return buildProjectState(services?.items ?? [], items);
 }
 
 export interface FollowedState {
@@ -64,7 +64,7 @@ export async function followState({ api, namespace }: Site, group: TaskGroup): P
     informer.start(group);
   }
   await Promise.all([services.waitForSync(group.signal), replicas.waitForSync(group.signal)]);
-  const current = (): ProjectState => stateOf(services.list(), replicas.list());
+  const current = (): ProjectState => buildProjectState(services.list(), replicas.list());
   return {
     current,
     hasPods: (name) => replicas.list().some(({ metadata }) => metadata.labels?.[serviceLabel] === name),

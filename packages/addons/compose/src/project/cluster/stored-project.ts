@@ -7,7 +7,7 @@ import type { Project } from '../loader/project.ts';
 import type { Service } from '../loader/schema.ts';
 import { buildDictionary } from '../loader/shapes.ts';
 import { projectLabel } from '../translation/context.ts';
-import { type ProjectState, stateOf } from './project-state.ts';
+import { type ProjectState, buildProjectState } from './project-state.ts';
 
 /** On a StackService: the name of its project, which its namespace may not show. */
 const projectAnnotation = 'compose.flotilla.dev/project-name';
@@ -86,7 +86,7 @@ export async function listProjects(api: ApiClient): Promise<readonly ListedProje
     return {
       name: recorded(projectAnnotation)[0] ?? namespace,
       files: [...new Set(recorded(filesAnnotation).flatMap((list) => list.split(',')))],
-      state: stateOf(own, replicas.items.filter(isOwn)),
+      state: buildProjectState(own, replicas.items.filter(isOwn)),
     };
   });
   return projects.sort((a, b) => a.name.localeCompare(b.name));

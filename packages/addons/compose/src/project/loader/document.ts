@@ -52,9 +52,9 @@ export function invalid(position: Position, message: string): OperatingError {
 }
 
 /** Returns the node at `path`, or its nearest ancestor. */
-export function nearest(node: Node, [key, ...rest]: Path): Node {
+export function findNearestNode(node: Node, [key, ...rest]: Path): Node {
   const child = node.type === 'mapping' && key !== undefined ? node.entries.get(String(key)) : undefined;
-  return child ? nearest(child, rest) : node;
+  return child ? findNearestNode(child, rest) : node;
 }
 
 /** Counts work, in values. @throws OperatingError `COMPOSE_INVALID` when a project has needed too much */

@@ -5,10 +5,10 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
 import { checkConsistency } from './consistency.ts';
-import { type Node, type Position, located, nearest, newBudget } from './document.ts';
+import { type Node, type Position, located, findNearestNode, newBudget } from './document.ts';
 import { type Warn, interpolate } from './interpolation.ts';
 import { type Environment, type Loading, documentCache, loadModel, withEnvFiles } from './model.ts';
-import { normalized, withFilesRead } from './normalize.ts';
+import { normalizeService, withFilesRead } from './normalize.ts';
 import type { Project } from './project.ts';
 import type { Service } from './schema.ts';
 import { type Dictionary, buildDictionary, readMappingEntries, mapValues } from './shapes.ts';
@@ -61,7 +61,7 @@ export function loadProject(options: LoadOptions): Project {
   if (roots.length === 0) throw new OperatingError('COMPOSE_INVALID', `${files.join(', ')}: empty compose file`);
 
   const positionOf = (path: Path): Position => {
-    const nodes = roots.map((root) => nearest(root, path));
+    const nodes = roots.map((root) => findNearestNode(root, path));
     return { ...nodes.reduce((best, node) => (node.path.length >= best.path.length ? node : best)), path };
   };
   const contextOf = (service: string) => ({
@@ -72,7 +72,7 @@ export function loadProject(options: LoadOptions): Project {
   });
   const withNames = <T extends { name?: string; external?: boolean }>(resources: Dictionary<T> | undefined) =>
     mapValues(resources, (one, key) => ({ ...one, name: one.name || (one.external ? key : `${name}_${key}`) }));
-  const all = mapValues(model.services, (service, key) => normalized(service, contextOf(key)));
+  const all = mapValues(model.services, (service, key) => normalizeService(service, contextOf(key)));
   const isEnabled = profileFilter(all, options, environment);
   const servicesThat = (enabled: boolean) =>
     buildDictionary(Object.entries(all).filter(([, service]) => isEnabled(service) === enabled));

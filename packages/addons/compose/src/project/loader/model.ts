@@ -12,7 +12,7 @@ import {
   type Position,
   invalid,
   maxDepth,
-  nearest,
+  findNearestNode,
   parseDocuments,
   valueLength,
 } from './document.ts';
@@ -112,8 +112,8 @@ function interpolated({ root, resets }: Document, { environment, warn, spend }: 
 function readDocument(document: Document, loading: Loading): Model {
   const { root, resets } = document;
   const { include = [], version, ...own } = composeFile.read(root, loading);
-  if (version !== undefined) loading.warn(nearest(root, ['version']), 'obsolete and ignored; remove it');
-  const from = nearest(root, ['include']);
+  if (version !== undefined) loading.warn(findNearestNode(root, ['version']), 'obsolete and ignored; remove it');
+  const from = findNearestNode(root, ['include']);
   let included: Model = {};
   for (const { path: files, env_file: envFiles = [], project_directory: given } of include) {
     const directory = given ?? dirname(files[0] ?? '');
@@ -123,7 +123,7 @@ function readDocument(document: Document, loading: Loading): Model {
   loading.roots.push(root);
   const model = merged(composeFile, without(included, resets), own);
   if (Object.keys(model.services ?? {}).length > maxServices)
-    throw invalid(nearest(root, ['services']), `there are more than ${maxServices} services`);
+    throw invalid(findNearestNode(root, ['services']), `there are more than ${maxServices} services`);
   const source = { ...document, serviceNamed: (name: string) => model.services?.[name] };
   return { ...model, services: mapValues(model.services, (one, name) => extended({ name, one, source }, loading, [])) };
 }
@@ -141,7 +141,7 @@ function extended(
 ): Service {
   const { extends: reference, ...own } = one;
   if (!reference) return one;
-  const position = nearest(source.root, ['services', name, 'extends']);
+  const position = findNearestNode(source.root, ['services', name, 'extends']);
   const link = `${name} in ${source.root.file}`;
   if (chain.includes(link)) throw invalid(position, `circular reference: ${[...chain, link].join(' extends ')}`);
   if (chain.length > maxDepth) throw invalid(position, 'nested too deeply');
@@ -168,7 +168,7 @@ function sourceOf(file: string, from: Position, loading: Loading): Source {
   if (!parsed) throw invalid(from, `${file} is empty`);
   const document = interpolated(parsed, loading);
   function serviceNamed(name: string): Service | undefined {
-    const node = nearest(document.root, ['services', name]);
+    const node = findNearestNode(document.root, ['services', name]);
     return node.path.length === 2 ? serviceShape.read(node, { ...loading, directory: dirname(file) }) : undefined;
   }
   return { ...document, serviceNamed };

@@ -18,7 +18,7 @@ export interface ServiceContext {
 const resolved = (variables: Dictionary<string | null> | undefined, environment: Environment) =>
   mapValues(variables, (value, name) => value ?? environment.get(name) ?? null);
 
-export function normalized(service: Service, { environment, at }: ServiceContext): Service {
+export function normalizeService(service: Service, { environment, at }: ServiceContext): Service {
   const { build, deploy, scale, secrets } = service;
   const joinsDefault = isZero(service.networks) && !service.network_mode && !service.provider;
   const declared = mapValues(service.depends_on, (dependency, name) => {

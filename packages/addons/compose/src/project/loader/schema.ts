@@ -36,7 +36,7 @@ import {
   printed,
   replaced,
   struct,
-  unique,
+  uniqueByKey,
   withZero,
 } from './shapes.ts';
 import { cleanPath, parseDevice, parseHosts, parseMount, parsePorts, splitWords } from './short-syntax.ts';
@@ -47,13 +47,13 @@ function assignment(item: string): readonly [name: string, value: string | null]
 }
 
 const strings = list(string);
-const stringSet = unique(strings);
+const stringSet = uniqueByKey(strings);
 const labels = dictionary(text, (item) => [assignment(item)[0], assignment(item)[1] ?? '']);
 /** A name without a value is `null`, until it is looked up in the project's environment. */
 const variables = dictionary(replaced(nullable(text)), assignment);
 const command = always(replaced(orShort(nullable(strings), splitWords)), null);
 
-const hosts = unique<string>({
+const hosts = uniqueByKey<string>({
   read: (node, reading) =>
     node.type === 'list'
       ? node.items.flatMap((item) => parseHosts(string.read(item, reading), item))
@@ -76,7 +76,7 @@ const fileReference = orShort(
   (source) => ({ source }),
 );
 const fileReferences = (directory: string) =>
-  unique(list(fileReference), ({ source, target }) => target ?? `${directory}/${source}`);
+  uniqueByKey(list(fileReference), ({ source, target }) => target ?? `${directory}/${source}`);
 
 const context: Shape<string> = { read: (node, reading) => contextPath(string.read(node, reading), reading) };
 const build = struct({
@@ -244,7 +244,7 @@ const readPorts = (item: Node, reading: Reading): Port[] =>
   item.type === 'mapping'
     ? [{ mode: 'ingress', protocol: 'tcp', ...port.read(item, reading) }]
     : parsePorts(text.read(item, reading), item, reading);
-const ports = unique<Port>(
+const ports = uniqueByKey<Port>(
   { ...list(port), read: (node, reading) => readSequenceItems(node).flatMap((item) => readPorts(item, reading)) },
   (one) => [one.host_ip ?? '0.0.0.0', one.published, one.target, one.protocol].join(' '),
 );
@@ -316,7 +316,7 @@ export const service = struct({
   deploy,
   develop: struct({ watch: list(watchRule) }),
   device_cgroup_rules: strings,
-  devices: unique(
+  devices: uniqueByKey(
     list(orShort(struct({ source: string, target: string, permissions: string }, ['source', 'target']), parseDevice)),
     (device) => device.target,
   ),
@@ -325,9 +325,9 @@ export const service = struct({
   dns_search: orOne(stringSet),
   domainname: string,
   entrypoint: command,
-  env_file: orOne(unique(list(envFile), (file) => file.path)),
+  env_file: orOne(uniqueByKey(list(envFile), (file) => file.path)),
   environment: variables,
-  expose: unique(list(text)),
+  expose: uniqueByKey(list(text)),
   extends: orShort(struct({ service: string, file: path }, ['service']), (name) => ({ service: name })),
   external_links: strings,
   extra_hosts: hosts,
@@ -387,7 +387,10 @@ export const service = struct({
   user: string,
   userns_mode: string,
   uts: string,
-  volumes: unique(list(orShort<Mount>({ ...longMount, read: readLongMount }, parseMount)), (mount) => mount.target),
+  volumes: uniqueByKey(
+    list(orShort<Mount>({ ...longMount, read: readLongMount }, parseMount)),
+    (mount) => mount.target,
+  ),
   volumes_from: strings,
   working_dir: string,
 });
@@ -436,7 +439,7 @@ export const composeFile = struct({
         ...common,
         ...driver,
         ipam: always(
-          struct({ driver: string, config: unique(list(addressPool), (pool) => pool.subnet), options: labels }),
+          struct({ driver: string, config: uniqueByKey(list(addressPool), (pool) => pool.subnet), options: labels }),
           {},
         ),
         internal: boolean,

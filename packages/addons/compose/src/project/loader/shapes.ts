@@ -94,7 +94,7 @@ export function list<T>(item: Shape<T>): Shape<readonly T[]> {
 }
 
 /** An item replaces an earlier one with the same key, in its place. */
-export function unique<T>(shape: Shape<readonly T[]>, keyOf: (item: T) => unknown = (item) => item): typeof shape {
+export function uniqueByKey<T>(shape: Shape<readonly T[]>, keyOf: (item: T) => unknown = (item) => item): typeof shape {
   const distinct = (items: readonly T[]): T[] => [...new Map(items.map((item) => [keyOf(item), item])).values()];
   return {
     ...shape,

@@ -33,7 +33,7 @@ export const bytesAnnotation = 'multicluster.flotilla.dev/bytes';
 export const releaseBytes = (release: Release | undefined): number =>
   Number(release?.metadata.annotations?.[bytesAnnotation]) || 0;
 
-export function ownerKeysOf({ metadata }: KubeObject): readonly string[] {
+export function subscriptionKeysOf({ metadata }: KubeObject): readonly string[] {
   const key = metadata.annotations?.[subscriptionAnnotation];
   return key ? [key] : [];
 }
@@ -43,8 +43,8 @@ export const baseName = (key: string): string => derivedName(key.slice(key.index
 export type Caches = ReturnType<typeof createCaches>;
 
 export function createCaches(term: ControllerTerm) {
-  const tenant = (object: KubeObject) => ownerKeysOf(object).map((key) => nameOfKey(key).namespace ?? '');
-  const owned = { indexers: { owner: ownerKeysOf, tenant } };
+  const tenant = (object: KubeObject) => subscriptionKeysOf(object).map((key) => nameOfKey(key).namespace ?? '');
+  const owned = { indexers: { owner: subscriptionKeysOf, tenant } };
   const overriding = {
     indexers: { feed: ({ metadata, spec }: OverrideSet) => [`${metadata.namespace ?? ''}/${feedId(spec.feed)}`] },
   };

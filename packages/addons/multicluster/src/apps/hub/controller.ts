@@ -8,7 +8,7 @@ import type { ControllerTerm } from '@flotilla/api-client/controller';
 import { type Clock, sleep } from '@flotilla/base';
 import type { ManagedCluster } from '../../clusters/kinds.ts';
 import { type Feed, feedId, toFeed } from '../kinds/feed.ts';
-import { createCaches, ownerKeysOf } from './caches.ts';
+import { createCaches, subscriptionKeysOf } from './caches.ts';
 import { subscriptionReconciler } from './reconcile.ts';
 
 /** Lets the other caches catch up, so that an override that was written before a template is seen with it. */
@@ -31,7 +31,7 @@ export function setUpAppsHub(term: ControllerTerm, clusters: Informer<ManagedClu
   const enqueue = (subscription: KubeObject): void => queue.addAfter(keyOf(subscription), changeDelayMs);
   const enqueueFeed = (feed: Feed): void => caches.subscriptions.byIndex('feed', feedId(feed)).forEach(enqueue);
   const enqueueOwner = (object: KubeObject): void => {
-    for (const key of ownerKeysOf(object)) {
+    for (const key of subscriptionKeysOf(object)) {
       const releases = clusters.size * (caches.subscriptions.get(key)?.spec.feeds.length ?? 0);
       queue.addAfter(key, reportDelayMs + releases * reportDelayPerReleaseMs);
     }

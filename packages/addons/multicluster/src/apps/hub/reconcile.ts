@@ -17,7 +17,7 @@ import { type HelmChart, type Subscription, type Workload, subscriptions } from 
 import { sum } from '../plan/divide.ts';
 import { countRoundedUp } from '../plan/remainder-turns.ts';
 import { type SitePlan, heldBack, lastRolloutStep, planSite } from '../plan/rollout.ts';
-import { type Problem, type Site, predictionTimeoutMs, schedule } from '../plan/schedule.ts';
+import { type Problem, type Site, predictionTimeoutMs, scheduleSubscription } from '../plan/schedule.ts';
 import { subscriptionStatus } from '../plan/status.ts';
 import { overBudget } from './budget.ts';
 import { type Caches, type Source, contentFor, listSites, findFeedTemplate } from './caches.ts';
@@ -81,7 +81,13 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
     const replicasOf = (feed: Feed) => replicasIn(sources.get(feedId(feed))?.template);
     const roundedUpElsewhere = ({ namespace, base }: Site) =>
       sum(caches.bases.byIndex('namespace', namespace).map((one) => countRoundedUp(one.spec))) - countRoundedUp(base);
-    const { bindings, leaving, problems } = schedule({ spec, sites, replicasOf, roundedUpElsewhere, nowMs });
+    const { bindings, leaving, problems } = scheduleSubscription({
+      spec,
+      sites,
+      replicasOf,
+      roundedUpElsewhere,
+      nowMs,
+    });
     const contentOf = (feed: Feed, site: Site) => {
       const source = sources.get(feedId(feed));
       return source && contentFor(caches, source, site);

@@ -76,7 +76,7 @@ interface Member {
 export const isDynamic = (spec: SubscriptionSpec): boolean =>
   spec.schedulingStrategy === 'Dividing' && spec.dividingScheduling?.type === 'Dynamic';
 
-export function schedule(input: ScheduleInput): Schedule {
+export function scheduleSubscription(input: ScheduleInput): Schedule {
   const { spec, sites, replicasOf } = input;
   const isDividing =
     isDynamic(spec) || (spec.schedulingStrategy === 'Dividing' && spec.subscribers.some(({ weight }) => weight));

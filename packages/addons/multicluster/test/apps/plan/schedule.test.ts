@@ -5,7 +5,7 @@ import t from 'tap';
 import { type Feed, feedId } from '../../../dist/apps/kinds/feed.js';
 import type { BaseSpec, SubscriptionSpec } from '../../../dist/apps/kinds/objects.js';
 import { byCapacity, byWeight, moveTowardsIdeal, sum } from '../../../dist/apps/plan/divide.js';
-import { type Site, schedule } from '../../../dist/apps/plan/schedule.js';
+import { type Site, scheduleSubscription } from '../../../dist/apps/plan/schedule.js';
 import {
   type SiteFields,
   deployment,
@@ -39,7 +39,7 @@ const tainted = (effect: string, key = 'maintenance') => ({ taints: [{ key, effe
 const member: BaseSpec = { feeds: [], role: 'Member' };
 
 const run = (spec: SubscriptionSpec, sites: readonly Site[], total: number | 'unknown' = 6) =>
-  schedule({
+  scheduleSubscription({
     spec,
     sites,
     nowMs,

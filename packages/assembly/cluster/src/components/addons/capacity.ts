@@ -11,7 +11,7 @@ import { errorMessageOf } from '@flotilla/base';
 import * as addon from '@flotilla/capacity';
 import { type Component, adminApi } from '../../manager/component.ts';
 import { addonRights } from '../../objects/addon-rights.ts';
-import { ensure } from '../../objects/ensure-object.ts';
+import { ensureObject } from '../../objects/ensure-object.ts';
 import type { WantedObject } from '../../objects/wanted-objects.ts';
 import { isAddonOff } from '../addon-watch.ts';
 import { startWithClient } from '../api-client.ts';
@@ -28,7 +28,7 @@ export const capacity: Component<CapacityOptions> = {
   async start({ kubeconfig, userName, replicas, ...settings }, context) {
     const options = { ...settings, replication: createReplication(replicas) };
     const [admin, logger] = [adminApi(context), context.logger()];
-    for (const wanted of installation(userName)) await ensure(admin, wanted);
+    for (const wanted of installation(userName)) await ensureObject(admin, wanted);
     const clientOptions = {
       kubeconfig,
       transport: 'grpc',

@@ -15,7 +15,7 @@ import {
 } from '@flotilla/compose/controller';
 import { type Component, adminApi } from '../../manager/component.ts';
 import { addonRights } from '../../objects/addon-rights.ts';
-import { ensure } from '../../objects/ensure-object.ts';
+import { ensureObject } from '../../objects/ensure-object.ts';
 import type { WantedObject } from '../../objects/wanted-objects.ts';
 import { startWithClient } from '../api-client.ts';
 import { type ReplicaSettings, createReplication } from '../replication.ts';
@@ -30,7 +30,7 @@ export interface ComposeOptions extends Pick<ComposeControllerOptions, 'identity
 export const compose: Component<ComposeOptions> = {
   async start({ kubeconfig, userName, replicas, ...settings }, context) {
     const options = { ...settings, replication: createReplication(replicas) };
-    for (const wanted of installation(userName)) await ensure(adminApi(context), wanted);
+    for (const wanted of installation(userName)) await ensureObject(adminApi(context), wanted);
     const clientOptions = {
       kubeconfig,
       transport: 'grpc',

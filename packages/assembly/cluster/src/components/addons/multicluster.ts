@@ -13,7 +13,7 @@ import { isAddonOff } from '../addon-watch.ts';
 import { startWithClient } from '../api-client.ts';
 import type { CapacityOptions } from './capacity.ts';
 import { type Component, type ComponentContext, adminApi } from '../../manager/component.ts';
-import { ensure, keepObjects } from '../../objects/ensure-object.ts';
+import { ensureObject, keepObjects } from '../../objects/ensure-object.ts';
 import { createReplication } from '../replication.ts';
 
 export interface MulticlusterOptions extends CapacityOptions {
@@ -33,7 +33,7 @@ export const multicluster: Component<MulticlusterOptions> = {
       ...addonRights({ name: userName, electionName, controllerRules }),
       ...addon.installation({ controller: userName, hub: hub.userName }),
     ];
-    for (const wanted of installation) await ensure(admin, wanted);
+    for (const wanted of installation) await ensureObject(admin, wanted);
 
     const access = await loadKubeconfig(hub.kubeconfig);
     const read = (file: string): string => readFileSync(file, 'utf8');

@@ -14,7 +14,7 @@ import {
   servingCertificate,
 } from '@flotilla/kubelet';
 import type { KubeletFlags } from './kubelet.ts';
-import { following, requiredKubeconfig, transportNamed } from '../api-client.ts';
+import { withCertificateRenewal, requiredKubeconfig, transportNamed } from '../api-client.ts';
 
 interface NodeInput {
   readonly nodeName: string;
@@ -68,7 +68,7 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
   const keptServing = servesOwn ? keptCertificate(serving, { ...good, authorities: issuers }) : undefined;
   return {
     // Whoever wrote the kubeconfig can replace a certificate that has expired, which the kubelet can't rotate.
-    client: following(kubeconfig, credential, { client, renew }),
+    client: withCertificateRenewal(kubeconfig, credential, { client, renew }),
     access: () => accessTo({ ...credential, tls }),
     keptServing: keptServing && { cert: keptServing.certificate, key: keptServing.key },
     ownCertificates: {

@@ -3,7 +3,7 @@ import { type ApiClient, type ApiClientOptions, createApiClient, loadKubeconfig 
 import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { type StateDirectory, readMachineRecord } from '@flotilla/cluster';
 import { machinePorts } from '../../spec.ts';
-import { publish } from '../../trust/objects.ts';
+import { publishStatusReport } from '../../trust/objects.ts';
 import type { ServerStore } from '../cluster-snapshot.ts';
 import type { ResticContext } from '../repository/restic.ts';
 import { type BackupRecords, type BackupSettings, readRecords } from '../schedule/records.ts';
@@ -58,9 +58,9 @@ export async function publishReport({ api, etcd, state, report }: BackupSession)
       },
       podsAwaitingHook: owedHooks.map(({ pod }) => `${pod.namespace}/${pod.name}`),
     };
-    await publish(api, 'backups', JSON.stringify(published), signal);
+    await publishStatusReport(api, 'backups', JSON.stringify(published), signal);
     if (history.lastSuccessMs !== undefined && history.lastSuccessMs === history.lastRun?.startedMs)
-      await publish(api, 'lastBackup', new Date(history.lastSuccessMs).toISOString(), signal);
+      await publishStatusReport(api, 'lastBackup', new Date(history.lastSuccessMs).toISOString(), signal);
   } catch (error) {
     report(`\`flotilla status\` will not show the present state of backups: ${errorMessageOf(error)}`);
   }

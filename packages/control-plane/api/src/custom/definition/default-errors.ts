@@ -5,7 +5,7 @@ import { deepEqual, inOrder } from '../../object-rules.ts';
 import type { DefaultCheck } from '../rules/check-rules.ts';
 import { valueErrors } from '../value/check-value.ts';
 import { embeddedErrors, withDecodedMetadata } from '../value/embedded.ts';
-import { pruned } from '../value/pruned.ts';
+import { pruneUnknownFields } from '../value/pruned.ts';
 import { type JsonSchema, isEmbedded, metaFields } from '../schema/json-schema.ts';
 
 /** The position of a schema within the nearest enclosing resource. */
@@ -71,7 +71,7 @@ function errorsOf(
     if (problem !== undefined) return [invalid(at, value, `must result in valid metadata: ${problem}`)];
     return ownErrors();
   }
-  const isPruned = deepEqual(pruned(value, schema, { path: '', report: ignore }), value);
+  const isPruned = deepEqual(pruneUnknownFields(value, schema, { path: '', report: ignore }), value);
   const unknown = isPruned ? [] : [invalid(at, value, 'must not have unknown fields')];
   try {
     withDecodedMetadata(value, schema, { path: at, report: ignore });

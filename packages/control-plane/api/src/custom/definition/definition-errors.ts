@@ -1,6 +1,6 @@
 /** The rules of a definition as a whole: its names, its versions, and how objects are converted between them. */
 import { patternWeight, literalPatterns } from '@flotilla/cel';
-import { type FieldError, collect, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, collectErrors, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import { clientErrors } from '../../validation/webhook-client.ts';
 import type {
   CustomResourceConversion,
@@ -71,7 +71,7 @@ function storedVersionErrors(
   const names = new Set(versions.map(({ name }) => name));
   const storedNames = new Set(stored);
   return [
-    ...collect(versions, ({ name, storage }) =>
+    ...collectErrors(versions, ({ name, storage }) =>
       storage && !storedNames.has(name) ? [invalid(path, stored, `must have the storage version ${name}`)] : [],
     ),
     ...each(stored, path, (name, at) => {

@@ -2,10 +2,10 @@
 import { type JsonObject, isRecord } from '@flotilla/base';
 import type { Codec } from '../../schema/codec.ts';
 import type { KubeObject, NamedMeta } from '../../object.ts';
-import { goJsonTypeName, undecodable } from '../../schema/scalar.ts';
+import { goJsonTypeName, undecodableError } from '../../schema/scalar.ts';
 import { strictProblemsMax, shownPath } from '../../schema/duplicate-keys.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
-import { defaulted } from '../value/defaulted.ts';
+import { applySchemaDefaults } from '../value/defaulted.ts';
 import { type Decoding, decodedMetadata, withDecodedMetadata } from '../value/embedded.ts';
 import { type ReportDropped, prunedObject } from '../value/pruned.ts';
 
@@ -60,16 +60,16 @@ export function customCodec(schema: JsonSchema = keepsAll): CustomCodec {
     isCompiled: false,
     known: (object) => known({ ...object }, schema, { report: () => undefined, dropsMalformed: true }),
     // Nulls stay, because an applied configuration is checked as it was sent.
-    complete: (object) => defaulted(object, schema) as KubeObject,
+    complete: (object) => applySchemaDefaults(object, schema) as KubeObject,
     decode(value) {
       if (!isRecord(value)) {
         const given = goJsonTypeName(value, '');
-        throw undecodable(`json: cannot unmarshal ${given} into Go value of type map[string]interface {}`);
+        throw undecodableError(`json: cannot unmarshal ${given} into Go value of type map[string]interface {}`);
       }
       const rounded = findRounded(value);
-      if (rounded !== undefined) throw undecodable(`json: ${rounded.slice(1)} is an integer beyond 2^53`);
+      if (rounded !== undefined) throw undecodableError(`json: ${rounded.slice(1)} is an integer beyond 2^53`);
       const dropped: string[] = [];
-      const object = defaulted(known(value, schema, { report: reportTo(dropped) }), schema) as KubeObject;
+      const object = applySchemaDefaults(known(value, schema, { report: reportTo(dropped) }), schema) as KubeObject;
       return { object, strictProblems: dropped.map((path) => `unknown field ${JSON.stringify(shownPath(path))}`) };
     },
   };

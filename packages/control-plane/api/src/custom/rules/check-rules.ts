@@ -7,7 +7,7 @@ import {
   type Program,
   type Read,
   type Value,
-  is,
+  hasKind,
   isProgram,
   none,
   objectTouchesMax,
@@ -146,7 +146,7 @@ class Examination {
     }
     const result = this.#run(judge, variables);
     if (result === undefined) return this.#end(refuse(`validation ${spent}`));
-    if (is(result, 'failure')) return this.#fail(result.message, rule, refuse);
+    if (hasKind(result, 'failure')) return this.#fail(result.message, rule, refuse);
     if (result === true) return;
     const detail = this.#messageFor(compiled, variables);
     if (detail === undefined) {

@@ -7,7 +7,7 @@ import { type Codec, compiledCodec } from '../../schema/codec.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { undecodable } from '../../schema/scalar.ts';
+import { undecodableError } from '../../schema/scalar.ts';
 import type { JsonSchema } from './json-schema.ts';
 
 const schemaModel = loadModel('apiextensions/v1', 'JSONSchemaProps');
@@ -20,7 +20,7 @@ function schemaFrom(value: unknown): JsonSchema {
 function schemaOrFlag(value: unknown): JsonSchema | boolean {
   if (typeof value === 'boolean') return value;
   if (isRecord(value)) return schemaFrom(value);
-  throw undecodable('boolean or JSON schema expected');
+  throw undecodableError('boolean or JSON schema expected');
 }
 
 function oneOrMore(value: unknown): unknown {

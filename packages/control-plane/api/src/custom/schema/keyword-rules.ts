@@ -1,5 +1,5 @@
 /** Validates which keywords a CRD's schema uses, and its list and map types. */
-import { type FieldError, collect, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, collectErrors, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import { repeated } from '../../validation/checks.ts';
 import { type JsonSchema, isEmbedded, validationSubschemas, metaFields, structuralSubschemas } from './json-schema.ts';
 
@@ -143,7 +143,7 @@ function keyedListErrors({ items }: JsonSchema, keys: readonly string[], path: s
   const scalar = "must be a scalar type if parent array's x-kubernetes-list-type is map";
   return [
     ...noKeys,
-    ...collect(keys, (key, index) => {
+    ...collectErrors(keys, (key, index) => {
       const type = items.properties?.[key]?.type;
       const isCompound = type === 'array' || type === 'object';
       return [
@@ -170,7 +170,7 @@ function itemErrors(
     ...(nullable
       ? [forbidden(`${path}.items.nullable`, `cannot be nullable when x-kubernetes-list-type is ${listType}`)]
       : []),
-    ...collect(listType === 'map' ? keys : [], (key) => {
+    ...collectErrors(listType === 'map' ? keys : [], (key) => {
       const property = items.properties?.[key];
       if (!property) return [];
       const at = `${path}.items.properties[${key}]`;

@@ -35,14 +35,14 @@ interface Budget {
  * The value with the defaults of its schema, as a new one if there are any. It is idempotent.
  * @throws ApiError RequestEntityTooLarge
  */
-export function defaulted(
+export function applySchemaDefaults(
   value: unknown,
   schema: JsonSchema | undefined,
   budget: Budget = { left: addedMaxCharacters },
 ): unknown {
   if (!schema || !hasDefaults(schema)) return value;
   if (Array.isArray(value))
-    return value.map((item) => defaulted(filled(item, schema.items, budget), schema.items, budget));
+    return value.map((item) => applySchemaDefaults(filled(item, schema.items, budget), schema.items, budget));
   if (!isRecord(value)) return value;
   const absent = propertiesWithDefaults(schema).filter(([key]) => !Object.hasOwn(value, key));
   for (const [key] of absent) budget.left -= key.length;
@@ -50,7 +50,7 @@ export function defaulted(
   return Object.fromEntries(
     all.map(([key, field]) => {
       const own = fieldSchema(schema, key) ?? entrySchema(schema);
-      return [key, defaulted(filled(field, own, budget), own, budget)];
+      return [key, applySchemaDefaults(filled(field, own, budget), own, budget)];
     }),
   );
 }

@@ -3,11 +3,11 @@
  * names them.
  */
 import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
-import { type FieldError, collect, invalid, missing } from '../../field-error.ts';
+import { type FieldError, collectErrors, invalid, missing } from '../../field-error.ts';
 import type { ObjectMeta } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { undecodable } from '../../schema/scalar.ts';
+import { undecodableError } from '../../schema/scalar.ts';
 import { validateMetadata } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, pathSegmentProblems } from '../../validation/names.ts';
 import { childPath } from '../json.ts';
@@ -115,7 +115,7 @@ export function withDecodedMetadata(value: unknown, schema: JsonSchema | undefin
   for (const key of ['apiVersion', 'kind']) {
     const given = whole[key];
     if (given !== undefined && typeof given !== 'string') {
-      throw undecodable(`${childPath(path, key)}: Invalid value: ${JSON.stringify(given)}: must be a string`);
+      throw undecodableError(`${childPath(path, key)}: Invalid value: ${JSON.stringify(given)}: must be a string`);
     }
   }
   if (!Object.hasOwn(whole, 'metadata')) return whole;
@@ -131,7 +131,7 @@ export function embeddedErrors(value: unknown, schema: JsonSchema | undefined, p
   const own = isEmbedded(schema) && isRecord(value) ? ownErrors(value, path) : [];
   return [
     ...own,
-    ...collect(partsOf({ value, schema, path }), (part) => embeddedErrors(part.value, part.schema, part.path)),
+    ...collectErrors(partsOf({ value, schema, path }), (part) => embeddedErrors(part.value, part.schema, part.path)),
   ];
 }
 

@@ -1,6 +1,6 @@
 /** A list of type `set` must not hold an item twice, and one of type `map` must not hold the same keys twice. */
 import { isRecord } from '@flotilla/base';
-import { type FieldError, collect, duplicate, invalid } from '../../field-error.ts';
+import { type FieldError, collectErrors, duplicate, invalid } from '../../field-error.ts';
 import { inOrder } from '../../object-rules.ts';
 import { childPath } from '../json.ts';
 import { type JsonSchema, entrySchema, everySchema, fieldSchema } from '../schema/json-schema.ts';
@@ -19,11 +19,11 @@ export function listErrors(value: unknown, schema: JsonSchema | undefined, path 
   if (Array.isArray(value)) {
     return [
       ...repeatedItems(value, schema, path),
-      ...collect(value, (item, index) => listErrors(item, schema.items, `${path}[${index}]`)),
+      ...collectErrors(value, (item, index) => listErrors(item, schema.items, `${path}[${index}]`)),
     ];
   }
   if (!isRecord(value)) return [];
-  return collect(Object.entries(value), ([key, field]) => {
+  return collectErrors(Object.entries(value), ([key, field]) => {
     const own = fieldSchema(schema, key);
     return own
       ? listErrors(field, own, childPath(path, key))
@@ -60,7 +60,7 @@ export function listItemKeyFields(item: unknown, schema: JsonSchema): Readonly<R
 /** Reports each repeated value once, at its first repetition. */
 function repetitions(values: readonly unknown[], path: string): readonly FieldError[] {
   const times = new Map<string, number>();
-  return collect(values, (value, index) => {
+  return collectErrors(values, (value, index) => {
     const text = JSON.stringify(inOrder(value));
     const before = times.get(text) ?? 0;
     times.set(text, before + 1);

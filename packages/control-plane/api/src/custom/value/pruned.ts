@@ -33,10 +33,12 @@ function hasParts(value: unknown): boolean {
 }
 
 /** The value without the fields that the schema does not know. Without a schema an object keeps none. */
-export function pruned(value: unknown, schema: JsonSchema | undefined, place: Place): unknown {
+export function pruneUnknownFields(value: unknown, schema: JsonSchema | undefined, place: Place): unknown {
   if (Array.isArray(value)) {
     const items = schema && keepsUnknownFields(schema) ? keeping(schema.items) : schema?.items;
-    return value.map((item: unknown, index) => (hasParts(item) ? pruned(item, items, inner(place, index)) : item));
+    return value.map((item: unknown, index) =>
+      hasParts(item) ? pruneUnknownFields(item, items, inner(place, index)) : item,
+    );
   }
   if (!isRecord(value)) return value;
   const kept: [string, unknown][] = [];
@@ -44,7 +46,7 @@ export function pruned(value: unknown, schema: JsonSchema | undefined, place: Pl
     const at = inner(place, key);
     const found = schema && fieldRule(schema, key);
     if (found === 'keep') kept.push([key, field]);
-    else if (found) kept.push([key, pruned(field, found.schema, at)]);
+    else if (found) kept.push([key, pruneUnknownFields(field, found.schema, at)]);
     else place.report(at.path);
   }
   return Object.fromEntries(kept);
@@ -83,5 +85,5 @@ export function withoutNulls(value: unknown, schema: JsonSchema | undefined): un
 /** A root has a type and metadata, whether its schema says so or not. */
 export function prunedObject(object: JsonObject, schema: JsonSchema, report: ReportDropped): JsonObject {
   const whole: JsonSchema = { ...schema, 'x-kubernetes-embedded-resource': true };
-  return withoutNulls(pruned(object, whole, { path: '', report }), schema) as JsonObject;
+  return withoutNulls(pruneUnknownFields(object, whole, { path: '', report }), schema) as JsonObject;
 }

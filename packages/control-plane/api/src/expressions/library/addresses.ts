@@ -11,17 +11,17 @@ import {
   type Value,
   exactly,
   failure,
-  is,
-  member,
+  hasKind,
+  memberOverload,
   nothing,
   opaqueType,
   parameters,
   perCharacter,
-  plain,
-  scaled,
-  scan,
+  globalOverload,
+  scaleRange,
+  stringScanCost,
   costSizeOf,
-  sum,
+  sumRanges,
   types,
 } from '@flotilla/cel';
 import { parseRange } from '../../validation/addresses.ts';
@@ -109,10 +109,10 @@ const addressSize = { min: 4, max: 16 };
 function covering(isText: boolean, isNetwork: boolean): CostModel {
   return {
     estimate: ([, other]) => ({
-      cost: sum(
-        scaled(sum(addressSize, addressSize), perCharacter),
-        isNetwork ? sum(scaled(addressSize, perCharacter), exactly(1)) : nothing,
-        isText && other ? scaled(other.size, perCharacter) : nothing,
+      cost: sumRanges(
+        scaleRange(sumRanges(addressSize, addressSize), perCharacter),
+        isNetwork ? sumRanges(scaleRange(addressSize, perCharacter), exactly(1)) : nothing,
+        isText && other ? scaleRange(other.size, perCharacter) : nothing,
       ),
     }),
     actual([network = null, other = null]) {
@@ -133,16 +133,16 @@ function coverFunction(inner: Parameter<Opaque>, parse: (text: string) => Value)
     return network.prefixLength <= other.prefixLength && covers(network, other);
   };
   return [
-    member({
+    memberOverload({
       takes: [cidrType, string],
       gives: types.bool,
       cost: covering(true, isNetwork),
       run([outer, text]) {
         const value = parse(text);
-        return is(value, 'opaque') ? run(outer, value) : value;
+        return hasKind(value, 'opaque') ? run(outer, value) : value;
       },
     }),
-    member({
+    memberOverload({
       takes: [cidrType, inner],
       gives: types.bool,
       cost: covering(false, isNetwork),
@@ -151,12 +151,12 @@ function coverFunction(inner: Parameter<Opaque>, parse: (text: string) => Value)
   ];
 }
 
-const reading = scan({ of: 0 });
+const reading = stringScanCost({ of: 0 });
 const parsing = (gives: CelType, run: (text: string) => Value, cost = reading): readonly Overload[] => [
-  plain({ takes: [string], gives, cost, run: ([text]) => run(text) }),
+  globalOverload({ takes: [string], gives, cost, run: ([text]) => run(text) }),
 ];
 const addressTest = (test: (address: Address) => boolean): readonly Overload[] => [
-  member({ takes: [ipType], gives: types.bool, run: ([value]) => test(ipType.contentOf(value)) }),
+  memberOverload({ takes: [ipType], gives: types.bool, run: ([value]) => test(ipType.contentOf(value)) }),
 ];
 
 function isCanonical(text: string): Value {
@@ -174,12 +174,19 @@ export const addressFunctions: Functions = new Map([
     'ip',
     [
       ...parsing(ipType.type, parseAddress),
-      member({ takes: [cidrType], gives: ipType.type, run: ([value]) => addressValue(cidrType.contentOf(value)) }),
+      memberOverload({
+        takes: [cidrType],
+        gives: ipType.type,
+        run: ([value]) => addressValue(cidrType.contentOf(value)),
+      }),
     ],
   ],
   ['isIP', parsing(types.bool, (text) => ipType.accepts(parseAddress(text)))],
-  ['ip.isCanonical', parsing(types.bool, isCanonical, scan({ of: 0, times: 2 }))],
-  ['family', [member({ takes: [ipType], gives: types.int, run: ([value]) => BigInt(ipType.contentOf(value).family) })]],
+  ['ip.isCanonical', parsing(types.bool, isCanonical, stringScanCost({ of: 0, times: 2 }))],
+  [
+    'family',
+    [memberOverload({ takes: [ipType], gives: types.int, run: ([value]) => BigInt(ipType.contentOf(value).family) })],
+  ],
   ['isUnspecified', addressTest(isUnspecified)],
   ['isLoopback', addressTest(isLoopback)],
   ['isLinkLocalMulticast', addressTest(isLinkLocalMulticast)],
@@ -191,17 +198,27 @@ export const addressFunctions: Functions = new Map([
   ['containsCIDR', coverFunction(cidrType, parseNetwork)],
   [
     'masked',
-    [member({ takes: [cidrType], gives: cidrType.type, run: ([value]) => masked(cidrType.contentOf(value)) })],
+    [memberOverload({ takes: [cidrType], gives: cidrType.type, run: ([value]) => masked(cidrType.contentOf(value)) })],
   ],
   [
     'prefixLength',
-    [member({ takes: [cidrType], gives: types.int, run: ([value]) => BigInt(cidrType.contentOf(value).prefixLength) })],
+    [
+      memberOverload({
+        takes: [cidrType],
+        gives: types.int,
+        run: ([value]) => BigInt(cidrType.contentOf(value).prefixLength),
+      }),
+    ],
   ],
   [
     'string',
     [
-      plain({ takes: [ipType], gives: types.string, run: ([value]) => addressText(ipType.contentOf(value)) }),
-      plain({ takes: [cidrType], gives: types.string, run: ([value]) => networkText(cidrType.contentOf(value)) }),
+      globalOverload({ takes: [ipType], gives: types.string, run: ([value]) => addressText(ipType.contentOf(value)) }),
+      globalOverload({
+        takes: [cidrType],
+        gives: types.string,
+        run: ([value]) => networkText(cidrType.contentOf(value)),
+      }),
     ],
   ],
 ]);

@@ -11,19 +11,19 @@ import {
   type Overload,
   type Parameter,
   type Range,
-  constant,
+  constantCost,
   exactly,
   failure,
   listCost,
-  member,
+  memberOverload,
   nothing,
   objectCost,
   opaqueType,
   parameters,
   perCharacter,
-  scaled,
+  scaleRange,
   costSizeOf,
-  sum,
+  sumRanges,
   types,
 } from '@flotilla/cel';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
@@ -92,8 +92,8 @@ export const resourceCheckValue = (answers: Answers, question: Omit<Question, 'v
 type Part = Exclude<keyof Question, 'serviceAccount' | 'verb'>;
 
 /** A builder method that sets one attribute of the check. */
-function part(from: typeof authorizer, to: typeof authorizer, name: Part, cost: CostModel = constant(1)): Overload {
-  return member({
+function part(from: typeof authorizer, to: typeof authorizer, name: Part, cost: CostModel = constantCost(1)): Overload {
+  return memberOverload({
     takes: [from, string],
     gives: to.type,
     cost,
@@ -106,10 +106,10 @@ function part(from: typeof authorizer, to: typeof authorizer, name: Part, cost: 
 }
 
 function ask(from: typeof authorizer): Overload {
-  return member({
+  return memberOverload({
     takes: [from, string],
     gives: decision.type,
-    cost: constant(350_000),
+    cost: constantCost(350_000),
     run([value, verb]) {
       const { answers, question } = from.contentOf(value);
       const asked: Question = { ...question, verb };
@@ -121,13 +121,13 @@ function ask(from: typeof authorizer): Overload {
 }
 
 const answered = (gives: CelType, read: (answer: Decision) => boolean | string): readonly Overload[] => [
-  member({ takes: [decision], gives, run: ([value]) => read(decision.contentOf(value)) }),
+  memberOverload({ takes: [decision], gives, run: ([value]) => read(decision.contentOf(value)) }),
 ];
 
 /** Each requirement of a selector allocates a list and an object, and takes at least two characters. */
 function selectorCost(size: Range): Range {
-  const requirements = scaled(scaled(size, 0.5), listCost + objectCost);
-  return sum(exactly(listCost), scaled(size, perCharacter), requirements);
+  const requirements = scaleRange(scaleRange(size, 0.5), listCost + objectCost);
+  return sumRanges(exactly(listCost), scaleRange(size, perCharacter), requirements);
 }
 
 const selecting: CostModel = {
@@ -149,7 +149,7 @@ export const authorizerFunctions: Functions = new Map([
   [
     'serviceAccount',
     [
-      member({
+      memberOverload({
         takes: account,
         gives: authorizer.type,
         run([value, namespace, name]) {

@@ -2,9 +2,9 @@
 import {
   type CostModel,
   type Functions,
-  is,
+  hasKind,
   createList,
-  member,
+  memberOverload,
   none,
   one,
   opaqueType,
@@ -12,8 +12,8 @@ import {
   parameters,
   parseTimestamp,
   perCharacter,
-  plain,
-  scaled,
+  globalOverload,
+  scaleRange,
   costSizeOf,
   types,
 } from '@flotilla/cel';
@@ -49,7 +49,7 @@ const asPrefix =
 
 const uuid = /^[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}$/iu;
 const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/u;
-const isTime = (text: string): boolean => is(parseTimestamp(text.toUpperCase()), 'timestamp');
+const isTime = (text: string): boolean => hasKind(parseTimestamp(text.toUpperCase()), 'timestamp');
 
 const formats: Readonly<Record<string, Format>> = {
   dns1123Label: { problems: dnsLabelProblems, patternSize: 30 },
@@ -73,7 +73,10 @@ const perPatternCharacter = 0.25;
 
 const validating: CostModel = {
   estimate: ([, text]) => ({
-    cost: scaled(scaled(text?.size ?? { min: 0, max: 0 }, perCharacter), estimatedPatternSize * perPatternCharacter),
+    cost: scaleRange(
+      scaleRange(text?.size ?? { min: 0, max: 0 }, perCharacter),
+      estimatedPatternSize * perPatternCharacter,
+    ),
   }),
   actual([format = null, text = null]) {
     const size = formatType.accepts(format) ? formatType.contentOf(format).patternSize : 0;
@@ -86,12 +89,13 @@ const named = new Map(Object.entries(formats).map(([name, format]) => [name, for
 export const formatFunctions: Functions = new Map([
   ...Array.from(
     named,
-    ([name, format]) => [`format.${name}`, [plain({ takes: [], gives: formatType.type, run: () => format })]] as const,
+    ([name, format]) =>
+      [`format.${name}`, [globalOverload({ takes: [], gives: formatType.type, run: () => format })]] as const,
   ),
   [
     'format.named',
     [
-      plain({
+      globalOverload({
         takes: [string],
         gives: types.optional(formatType.type),
         cost: one,
@@ -102,7 +106,7 @@ export const formatFunctions: Functions = new Map([
   [
     'validate',
     [
-      member({
+      memberOverload({
         takes: [formatType, string],
         gives: types.optional(types.list(types.string)),
         cost: validating,

@@ -8,11 +8,11 @@ import {
   type Value,
   failure,
   inInt64,
-  member,
+  memberOverload,
   opaqueType,
   parameters,
-  plain,
-  scan,
+  globalOverload,
+  stringScanCost,
   types,
 } from '@flotilla/cel';
 import {
@@ -49,12 +49,12 @@ function wholeUnits({ nanos }: Quantity): bigint | undefined {
 type Join = (a: Quantity, b: Quantity) => Quantity;
 
 const join = (run: Join): readonly Overload[] => [
-  member({
+  memberOverload({
     takes: [quantity, quantity],
     gives: quantity.type,
     run: ([a, b]) => toCelQuantity(run(quantity.contentOf(a), quantity.contentOf(b))),
   }),
-  member({
+  memberOverload({
     takes: [quantity, int],
     gives: quantity.type,
     run: ([a, b]) => toCelQuantity(run(quantity.contentOf(a), { nanos: b * nanosPerUnit, notation: 'exponent' })),
@@ -62,22 +62,25 @@ const join = (run: Join): readonly Overload[] => [
 ];
 
 const compared = (gives: CelType, run: (sign: -1 | 0 | 1) => Value): readonly Overload[] => [
-  member({
+  memberOverload({
     takes: [quantity, quantity],
     gives,
     run: ([a, b]) => run(compareQuantities(quantity.contentOf(a), quantity.contentOf(b))),
   }),
 ];
 
-const reading = scan({ of: 0 });
+const reading = stringScanCost({ of: 0 });
 const cannotConvert = failure('cannot convert value to integer');
 
 export const quantityFunctions: Functions = new Map([
-  ['quantity', [plain({ takes: [string], gives: quantity.type, cost: reading, run: ([text]) => parse(text) })]],
+  [
+    'quantity',
+    [globalOverload({ takes: [string], gives: quantity.type, cost: reading, run: ([text]) => parse(text) })],
+  ],
   [
     'isQuantity',
     [
-      plain({
+      globalOverload({
         takes: [string],
         gives: types.bool,
         cost: reading,
@@ -88,7 +91,7 @@ export const quantityFunctions: Functions = new Map([
   [
     'sign',
     [
-      plain({
+      globalOverload({
         takes: [quantity],
         gives: types.int,
         run: ([value]) => BigInt(compareQuantities(quantity.contentOf(value), parseQuantity(0))),
@@ -101,7 +104,7 @@ export const quantityFunctions: Functions = new Map([
   [
     'asApproximateFloat',
     [
-      member({
+      memberOverload({
         takes: [quantity],
         gives: types.double,
         run: ([value]) => Number(quantity.contentOf(value).nanos) / Number(nanosPerUnit),
@@ -111,7 +114,7 @@ export const quantityFunctions: Functions = new Map([
   [
     'asInteger',
     [
-      member({
+      memberOverload({
         takes: [quantity],
         gives: types.int,
         run: ([value]) => wholeUnits(quantity.contentOf(value)) ?? cannotConvert,
@@ -121,7 +124,7 @@ export const quantityFunctions: Functions = new Map([
   [
     'isInteger',
     [
-      member({
+      memberOverload({
         takes: [quantity],
         gives: types.bool,
         run: ([value]) => wholeUnits(quantity.contentOf(value)) !== undefined,

@@ -8,11 +8,11 @@ import {
   failure,
   createList,
   createMap,
-  member,
+  memberOverload,
   opaqueType,
   parameters,
-  plain,
-  scan,
+  globalOverload,
+  stringScanCost,
   sizeOfFirst,
   types,
 } from '@flotilla/cel';
@@ -80,22 +80,22 @@ function valuesOf(query: string): ValueMap {
 const portPattern = /:(\d*)$/u;
 
 function part(gives: CelType, read: (url: Url) => Value): readonly Overload[] {
-  return [member({ takes: [urlType], gives, run: ([value]) => read(urlType.contentOf(value)) })];
+  return [memberOverload({ takes: [urlType], gives, run: ([value]) => read(urlType.contentOf(value)) })];
 }
 
 export const urlFunctions: Functions = new Map([
   [
     'url',
     [
-      plain({
+      globalOverload({
         takes: [string],
         gives: urlType.type,
-        cost: scan({ of: 0, result: sizeOfFirst }),
+        cost: stringScanCost({ of: 0, result: sizeOfFirst }),
         run: ([text]) => parseUrl(text),
       }),
     ],
   ],
-  ['isURL', [plain({ takes: [string], gives: types.bool, run: ([text]) => isUrl(text) })]],
+  ['isURL', [globalOverload({ takes: [string], gives: types.bool, run: ([text]) => isUrl(text) })]],
   ['getScheme', part(types.string, ({ scheme }) => scheme)],
   ['getHost', part(types.string, ({ host }) => host)],
   ['getHostname', part(types.string, ({ host }) => host.replace(portPattern, '').replace(/^\[(.*)\]$/u, '$1'))],

@@ -6,11 +6,11 @@ import {
   type Sign,
   type Value,
   failure,
-  member,
+  memberOverload,
   opaqueType,
   parameters,
-  plain,
-  scan,
+  globalOverload,
+  stringScanCost,
   signOf,
   types,
 } from '@flotilla/cel';
@@ -72,12 +72,12 @@ function compareVersions(a: Version, b: Version): Sign {
   return signOf(a.pre.length - b.pre.length);
 }
 
-const reading = scan({ of: 0 });
+const reading = stringScanCost({ of: 0 });
 
 /** Parses a version, normalizing it first if the second argument is true. */
 const parsing = (gives: CelType, run: (parsed: Value) => Value): readonly Overload[] => [
-  plain({ takes: [string], gives, cost: reading, run: ([text]) => run(parseVersion(text)) }),
-  plain({
+  globalOverload({ takes: [string], gives, cost: reading, run: ([text]) => run(parseVersion(text)) }),
+  globalOverload({
     takes: [string, bool],
     gives,
     cost: reading,
@@ -86,7 +86,7 @@ const parsing = (gives: CelType, run: (parsed: Value) => Value): readonly Overlo
 ];
 
 const compared = (gives: CelType, run: (sign: Sign) => Value): readonly Overload[] => [
-  member({
+  memberOverload({
     takes: [version, version],
     gives,
     run: ([a, b]) => run(compareVersions(version.contentOf(a), version.contentOf(b))),
@@ -94,7 +94,7 @@ const compared = (gives: CelType, run: (sign: Sign) => Value): readonly Overload
 ];
 
 const part = (name: 'major' | 'minor' | 'patch'): readonly Overload[] => [
-  member({ takes: [version], gives: types.int, run: ([value]) => version.contentOf(value)[name] }),
+  memberOverload({ takes: [version], gives: types.int, run: ([value]) => version.contentOf(value)[name] }),
 ];
 
 export const versionFunctions: Functions = new Map([

@@ -7,7 +7,7 @@ import {
   policyScope,
 } from '../../expressions/admission.ts';
 import { jsonPatchType, wholeObjectType } from '../../expressions/patch-types.ts';
-import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
+import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, invalid, missing, notSupported } from '../../field-error.ts';
 import type {
@@ -18,7 +18,7 @@ import type {
   Variable,
   admissionregistrationV1 as v1,
 } from '../../object.ts';
-import { changed, withResetMetadata } from '../../object-rules.ts';
+import { whenFieldChanged, withResetMetadata } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { each, knownValue, notEmpty, requireOneOf, repeated } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
@@ -237,17 +237,17 @@ export const validatingAdmissionPolicies = defineKind<ValidatingAdmissionPolicy>
   model: loadModel('admissionregistration/v1', 'ValidatingAdmissionPolicy'),
   columns: [
     nameColumn,
-    integer(
+    integerColumn(
       { name: 'Validations', description: 'How many rules it has.' },
       ({ spec }) => spec.validations?.length ?? 0,
     ),
-    text({ name: 'ParamKind', description: 'What its parameters are.' }, ({ spec }) => paramKindText(spec)),
+    textColumn({ name: 'ParamKind', description: 'What its parameters are.' }, ({ spec }) => paramKindText(spec)),
     ageColumn,
   ],
   defaults: (object) => ({ ...object, spec: defaultPolicy(object.spec) }),
   validate: validateValidating,
   validateStatusUpdate: statusErrors,
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: { ...policiesShared.strategy, statusKeeps: [['metadata']], prepareForStatusUpdate: withResetMetadata },
 });
 
@@ -258,14 +258,14 @@ export const mutatingAdmissionPolicies = defineKind<MutatingAdmissionPolicy>({
   model: loadModel('admissionregistration/v1', 'MutatingAdmissionPolicy'),
   columns: [
     nameColumn,
-    integer(
+    integerColumn(
       { name: 'Mutations', description: 'How many changes it makes.' },
       ({ spec }) => spec.mutations?.length ?? 0,
     ),
-    text({ name: 'ParamKind', description: 'What its parameters are.' }, ({ spec }) => paramKindText(spec)),
+    textColumn({ name: 'ParamKind', description: 'What its parameters are.' }, ({ spec }) => paramKindText(spec)),
     ageColumn,
   ],
   defaults: (object) => ({ ...object, spec: defaultPolicy(object.spec) }),
   validate: validateMutating,
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
 });

@@ -1,5 +1,5 @@
 /** A binding says for which objects an admission policy is in force, and with which parameters. */
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
@@ -9,7 +9,7 @@ import type {
   ValidatingAdmissionPolicyBinding,
   admissionregistrationV1 as v1,
 } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { each, notEmpty, requireOneOf, repeated } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
@@ -71,8 +71,8 @@ function defaults<T extends PolicyBinding>(object: T): T {
 function columns<T extends PolicyBinding>(): readonly Column<T>[] {
   return [
     nameColumn,
-    text<T>({ name: 'PolicyName', description: 'The policy.' }, ({ spec }) => spec.policyName ?? ''),
-    text<T>({ name: 'ParamRef', description: 'Its parameters.' }, ({ spec: { paramRef } }) => {
+    textColumn<T>({ name: 'PolicyName', description: 'The policy.' }, ({ spec }) => spec.policyName ?? ''),
+    textColumn<T>({ name: 'ParamRef', description: 'Its parameters.' }, ({ spec: { paramRef } }) => {
       if (!paramRef) return '<unset>';
       const { name = '', namespace = '' } = paramRef;
       if (name !== '') return `${namespace || '*'}/${name}`;
@@ -90,7 +90,7 @@ export const validatingAdmissionPolicyBindings = defineKind<ValidatingAdmissionP
   columns: columns(),
   defaults,
   validate: ({ spec }) => [...bindingErrors(spec), ...actionErrors(spec.validationActions)],
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
 });
 
 export const mutatingAdmissionPolicyBindings = defineKind<MutatingAdmissionPolicyBinding>({
@@ -101,5 +101,5 @@ export const mutatingAdmissionPolicyBindings = defineKind<MutatingAdmissionPolic
   columns: columns(),
   defaults,
   validate: ({ spec }) => [...bindingErrors(spec), ...mutableErrors(spec.matchResources, 'spec.matchResources')],
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
 });

@@ -1,5 +1,5 @@
 /** Webhooks that are asked before an object is stored: those that may change it, and those that only judge. */
-import { ageColumn, integer, nameColumn } from '../../columns.ts';
+import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, invalid, missing, notSupported } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
@@ -10,7 +10,7 @@ import type {
   ValidatingWebhook,
   ValidatingWebhookConfiguration,
 } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { each, knownValue, repeated } from '../../validation/checks.ts';
@@ -109,7 +109,7 @@ function defaultWebhook<W extends Webhook>(webhook: W): W {
 }
 
 function columns<T extends Configuration<Webhook>>(): readonly Column<T>[] {
-  const count = integer<T>(
+  const count = integerColumn<T>(
     { name: 'Webhooks', description: 'How many are asked.' },
     ({ webhooks = [] }) => webhooks.length,
   );
@@ -142,7 +142,7 @@ export const mutatingWebhookConfigurations = defineKind<MutatingWebhookConfigura
       })),
     }),
   }),
-  raisesGeneration: changed('webhooks'),
+  raisesGeneration: whenFieldChanged('webhooks'),
 });
 
 export const validatingWebhookConfigurations = defineKind<ValidatingWebhookConfiguration>({
@@ -155,5 +155,5 @@ export const validatingWebhookConfigurations = defineKind<ValidatingWebhookConfi
     ...object,
     ...(object.webhooks && { webhooks: object.webhooks.map(defaultWebhook) }),
   }),
-  raisesGeneration: changed('webhooks'),
+  raisesGeneration: whenFieldChanged('webhooks'),
 });

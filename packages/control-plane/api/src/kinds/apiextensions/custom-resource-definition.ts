@@ -10,7 +10,7 @@ import { definitionWarnings } from '../../custom/definition/warnings.ts';
 import { definitionCodec } from '../../custom/schema/decode-schema.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
@@ -82,7 +82,7 @@ export const customResourceDefinitions = defineKind<Definition>({
   validateUpdate: definitionUpdateErrors,
   validateStatusUpdate: acceptedNameErrors,
   warnings: definitionWarnings,
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: {
     allowUnconditionalUpdate: false,
     prepareForCreate: (definition) => withStoredVersion(definition, undefined),

@@ -2,13 +2,13 @@
  * APIServices: who serves a group version. One without a service is served by the API server itself; requests for any other go on to its
  * service.
  */
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
 import type { APIService, APIServiceCondition } from '../../object.ts';
 import { withMetadata, withResetMetadata } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each, formatted, notEmpty } from '../../validation/checks.ts';
+import { each, requireFormat, notEmpty } from '../../validation/checks.ts';
 import { fixedNameErrors, invalidAll } from '../../validation/metadata.ts';
 import {
   dns1035LabelProblems,
@@ -61,7 +61,7 @@ function validateService({ metadata, spec }: APIService): readonly FieldError[] 
     ...(group === '' && version !== 'v1'
       ? [missing('spec.group', 'only v1 may have an empty group and it better be legacy kube')]
       : []),
-    ...(group === '' ? [] : formatted('spec.group', group, dnsSubdomainProblems)),
+    ...(group === '' ? [] : requireFormat('spec.group', group, dnsSubdomainProblems)),
     ...invalidAll('spec.version', version, dns1035LabelProblems(version)),
     ...priorityErrors('spec.groupPriorityMinimum', groupPriorityMinimum, groupPriorityMax),
     ...priorityErrors('spec.versionPriority', versionPriority, versionPriorityMax),
@@ -108,10 +108,10 @@ export const apiServices = defineKind<APIService>({
   takesPlainFinalizers: true,
   columns: [
     nameColumn,
-    text({ name: 'Service', description: 'Who serves the group version.' }, ({ spec: { service } }) =>
+    textColumn({ name: 'Service', description: 'Who serves the group version.' }, ({ spec: { service } }) =>
       service ? `${service.namespace ?? ''}/${service.name ?? ''}` : 'Local',
     ),
-    text({ name: 'Available', description: 'Whether that server answers.' }, availabilityText),
+    textColumn({ name: 'Available', description: 'Whether that server answers.' }, availabilityText),
     ageColumn,
   ],
   defaults(object) {

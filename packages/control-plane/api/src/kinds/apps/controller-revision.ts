@@ -1,5 +1,5 @@
 /** ControllerRevisions: earlier templates of stateful sets and daemon sets. Their data never changes. */
-import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
+import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { missing } from '../../field-error.ts';
 import type { ControllerRevision } from '../../object.ts';
@@ -19,11 +19,11 @@ export const controllerRevisions = defineKind<ControllerRevision>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    text({ name: 'Controller', description: 'Whose template it was.' }, (object) => {
+    textColumn({ name: 'Controller', description: 'Whose template it was.' }, (object) => {
       const owner = controllerOf(object);
       return owner ? `${owner.kind.toLowerCase()}.${owner.apiVersion.split('/')[0]}/${owner.name}` : '<none>';
     }),
-    integer({ name: 'Revision', description: 'Its number in the history.' }, ({ revision }) => revision),
+    integerColumn({ name: 'Revision', description: 'Its number in the history.' }, ({ revision }) => revision),
     ageColumn,
   ],
   validate: ({ data, revision }) => [

@@ -1,16 +1,16 @@
 /** DaemonSets: one pod on every eligible node. */
-import { ageColumn, integer, labelsText, nameColumn, text } from '../../columns.ts';
+import { ageColumn, integerColumn, labelsText, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
 import { parsePercent } from '../../int-or-percent.ts';
 import type { DaemonSet, DaemonSetUpdateStrategy, RollingUpdateDaemonSet } from '../../object.ts';
-import { changed, deepEqual } from '../../object-rules.ts';
+import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
 import { type Codec, compiledCodec } from '../../schema/codec.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { undecodable } from '../../schema/scalar.ts';
+import { undecodableError } from '../../schema/scalar.ts';
 import { atMostAll, countOrPercent, nonNegative } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
@@ -40,7 +40,7 @@ const codec: Codec<DaemonSet> = {
     const decoded = plainCodec.decode(value);
     const given = decoded.object.metadata.annotations?.[templateGeneration] ?? '0';
     if (/^[+-]?\d+$/u.test(given)) return decoded;
-    throw undecodable(`strconv.ParseInt: parsing ${JSON.stringify(given)}: invalid syntax`);
+    throw undecodableError(`strconv.ParseInt: parsing ${JSON.stringify(given)}: invalid syntax`);
   },
 };
 
@@ -117,24 +117,27 @@ export const daemonSets = defineKind<DaemonSet>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    integer(
+    integerColumn(
       { name: 'Desired', description: 'Nodes that shall run the pod.' },
       ({ status }) => status?.desiredNumberScheduled ?? 0,
     ),
-    integer(
+    integerColumn(
       { name: 'Current', description: 'Nodes that run it and shall.' },
       ({ status }) => status?.currentNumberScheduled ?? 0,
     ),
-    integer({ name: 'Ready', description: 'Nodes on which it is ready.' }, ({ status }) => status?.numberReady ?? 0),
-    integer(
+    integerColumn(
+      { name: 'Ready', description: 'Nodes on which it is ready.' },
+      ({ status }) => status?.numberReady ?? 0,
+    ),
+    integerColumn(
       { name: 'Up-to-date', description: 'Nodes that run it from the newest template.' },
       ({ status }) => status?.updatedNumberScheduled ?? 0,
     ),
-    integer(
+    integerColumn(
       { name: 'Available', description: 'Nodes on which it has been ready for long enough.' },
       ({ status }) => status?.numberAvailable ?? 0,
     ),
-    text({ name: 'Node Selector', description: 'Labels that a node must have.' }, ({ spec }) =>
+    textColumn({ name: 'Node Selector', description: 'Labels that a node must have.' }, ({ spec }) =>
       labelsText(spec.template.spec.nodeSelector),
     ),
     ageColumn,
@@ -161,7 +164,7 @@ export const daemonSets = defineKind<DaemonSet>({
     ...collisionErrors(status ?? {}, old.status ?? {}),
   ],
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: false }),
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: {
     prepareForCreate: (object) => withTemplateGeneration(object, templateGenerationOf(object)),
     prepareForUpdate: countTemplates,

@@ -1,7 +1,7 @@
 /** Deployments: pods that are replaced step by step when their template changes. */
 import type { Deployment, DeploymentStrategy, RollingUpdateDeployment } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
+import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { forbidden, invalid, missing, notSupported, type FieldError } from '../../field-error.ts';
 import { parsePercent } from '../../int-or-percent.ts';
 import { deepEqual } from '../../object-rules.ts';
@@ -87,15 +87,15 @@ export const deployments = defineKind<Deployment>({
   subresources: [scaleSubresource],
   columns: [
     nameColumn,
-    text(
+    textColumn(
       { name: 'Ready', description: 'Pods that are ready, of those wanted.' },
       ({ spec, status }) => `${status?.readyReplicas ?? 0}/${spec.replicas ?? 0}`,
     ),
-    integer(
+    integerColumn(
       { name: 'Up-to-date', description: 'Pods of the newest template.' },
       ({ status }) => status?.updatedReplicas ?? 0,
     ),
-    integer(
+    integerColumn(
       { name: 'Available', description: 'Pods that have been ready for long enough.' },
       ({ status }) => status?.availableReplicas ?? 0,
     ),

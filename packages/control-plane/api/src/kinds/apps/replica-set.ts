@@ -1,9 +1,9 @@
 /** ReplicaSets: a number of equal pods. */
 import type { ReplicaSet } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { ageColumn, integer, nameColumn } from '../../columns.ts';
+import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
 import type { FieldError } from '../../field-error.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
@@ -38,9 +38,12 @@ export const replicaSets = defineKind<ReplicaSet>({
   fieldSelectors: { 'status.replicas': ({ status }) => String(status?.replicas ?? 0) },
   columns: [
     nameColumn,
-    integer({ name: 'Desired', description: 'How many pods are wanted.' }, ({ spec }) => spec.replicas ?? 0),
-    integer({ name: 'Current', description: 'How many pods there are.' }, ({ status }) => status?.replicas ?? 0),
-    integer({ name: 'Ready', description: 'How many of them are ready.' }, ({ status }) => status?.readyReplicas ?? 0),
+    integerColumn({ name: 'Desired', description: 'How many pods are wanted.' }, ({ spec }) => spec.replicas ?? 0),
+    integerColumn({ name: 'Current', description: 'How many pods there are.' }, ({ status }) => status?.replicas ?? 0),
+    integerColumn(
+      { name: 'Ready', description: 'How many of them are ready.' },
+      ({ status }) => status?.readyReplicas ?? 0,
+    ),
     ageColumn,
     ...templateColumns<ReplicaSet>(),
   ],
@@ -55,6 +58,6 @@ export const replicaSets = defineKind<ReplicaSet>({
   ],
   validateStatusUpdate: ({ status }) => replicaCountErrors(status),
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: { prepareForCreate: (object) => ({ ...object, status: { replicas: 0 } }) },
 });

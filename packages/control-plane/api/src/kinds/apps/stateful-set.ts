@@ -1,10 +1,10 @@
 /** StatefulSets: pods with stable names and their own claims. */
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid } from '../../field-error.ts';
 import { parsePercent } from '../../int-or-percent.ts';
 import type { PersistentVolumeClaim, PodTemplateSpec, StatefulSet, StatefulSetSpec } from '../../object.ts';
-import { changed, deepEqual } from '../../object-rules.ts';
+import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
@@ -156,7 +156,7 @@ export const statefulSets = defineKind<StatefulSet>({
   subresources: [scaleSubresource],
   columns: [
     nameColumn,
-    text(
+    textColumn(
       { name: 'Ready', description: 'Pods that are ready, of those wanted.' },
       ({ spec, status }) => `${status?.readyReplicas ?? 0}/${spec.replicas ?? 0}`,
     ),
@@ -176,5 +176,5 @@ export const statefulSets = defineKind<StatefulSet>({
       ? ['spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended']
       : []),
   ],
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
 });

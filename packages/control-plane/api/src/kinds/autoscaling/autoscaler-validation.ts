@@ -2,7 +2,7 @@
 import type { autoscalingV2 } from '../../object.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import { parseQuantity } from '../../units/quantity.ts';
-import { each, formatted, knownValue, nonNegative } from '../../validation/checks.ts';
+import { each, requireFormat, knownValue, nonNegative } from '../../validation/checks.ts';
 import { dnsLabelProblems, pathSegmentProblems } from '../../validation/names.ts';
 import { containerResourceErrors } from '../../validation/resource-names.ts';
 
@@ -49,8 +49,8 @@ function rulesErrors(rules: autoscalingV2.HPAScalingRules | undefined, path: str
 
 function referenceErrors({ kind, name, apiVersion = '' }: Reference, path: string): readonly FieldError[] {
   return [
-    ...formatted(`${path}.kind`, kind, pathSegmentProblems),
-    ...formatted(`${path}.name`, name, pathSegmentProblems),
+    ...requireFormat(`${path}.kind`, kind, pathSegmentProblems),
+    ...requireFormat(`${path}.name`, name, pathSegmentProblems),
     ...(apiVersion.split('/').length > 2
       ? [invalid(`${path}.apiVersion`, apiVersion, `unexpected GroupVersion string: ${apiVersion}`)]
       : []),
@@ -91,7 +91,7 @@ function targetErrors(target: Target, path: string): readonly FieldError[] {
 /** A metric has an identifier with a name, unless it measures the use of a resource. */
 function namedErrors(metric: autoscalingV2.MetricIdentifier, path: string): readonly FieldError[] {
   if (metric.name === '') return [missing(`${path}.name`, 'must specify a metric name')];
-  return formatted(`${path}.name`, metric.name, pathSegmentProblems);
+  return requireFormat(`${path}.name`, metric.name, pathSegmentProblems);
 }
 
 /** A resource is measured as an amount or in percent of what was asked for. */
@@ -169,7 +169,7 @@ function sourceErrors(metric: Metric, source: Source, path: string): readonly Fi
         ...(name === '' ? unnamed(name) : containerResourceErrors(`${path}.name`, name)),
         ...(container === ''
           ? [missing(`${path}.container`, 'must specify a container')]
-          : formatted(`${path}.container`, container, dnsLabelProblems)),
+          : requireFormat(`${path}.container`, container, dnsLabelProblems)),
         ...targetErrors(target, at),
         ...useErrors(target, at),
       ];

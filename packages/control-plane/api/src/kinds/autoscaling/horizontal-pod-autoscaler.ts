@@ -3,7 +3,7 @@
  * the fields.
  */
 import type { autoscalingV2 } from '../../object.ts';
-import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
+import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -80,14 +80,16 @@ export const horizontalPodAutoscalers = defineKind<Autoscaler>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    text(
+    textColumn(
       { name: 'Reference', description: 'What is scaled.' },
       ({ spec }) => `${spec.scaleTargetRef.kind}/${spec.scaleTargetRef.name}`,
     ),
-    text({ name: 'Targets', description: 'The load that is, and that is aimed at.' }, targetsText),
-    text({ name: 'MinPods', description: 'The fewest pods.' }, ({ spec }) => String(spec.minReplicas ?? '<unset>')),
-    integer({ name: 'MaxPods', description: 'The most pods.' }, ({ spec }) => spec.maxReplicas),
-    integer({ name: 'Replicas', description: 'Pods now.' }, ({ status }) => status?.currentReplicas ?? 0),
+    textColumn({ name: 'Targets', description: 'The load that is, and that is aimed at.' }, targetsText),
+    textColumn({ name: 'MinPods', description: 'The fewest pods.' }, ({ spec }) =>
+      String(spec.minReplicas ?? '<unset>'),
+    ),
+    integerColumn({ name: 'MaxPods', description: 'The most pods.' }, ({ spec }) => spec.maxReplicas),
+    integerColumn({ name: 'Replicas', description: 'Pods now.' }, ({ status }) => status?.currentReplicas ?? 0),
     ageColumn,
   ],
   defaults: defaultAutoscaler,

@@ -1,10 +1,10 @@
 /** CronJobs: jobs that run on a schedule. */
 import { age } from '../../units/duration.ts';
-import { ageColumn, integer, joined, nameColumn, none, text, wide } from '../../columns.ts';
+import { ageColumn, integerColumn, joinOrNone, nameColumn, none, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
 import type { CronJob } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { selectorText } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -94,28 +94,31 @@ export const cronJobs = defineKind<CronJob>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    text({ name: 'Schedule', description: 'When it runs.' }, ({ spec }) => spec.schedule),
-    text({ name: 'Timezone', description: 'In which time zone that is meant.' }, ({ spec }) => spec.timeZone ?? none),
-    text({ name: 'Suspend', description: 'Whether it waits.' }, ({ spec }) =>
+    textColumn({ name: 'Schedule', description: 'When it runs.' }, ({ spec }) => spec.schedule),
+    textColumn(
+      { name: 'Timezone', description: 'In which time zone that is meant.' },
+      ({ spec }) => spec.timeZone ?? none,
+    ),
+    textColumn({ name: 'Suspend', description: 'Whether it waits.' }, ({ spec }) =>
       spec.suspend === true ? 'True' : 'False',
     ),
-    integer({ name: 'Active', description: 'Jobs that run now.' }, ({ status }) => status?.active?.length ?? 0),
-    text({ name: 'Last Schedule', description: 'Time since it last ran.' }, ({ status }, { nowMs }) =>
+    integerColumn({ name: 'Active', description: 'Jobs that run now.' }, ({ status }) => status?.active?.length ?? 0),
+    textColumn({ name: 'Last Schedule', description: 'Time since it last ran.' }, ({ status }, { nowMs }) =>
       status?.lastScheduleTime === undefined ? none : age(status.lastScheduleTime, nowMs),
     ),
     ageColumn,
-    wide(
-      text({ name: 'Containers', description: 'Names of the containers of the template.' }, ({ spec }) =>
-        joined(spec.jobTemplate.spec.template.spec.containers.map(({ name }) => name)),
+    wideOnlyColumn(
+      textColumn({ name: 'Containers', description: 'Names of the containers of the template.' }, ({ spec }) =>
+        joinOrNone(spec.jobTemplate.spec.template.spec.containers.map(({ name }) => name)),
       ),
     ),
-    wide(
-      text({ name: 'Images', description: 'Images of the containers of the template.' }, ({ spec }) =>
-        joined(spec.jobTemplate.spec.template.spec.containers.map(({ image = '' }) => image)),
+    wideOnlyColumn(
+      textColumn({ name: 'Images', description: 'Images of the containers of the template.' }, ({ spec }) =>
+        joinOrNone(spec.jobTemplate.spec.template.spec.containers.map(({ image = '' }) => image)),
       ),
     ),
-    wide(
-      text({ name: 'Selector', description: 'Which pods count as its own.' }, ({ spec }) =>
+    wideOnlyColumn(
+      textColumn({ name: 'Selector', description: 'Which pods count as its own.' }, ({ spec }) =>
         selectorText(spec.jobTemplate.spec.selector),
       ),
     ),
@@ -126,5 +129,5 @@ export const cronJobs = defineKind<CronJob>({
   warnings: workloadWarnings('spec.jobTemplate.spec.template', ({ spec }) => spec.jobTemplate.spec?.template, {
     namesPods: true,
   }),
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
 });

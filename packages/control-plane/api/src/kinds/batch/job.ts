@@ -1,10 +1,10 @@
 /** Jobs: pods that do a piece of work and end. */
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { askedPropagation } from '../../write/deletion.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { humanDuration } from '../../units/duration.ts';
 import type { Job } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { withTemplateLabels } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -52,9 +52,11 @@ export const jobs = defineKind<Job>({
   fieldSelectors: { 'status.successful': ({ status }) => String(status?.succeeded ?? 0) },
   columns: [
     nameColumn,
-    text({ name: 'Status', description: 'Whether it runs, or how it ended.' }, statusText),
-    text({ name: 'Completions', description: 'Pods that succeeded, of those wanted.' }, completionsText),
-    text({ name: 'Duration', description: 'How long it runs or ran.' }, (job, { nowMs }) => durationText(job, nowMs)),
+    textColumn({ name: 'Status', description: 'Whether it runs, or how it ended.' }, statusText),
+    textColumn({ name: 'Completions', description: 'Pods that succeeded, of those wanted.' }, completionsText),
+    textColumn({ name: 'Duration', description: 'How long it runs or ran.' }, (job, { nowMs }) =>
+      durationText(job, nowMs),
+    ),
     ageColumn,
     ...templateColumns<Job & { readonly spec: { readonly selector: NonNullable<Job['spec']['selector']> } }>(),
   ],
@@ -64,7 +66,7 @@ export const jobs = defineKind<Job>({
   validateUpdate: validateJobUpdate,
   validateStatusUpdate: validateJobStatus,
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: {
     dependents: 'orphaned',
     deleteWarnings: (options) => (askedPropagation(options) === undefined ? [orphanWarning] : []),

@@ -1,5 +1,5 @@
 /** CertificateSigningRequests: somebody asks a signer for a certificate. The server writes the requester's name; the client can't. */
-import { ageColumn, nameColumn, none, text } from '../../columns.ts';
+import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { metadataFromOld } from '../../object-rules.ts';
 import type { Part, PartRules } from '../../resource.ts';
 import { validateMetadataUpdate } from '../../validation/metadata.ts';
@@ -134,12 +134,12 @@ export const certificateSigningRequests = defineKind<CertificateSigningRequest>(
   columns: [
     nameColumn,
     ageColumn,
-    text({ name: 'SignerName', description: 'Who is asked.' }, ({ spec }) => spec.signerName),
-    text({ name: 'Requestor', description: 'Who asks.' }, ({ spec }) => spec.username ?? ''),
-    text({ name: 'RequestedDuration', description: 'How long the certificate shall be good.' }, ({ spec }) =>
+    textColumn({ name: 'SignerName', description: 'Who is asked.' }, ({ spec }) => spec.signerName),
+    textColumn({ name: 'Requestor', description: 'Who asks.' }, ({ spec }) => spec.username ?? ''),
+    textColumn({ name: 'RequestedDuration', description: 'How long the certificate shall be good.' }, ({ spec }) =>
       spec.expirationSeconds === undefined ? none : humanDuration(spec.expirationSeconds * 1000),
     ),
-    text({ name: 'Condition', description: 'What became of it.' }, conditionText),
+    textColumn({ name: 'Condition', description: 'What became of it.' }, conditionText),
   ],
   validate: validateRequest,
   validateUpdate: () => [],

@@ -4,7 +4,7 @@
  */
 import type { Lease } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { invalid } from '../../field-error.ts';
 import { nonNegative } from '../../validation/checks.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -29,7 +29,7 @@ export const leases = defineKind<Lease>({
   takesPlainFinalizers: true,
   columns: [
     nameColumn,
-    text({ name: 'Holder', description: 'Who holds the lease.' }, ({ spec }) => spec?.holderIdentity ?? ''),
+    textColumn({ name: 'Holder', description: 'Who holds the lease.' }, ({ spec }) => spec?.holderIdentity ?? ''),
     ageColumn,
   ],
   validate: ({ spec }) => [

@@ -1,5 +1,5 @@
 /** The health of the control plane's components. The server checks it on request, and stores nothing. */
-import { nameColumn, text } from '../../columns.ts';
+import { nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { ComponentStatus } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -21,11 +21,14 @@ export const componentStatuses = defineKind<ComponentStatus>({
   deprecation: 'v1 ComponentStatus is deprecated in v1.19+',
   columns: [
     nameColumn,
-    text({ name: 'Status', description: 'Whether the component is at work.' }, (object) =>
+    textColumn({ name: 'Status', description: 'Whether the component is at work.' }, (object) =>
       healthy(object)?.status === 'True' ? 'Healthy' : 'Unhealthy',
     ),
-    text({ name: 'Message', description: 'What the component answered.' }, (object) => healthy(object)?.message ?? ''),
-    text(
+    textColumn(
+      { name: 'Message', description: 'What the component answered.' },
+      (object) => healthy(object)?.message ?? '',
+    ),
+    textColumn(
       { name: 'Error', description: 'Why the component could not be asked.' },
       (object) => healthy(object)?.error ?? '',
     ),

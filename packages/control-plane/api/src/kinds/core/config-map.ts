@@ -1,8 +1,8 @@
 /** ConfigMaps: settings for programs. */
 import type { ConfigMap } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { ageColumn, integer, nameColumn } from '../../columns.ts';
-import { collect, forbidden, invalid, tooLong, type FieldError } from '../../field-error.ts';
+import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
+import { collectErrors, forbidden, invalid, tooLong, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -19,13 +19,13 @@ function validateConfigMap({ data = {}, binaryData = {} }: ConfigMap): readonly 
     text.reduce((sum, [, value]) => sum + Buffer.byteLength(value), 0) +
     binary.reduce((sum, [, value]) => sum + Buffer.byteLength(value, 'base64'), 0);
   return [
-    ...collect(text, ([key]) => [
+    ...collectErrors(text, ([key]) => [
       ...invalidAll(`data[${key}]`, key, configKeyProblems(key)),
       ...(Object.hasOwn(binaryData, key)
         ? [invalid(`data[${key}]`, key, 'duplicate of key present in binaryData')]
         : []),
     ]),
-    ...collect(binary, ([key]) => invalidAll(`binaryData[${key}]`, key, configKeyProblems(key))),
+    ...collectErrors(binary, ([key]) => invalidAll(`binaryData[${key}]`, key, configKeyProblems(key))),
     ...(bytes > dataMaxBytes ? [tooLong('[]', dataMaxBytes)] : []),
   ];
 }
@@ -54,7 +54,7 @@ export const configMaps = defineKind<ConfigMap>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    integer(
+    integerColumn(
       { name: 'Data', description: 'How many entries it holds.' },
       ({ data = {}, binaryData = {} }) => Object.keys(data).length + Object.keys(binaryData).length,
     ),

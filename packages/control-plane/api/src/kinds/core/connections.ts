@@ -6,7 +6,7 @@ function connecting(name: string, kind: string, verbs: readonly Verb[]): Subreso
 }
 
 /** A connection into a pod. */
-export function connection(name: string, optionsKind: string): Subresource {
+export function podConnectionSubresource(name: string, optionsKind: string): Subresource {
   return connecting(name, optionsKind, ['create', 'get']);
 }
 

@@ -1,12 +1,12 @@
 /** Endpoints: the addresses behind a service, in the form that existed before EndpointSlices. */
-import { ageColumn, nameColumn, none, text } from '../../columns.ts';
+import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, missing } from '../../field-error.ts';
 import type { EndpointAddress, EndpointSubset, Endpoints } from '../../object.ts';
 import { protocols } from '../../pod/validate-container.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { endpointIpErrors, ipErrors, ipWarnings } from '../../validation/addresses.ts';
-import { each, formatted, givenFormatted, requireOneOf, optionalFormatted } from '../../validation/checks.ts';
+import { each, requireFormat, givenFormatted, requireOneOf, optionalFormatted } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
@@ -32,7 +32,7 @@ function subsetErrors({ addresses = [], notReadyAddresses = [], ports = [] }: En
     ...each(addresses, `${path}.addresses`, addressErrors),
     ...each(notReadyAddresses, `${path}.notReadyAddresses`, addressErrors),
     ...each(ports, `${path}.ports`, ({ name, port, protocol, appProtocol }, at) => [
-      ...(ports.length > 1 ? formatted : optionalFormatted)(`${at}.name`, name, dnsLabelProblems),
+      ...(ports.length > 1 ? requireFormat : optionalFormatted)(`${at}.name`, name, dnsLabelProblems),
       ...invalidAll(`${at}.port`, port, portNumberProblems(port)),
       ...requireOneOf(`${at}.protocol`, protocol, protocols),
       ...givenFormatted(`${at}.appProtocol`, appProtocol, qualifiedNameProblems),
@@ -70,7 +70,7 @@ export const endpoints = defineKind<Endpoints>({
   model: loadModel('core/v1', 'Endpoints'),
   storagePrefix: '/registry/services/endpoints/',
   nameRule: dnsSubdomainProblems,
-  columns: [nameColumn, text({ name: 'Endpoints', description: 'Where it leads.' }, endpointsText), ageColumn],
+  columns: [nameColumn, textColumn({ name: 'Endpoints', description: 'Where it leads.' }, endpointsText), ageColumn],
   defaults: (object) => {
     const { subsets } = object;
     if (!subsets) return object;

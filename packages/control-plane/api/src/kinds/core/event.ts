@@ -1,7 +1,7 @@
 /** Events: what happened, kept for an hour. */
 import type { Event } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { integer, nameColumn, text, wide } from '../../columns.ts';
+import { integerColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { age } from '../../units/duration.ts';
 import { invalid, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
@@ -37,27 +37,27 @@ function sourceText({ source, reportingComponent, reportingInstance }: Event): s
 }
 
 const columns: readonly Column<Event>[] = [
-  text({ name: 'Last Seen', description: 'Time since it last happened.' }, (object, { nowMs }) =>
+  textColumn({ name: 'Last Seen', description: 'Time since it last happened.' }, (object, { nowMs }) =>
     age(lastSeen(object), nowMs),
   ),
-  text({ name: 'Type', description: 'Normal or Warning.' }, ({ type = '' }) => type),
-  text({ name: 'Reason', description: 'Why, in a word for programs.' }, ({ reason = '' }) => reason),
-  text({ name: 'Object', description: 'What it happened to.' }, objectText),
-  wide(
-    text(
+  textColumn({ name: 'Type', description: 'Normal or Warning.' }, ({ type = '' }) => type),
+  textColumn({ name: 'Reason', description: 'Why, in a word for programs.' }, ({ reason = '' }) => reason),
+  textColumn({ name: 'Object', description: 'What it happened to.' }, objectText),
+  wideOnlyColumn(
+    textColumn(
       { name: 'Subobject', description: 'Which part of it.' },
       ({ involvedObject }) => involvedObject.fieldPath ?? '',
     ),
   ),
-  wide(text({ name: 'Source', description: 'Who reported it.' }, sourceText)),
-  text({ name: 'Message', description: 'What happened, for people.' }, ({ message = '' }) => message.trim()),
-  wide(
-    text({ name: 'First Seen', description: 'Time since it first happened.' }, (object, { nowMs }) =>
+  wideOnlyColumn(textColumn({ name: 'Source', description: 'Who reported it.' }, sourceText)),
+  textColumn({ name: 'Message', description: 'What happened, for people.' }, ({ message = '' }) => message.trim()),
+  wideOnlyColumn(
+    textColumn({ name: 'First Seen', description: 'Time since it first happened.' }, (object, { nowMs }) =>
       age(firstSeen(object), nowMs),
     ),
   ),
-  wide(integer({ name: 'Count', description: 'How often it happened.' }, countOf)),
-  wide(nameColumn),
+  wideOnlyColumn(integerColumn({ name: 'Count', description: 'How often it happened.' }, countOf)),
+  wideOnlyColumn(nameColumn),
 ];
 
 const maxLengths = { reportingInstance: 128, action: 128, reason: 128, message: 1024 } as const;

@@ -2,7 +2,7 @@
 import type { KubeObject, Namespace } from '../../object.ts';
 import type { Part } from '../../resource.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { invalid, type FieldError } from '../../field-error.ts';
 import { finalizerErrors } from '../../validation/metadata.ts';
@@ -65,7 +65,7 @@ export const namespaces = defineKind<Namespace>({
   fieldSelectors: { 'status.phase': ({ status }) => status?.phase ?? '', name: ({ metadata }) => metadata.name },
   columns: [
     nameColumn,
-    text(
+    textColumn(
       { name: 'Status', description: 'Active, or Terminating while it is being emptied.' },
       ({ status }) => status?.phase ?? '',
     ),

@@ -3,13 +3,13 @@ import { findCondition, isReady } from '../../conditions.ts';
 import type { Node, NodeSpec, Taint } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { withRoundedLists } from '../../amounts.ts';
-import { ageColumn, joined, nameColumn, none, text, wide } from '../../columns.ts';
+import { ageColumn, joinOrNone, nameColumn, none, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { duplicate, forbidden, invalid, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { taintEffects } from '../../pod/validate-scheduling.ts';
 import { parseRange, rangeErrors, rangeWarnings } from '../../validation/addresses.ts';
-import { each, requireOneOf, positive, repeated } from '../../validation/checks.ts';
+import { each, requireOneOf, checkPositive, repeated } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { proxySubresource } from './connections.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -29,7 +29,7 @@ function rolesText({ metadata }: Node): string {
     if (key.startsWith(rolePrefix)) return key.slice(rolePrefix.length) || [];
     return key === 'kubernetes.io/role' && value !== '' ? [value] : [];
   });
-  return joined([...new Set(roles)].sort());
+  return joinOrNone([...new Set(roles)].sort());
 }
 
 function addressText({ status }: Node, type: string): string {
@@ -44,32 +44,34 @@ function infoText({ status }: Node, key: InfoKey): string {
 
 const columns: readonly Column<Node>[] = [
   nameColumn,
-  text({ name: 'Status', description: 'Whether the node is ready and takes new pods.' }, statusText),
-  text({ name: 'Roles', description: 'Roles that labels give the node.' }, rolesText),
+  textColumn({ name: 'Status', description: 'Whether the node is ready and takes new pods.' }, statusText),
+  textColumn({ name: 'Roles', description: 'Roles that labels give the node.' }, rolesText),
   ageColumn,
-  text(
+  textColumn(
     { name: 'Version', description: 'Version of the kubelet.' },
     ({ status }) => status?.nodeInfo?.kubeletVersion ?? '',
   ),
-  wide(
-    text({ name: 'Internal-IP', description: 'Address inside the cluster.' }, (object) =>
+  wideOnlyColumn(
+    textColumn({ name: 'Internal-IP', description: 'Address inside the cluster.' }, (object) =>
       addressText(object, 'InternalIP'),
     ),
   ),
-  wide(
-    text({ name: 'External-IP', description: 'Address outside the cluster.' }, (object) =>
+  wideOnlyColumn(
+    textColumn({ name: 'External-IP', description: 'Address outside the cluster.' }, (object) =>
       addressText(object, 'ExternalIP'),
     ),
   ),
-  wide(text({ name: 'OS-Image', description: 'Operating system.' }, (object) => infoText(object, 'osImage'))),
-  wide(
-    text({ name: 'Kernel-Version', description: 'Kernel, and for which processor.' }, (object) => {
+  wideOnlyColumn(
+    textColumn({ name: 'OS-Image', description: 'Operating system.' }, (object) => infoText(object, 'osImage')),
+  ),
+  wideOnlyColumn(
+    textColumn({ name: 'Kernel-Version', description: 'Kernel, and for which processor.' }, (object) => {
       const { architecture = '' } = object.status?.nodeInfo ?? {};
       return `${infoText(object, 'kernelVersion')}${architecture === '' ? '' : ` (${architecture})`}`;
     }),
   ),
-  wide(
-    text({ name: 'Container-Runtime', description: 'What runs the containers.' }, (object) =>
+  wideOnlyColumn(
+    textColumn({ name: 'Container-Runtime', description: 'What runs the containers.' }, (object) =>
       infoText(object, 'containerRuntimeVersion'),
     ),
   ),
@@ -108,7 +110,7 @@ function validateNode(node: Node): readonly FieldError[] {
   return [
     ...validateTaints(node),
     ...validateResources(node),
-    ...positive('nodeSwapStatus.capacity', node.status?.nodeInfo?.swap?.capacity),
+    ...checkPositive('nodeSwapStatus.capacity', node.status?.nodeInfo?.swap?.capacity),
     ...each(podCIDRs, 'spec.podCIDRs', (cidr, at) => rangeErrors(at, cidr)),
     ...(podCIDRs.length > 2 || (podCIDRs.length === 2 && families[0] === families[1])
       ? [invalid('spec.podCIDRs', podCIDRs, 'may specify no more than one CIDR for each IP family')]

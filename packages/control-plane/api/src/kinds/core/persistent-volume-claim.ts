@@ -1,8 +1,8 @@
 /** PersistentVolumeClaims: storage that a pod asks for. */
 import { withRoundedLists } from '../../amounts.ts';
-import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, collect, forbidden, invalid, notSupported } from '../../field-error.ts';
+import { type FieldError, collectErrors, forbidden, invalid, notSupported } from '../../field-error.ts';
 import type { PersistentVolumeClaim, PersistentVolumeClaimSpec, TypedLocalObjectReference } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
@@ -126,16 +126,16 @@ function validateStatus({ status = {} }: PersistentVolumeClaim): readonly FieldE
   const statesField = 'status.allocatedResourceStatuses';
   return [
     ...(['capacity', 'allocatedResources'] as const).flatMap((list) =>
-      collect(Object.entries(status[list] ?? {}), ([name, amount]) =>
+      collectErrors(Object.entries(status[list] ?? {}), ([name, amount]) =>
         isAbove('0', amount)
           ? [invalid(`status.${list}[${name}]`, quantityUnits(amount), 'must be a valid resource quantity')]
           : [],
       ),
     ),
-    ...collect(Object.keys(status.allocatedResources ?? {}), (name) =>
+    ...collectErrors(Object.keys(status.allocatedResources ?? {}), (name) =>
       resourceErrors('status.allocatedResources', name),
     ),
-    ...collect(Object.entries(status.allocatedResourceStatuses ?? {}), ([name, state]) => [
+    ...collectErrors(Object.entries(status.allocatedResourceStatuses ?? {}), ([name, state]) => [
       ...resourceErrors(statesField, name),
       ...(resizeStates.includes(state) ? [] : [notSupported(statesField, name, resizeStates)]),
     ]),
@@ -153,23 +153,28 @@ export const persistentVolumeClaims = defineKind<PersistentVolumeClaim>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    text({ name: 'Status', description: 'Pending, Bound or Lost.' }, ({ status, metadata }) =>
+    textColumn({ name: 'Status', description: 'Pending, Bound or Lost.' }, ({ status, metadata }) =>
       metadata.deletionTimestamp === undefined ? (status?.phase ?? '') : 'Terminating',
     ),
-    text({ name: 'Volume', description: 'The volume that it has.' }, ({ spec }) => spec.volumeName ?? ''),
-    text({ name: 'Capacity', description: 'How large that is.' }, ({ spec, status }) =>
+    textColumn({ name: 'Volume', description: 'The volume that it has.' }, ({ spec }) => spec.volumeName ?? ''),
+    textColumn({ name: 'Capacity', description: 'How large that is.' }, ({ spec, status }) =>
       (spec.volumeName ?? '') === '' ? '' : (status?.capacity?.['storage'] ?? ''),
     ),
-    text({ name: 'Access Modes', description: 'How it may be mounted.' }, ({ spec, status }) =>
+    textColumn({ name: 'Access Modes', description: 'How it may be mounted.' }, ({ spec, status }) =>
       (spec.volumeName ?? '') === '' ? '' : accessModesText(status?.accessModes),
     ),
-    text({ name: 'StorageClass', description: 'How its volume is made.' }, ({ spec }) => spec.storageClassName ?? ''),
-    text(
+    textColumn(
+      { name: 'StorageClass', description: 'How its volume is made.' },
+      ({ spec }) => spec.storageClassName ?? '',
+    ),
+    textColumn(
       { name: 'VolumeAttributesClass', description: 'How its volume behaves.' },
       ({ spec }) => spec.volumeAttributesClassName ?? '<unset>',
     ),
     ageColumn,
-    wide(text({ name: 'VolumeMode', description: 'Files or a device.' }, ({ spec }) => spec.volumeMode ?? '<unset>')),
+    wideOnlyColumn(
+      textColumn({ name: 'VolumeMode', description: 'Files or a device.' }, ({ spec }) => spec.volumeMode ?? '<unset>'),
+    ),
   ],
   defaults: (object) => ({ ...object, spec: defaultClaimSpec(object.spec) }),
   statusDefaults: (object) => ({

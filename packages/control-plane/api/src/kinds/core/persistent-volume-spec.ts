@@ -3,7 +3,7 @@ import { normalize } from 'node:path/posix';
 import { type FieldError, forbidden, missing } from '../../field-error.ts';
 import type { PersistentVolumeSource, PersistentVolumeSpec, SecretReference } from '../../object.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
-import { formatted, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
+import { requireFormat, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 import { staysInside } from '../../validation/paths.ts';
 import { accessModeErrors } from '../../volume/access-modes.ts';
@@ -14,8 +14,8 @@ import { vendorChecks } from '../../volume/vendor-sources.ts';
 function secretErrors(secret: SecretReference | undefined, path: string): readonly FieldError[] {
   if (!secret) return [];
   return [
-    ...formatted(`${path}.name`, secret.name, dnsSubdomainProblems),
-    ...formatted(`${path}.namespace`, secret.namespace, dnsLabelProblems),
+    ...requireFormat(`${path}.name`, secret.name, dnsSubdomainProblems),
+    ...requireFormat(`${path}.namespace`, secret.namespace, dnsLabelProblems),
   ];
 }
 

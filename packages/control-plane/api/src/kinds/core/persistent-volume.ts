@@ -1,6 +1,6 @@
 /** PersistentVolumes: storage that claims can have. */
 import { withRoundedLists } from '../../amounts.ts';
-import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { PersistentVolume, PersistentVolumeSource, PersistentVolumeSpec, StringMap } from '../../object.ts';
@@ -112,28 +112,30 @@ export const persistentVolumes = defineKind<PersistentVolume>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    text({ name: 'Capacity', description: 'How large it is.' }, ({ spec }) => spec.capacity?.['storage'] ?? ''),
-    text({ name: 'Access Modes', description: 'How it may be mounted.' }, ({ spec }) =>
+    textColumn({ name: 'Capacity', description: 'How large it is.' }, ({ spec }) => spec.capacity?.['storage'] ?? ''),
+    textColumn({ name: 'Access Modes', description: 'How it may be mounted.' }, ({ spec }) =>
       accessModesText(spec.accessModes),
     ),
-    text(
+    textColumn(
       { name: 'Reclaim Policy', description: 'What becomes of it when its claim is gone.' },
       ({ spec }) => spec.persistentVolumeReclaimPolicy ?? '',
     ),
-    text({ name: 'Status', description: 'Available, Bound, Released or Failed.' }, ({ status, metadata }) =>
+    textColumn({ name: 'Status', description: 'Available, Bound, Released or Failed.' }, ({ status, metadata }) =>
       metadata.deletionTimestamp === undefined ? (status?.phase ?? '') : 'Terminating',
     ),
-    text({ name: 'Claim', description: 'Whose it is.' }, ({ spec }) =>
+    textColumn({ name: 'Claim', description: 'Whose it is.' }, ({ spec }) =>
       spec.claimRef ? `${spec.claimRef.namespace ?? ''}/${spec.claimRef.name ?? ''}` : '',
     ),
-    text({ name: 'StorageClass', description: 'How it was made.' }, ({ spec }) => spec.storageClassName ?? ''),
-    text(
+    textColumn({ name: 'StorageClass', description: 'How it was made.' }, ({ spec }) => spec.storageClassName ?? ''),
+    textColumn(
       { name: 'VolumeAttributesClass', description: 'How it behaves.' },
       ({ spec }) => spec.volumeAttributesClassName ?? '<unset>',
     ),
-    text({ name: 'Reason', description: 'Why it failed.' }, ({ status }) => status?.reason ?? ''),
+    textColumn({ name: 'Reason', description: 'Why it failed.' }, ({ status }) => status?.reason ?? ''),
     ageColumn,
-    wide(text({ name: 'VolumeMode', description: 'Files or a device.' }, ({ spec }) => spec.volumeMode ?? '<unset>')),
+    wideOnlyColumn(
+      textColumn({ name: 'VolumeMode', description: 'Files or a device.' }, ({ spec }) => spec.volumeMode ?? '<unset>'),
+    ),
   ],
   defaults: (object) => ({
     ...object,

@@ -1,8 +1,8 @@
 /** PodTemplates: templates kept for others to use. */
-import { joined, labelsText, nameColumn, text } from '../../columns.ts';
+import { joinOrNone, labelsText, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { PodTemplate } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { defaultPodTemplate } from '../../pod/pod-defaults.ts';
 import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -20,19 +20,19 @@ export const podTemplates = defineKind<PodTemplate>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    text({ name: 'Containers', description: 'Names of its containers.' }, ({ template }) =>
-      joined(template?.spec.containers.map(({ name }) => name)),
+    textColumn({ name: 'Containers', description: 'Names of its containers.' }, ({ template }) =>
+      joinOrNone(template?.spec.containers.map(({ name }) => name)),
     ),
-    text({ name: 'Images', description: 'Images of its containers.' }, ({ template }) =>
-      joined(template?.spec.containers.map(({ image = '' }) => image)),
+    textColumn({ name: 'Images', description: 'Images of its containers.' }, ({ template }) =>
+      joinOrNone(template?.spec.containers.map(({ image = '' }) => image)),
     ),
-    text({ name: 'Pod Labels', description: 'Labels of the pods made from it.' }, ({ template }) =>
+    textColumn({ name: 'Pod Labels', description: 'Labels of the pods made from it.' }, ({ template }) =>
       labelsText(template?.metadata?.labels),
     ),
   ],
   defaults: (object) => ({ ...object, template: defaultPodTemplate(object.template ?? { spec: { containers: [] } }) }),
   validate: ({ template }) => (template ? validatePodTemplate(template, 'template') : []),
   warnings: workloadWarnings('template', ({ template }) => template, { namesPods: false }),
-  raisesGeneration: changed('template'),
+  raisesGeneration: whenFieldChanged('template'),
   strategy: { deleteAnswer: 'object' },
 });

@@ -10,9 +10,9 @@ import { validatePodSpec } from '../../pod/validate-pod-spec.ts';
 import { validatePodStatusUpdate } from '../../pod/validate-pod-status.ts';
 import { validatePodUpdate } from '../../pod/validate-pod-update.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { bindingPart } from './binding-part.ts';
-import { connection, proxySubresource } from './connections.ts';
+import { podConnectionSubresource, proxySubresource } from './connections.ts';
 import { ephemeralContainersPart } from './ephemeral-containers-part.ts';
 import { resizePart } from './resize-part.ts';
 import type { Part, Subresource } from '../../resource.ts';
@@ -116,9 +116,9 @@ export const pods = defineKind<Pod>({
     { name: 'log', responseKind: { group: '', version: 'v1', kind: 'Pod' }, verbs: ['get'] },
     specPart('ephemeralcontainers', ephemeralContainersPart),
     specPart('resize', resizePart),
-    connection('attach', 'PodAttachOptions'),
-    connection('exec', 'PodExecOptions'),
-    connection('portforward', 'PodPortForwardOptions'),
+    podConnectionSubresource('attach', 'PodAttachOptions'),
+    podConnectionSubresource('exec', 'PodExecOptions'),
+    podConnectionSubresource('portforward', 'PodPortForwardOptions'),
     proxySubresource('PodProxyOptions'),
   ],
   fieldSelectors: {
@@ -147,7 +147,7 @@ export const pods = defineKind<Pod>({
     ...fixedAnnotationErrors(object, old),
     ...validatePodStatusUpdate(object, old),
   ],
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: {
     deleteAnswer: 'object',
     preparationWarnings: copiedAppArmorWarnings,

@@ -1,9 +1,17 @@
 /** ReplicationControllers: the predecessor of ReplicaSets. Their selectors have no expressions. */
-import { ageColumn, integer, joined, labelsText, nameColumn, text, wide } from '../../columns.ts';
+import {
+  ageColumn,
+  integerColumn,
+  joinOrNone,
+  labelsText,
+  nameColumn,
+  textColumn,
+  wideOnlyColumn,
+} from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { ReplicationController } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { defaultPodTemplate, withTemplateLabels } from '../../pod/pod-defaults.ts';
 import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -60,22 +68,24 @@ export const replicationControllers = defineKind<ReplicationController>({
   fieldSelectors: { 'status.replicas': ({ status }) => String(status?.replicas ?? 0) },
   columns: [
     nameColumn,
-    integer({ name: 'Desired', description: 'How many pods are wanted.' }, ({ spec }) => spec.replicas ?? 0),
-    integer({ name: 'Current', description: 'How many pods there are.' }, ({ status }) => status?.replicas ?? 0),
-    integer({ name: 'Ready', description: 'How many are ready.' }, ({ status }) => status?.readyReplicas ?? 0),
+    integerColumn({ name: 'Desired', description: 'How many pods are wanted.' }, ({ spec }) => spec.replicas ?? 0),
+    integerColumn({ name: 'Current', description: 'How many pods there are.' }, ({ status }) => status?.replicas ?? 0),
+    integerColumn({ name: 'Ready', description: 'How many are ready.' }, ({ status }) => status?.readyReplicas ?? 0),
     ageColumn,
-    wide(
-      text({ name: 'Containers', description: 'Names of the containers of the template.' }, ({ spec }) =>
-        joined(spec.template?.spec.containers.map(({ name }) => name)),
+    wideOnlyColumn(
+      textColumn({ name: 'Containers', description: 'Names of the containers of the template.' }, ({ spec }) =>
+        joinOrNone(spec.template?.spec.containers.map(({ name }) => name)),
       ),
     ),
-    wide(
-      text({ name: 'Images', description: 'Images of the containers of the template.' }, ({ spec }) =>
-        joined(spec.template?.spec.containers.map(({ image = '' }) => image)),
+    wideOnlyColumn(
+      textColumn({ name: 'Images', description: 'Images of the containers of the template.' }, ({ spec }) =>
+        joinOrNone(spec.template?.spec.containers.map(({ image = '' }) => image)),
       ),
     ),
-    wide(
-      text({ name: 'Selector', description: 'Which pods count as its own.' }, ({ spec }) => labelsText(spec.selector)),
+    wideOnlyColumn(
+      textColumn({ name: 'Selector', description: 'Which pods count as its own.' }, ({ spec }) =>
+        labelsText(spec.selector),
+      ),
     ),
   ],
   defaults: (object) => {
@@ -96,6 +106,6 @@ export const replicationControllers = defineKind<ReplicationController>({
   validate: validateController,
   validateStatusUpdate: ({ status }) => replicaCountErrors(status),
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: { dependents: 'orphaned' },
 });

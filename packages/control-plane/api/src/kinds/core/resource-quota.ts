@@ -1,8 +1,8 @@
 /** ResourceQuotas: how much a namespace may hold. */
 import { withRoundedLists } from '../../amounts.ts';
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, collect, invalid, missing } from '../../field-error.ts';
+import { type FieldError, collectErrors, invalid, missing } from '../../field-error.ts';
 import type {
   ResourceList,
   ResourceQuota,
@@ -37,7 +37,7 @@ const opposites = [
 const withoutValue = ['BestEffort', 'NotBestEffort', 'Terminating', 'NotTerminating', 'CrossNamespacePodAffinity'];
 
 function amountsErrors(amounts: ResourceList | undefined, path: string): readonly FieldError[] {
-  return collect(Object.entries(amounts ?? {}), ([name, amount]) => {
+  return collectErrors(Object.entries(amounts ?? {}), ([name, amount]) => {
     const at = `${path}[${name}]`;
     const isKnown = name.includes('/') || isQuotaResource(name);
     return [
@@ -154,10 +154,12 @@ export const resourceQuotas = defineKind<ResourceQuota>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    text({ name: 'Request', description: 'Used, of what may be requested.' }, (quota) =>
+    textColumn({ name: 'Request', description: 'Used, of what may be requested.' }, (quota) =>
       usageText(quota, (name) => !isLimit(name)),
     ),
-    text({ name: 'Limit', description: 'Used, of what limits may add up to.' }, (quota) => usageText(quota, isLimit)),
+    textColumn({ name: 'Limit', description: 'Used, of what limits may add up to.' }, (quota) =>
+      usageText(quota, isLimit),
+    ),
     ageColumn,
   ],
   defaults: (object) => ({ ...object, spec: withRoundedLists(object.spec, 'hard') }),

@@ -2,8 +2,8 @@
 import type { Secret, StringMap } from '../../object.ts';
 import { parseJson } from '../../schema/parse-json.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
-import { collect, invalid, missing, tooLong, type FieldError } from '../../field-error.ts';
+import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
+import { collectErrors, invalid, missing, tooLong, type FieldError } from '../../field-error.ts';
 import { notEmpty } from '../../validation/checks.ts';
 import { keyPairProblem } from '../../validation/key-pair.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
@@ -74,7 +74,7 @@ function validateSecret(secret: Secret): readonly FieldError[] {
   const { data = {} } = secret;
   const bytes = Object.values(data).reduce((sum, value) => sum + Buffer.byteLength(value, 'base64'), 0);
   return [
-    ...collect(Object.keys(data), (key) => invalidAll(`data[${key}]`, key, configKeyProblems(key))),
+    ...collectErrors(Object.keys(data), (key) => invalidAll(`data[${key}]`, key, configKeyProblems(key))),
     ...(bytes > dataMaxBytes ? [tooLong('data', dataMaxBytes)] : []),
     ...typeErrors(secret),
   ];
@@ -98,8 +98,11 @@ export const secrets = defineKind<Secret>({
   fieldSelectors: { type: ({ type = '' }) => type },
   columns: [
     nameColumn,
-    text({ name: 'Type', description: 'What the entries are for.' }, ({ type = '' }) => type),
-    integer({ name: 'Data', description: 'How many entries it holds.' }, ({ data = {} }) => Object.keys(data).length),
+    textColumn({ name: 'Type', description: 'What the entries are for.' }, ({ type = '' }) => type),
+    integerColumn(
+      { name: 'Data', description: 'How many entries it holds.' },
+      ({ data = {} }) => Object.keys(data).length,
+    ),
     ageColumn,
   ],
   defaults: defaultSecret,

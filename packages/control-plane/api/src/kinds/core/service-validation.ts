@@ -1,13 +1,21 @@
 /** Validation of services. Which IP families a cluster has, only its API servers know: they judge that when they allocate addresses. */
 import type { Service, ServicePort, ServiceSpec } from '../../object.ts';
 import { isIP } from 'node:net';
-import { collect, duplicate, forbidden, invalid, missing, notSupported, type FieldError } from '../../field-error.ts';
+import {
+  collectErrors,
+  duplicate,
+  forbidden,
+  invalid,
+  missing,
+  notSupported,
+  type FieldError,
+} from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { protocols } from '../../pod/validate-container.ts';
 import { endpointIpErrors, ipErrors, isDualStack, rangeErrors } from '../../validation/addresses.ts';
 import {
   each,
-  formatted,
+  requireFormat,
   givenFormatted,
   knownValue,
   requireOneOf,
@@ -38,7 +46,7 @@ function isHeadless({ clusterIPs = [] }: ServiceSpec): boolean {
 function validatePort(servicePort: ServicePort, path: string, needsName: boolean): readonly FieldError[] {
   const { name, port, protocol, targetPort, appProtocol } = servicePort;
   return [
-    ...(needsName ? formatted : optionalFormatted)(`${path}.name`, name, dnsLabelProblems),
+    ...(needsName ? requireFormat : optionalFormatted)(`${path}.name`, name, dnsLabelProblems),
     ...invalidAll(`${path}.port`, port, portNumberProblems(port)),
     ...requireOneOf(`${path}.protocol`, protocol, protocols),
     ...(targetPort === undefined ? [] : portReference(`${path}.targetPort`, targetPort)),
@@ -70,7 +78,7 @@ function validateExternalName(spec: ServiceSpec): readonly FieldError[] {
     ...(clusterIPs.length > 0 || spec.clusterIP ? [forbidden('spec.clusterIPs', detail)] : []),
     ...(ipFamilies.length > 0 ? [forbidden('spec.ipFamilies', detail)] : []),
     ...(ipFamilyPolicy === undefined ? [] : [forbidden('spec.ipFamilyPolicy', detail)]),
-    ...formatted('spec.externalName', externalName.replace(/\.$/u, ''), dnsSubdomainProblems),
+    ...requireFormat('spec.externalName', externalName.replace(/\.$/u, ''), dnsSubdomainProblems),
   ];
 }
 
@@ -153,7 +161,7 @@ function validateAnnotations({ metadata, spec }: Service): readonly FieldError[]
       : []),
     ...(rangesCount && !isLoadBalancer(spec) ? [forbidden(field, onlyBalanced)] : []),
     ...(rangesCount && ranges.trim() !== ''
-      ? collect(ranges.split(','), (range) => rangeErrors(field, range.trim()))
+      ? collectErrors(ranges.split(','), (range) => rangeErrors(field, range.trim()))
       : []),
   ];
 }

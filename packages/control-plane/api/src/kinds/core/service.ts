@@ -1,7 +1,7 @@
 /** Services: one address for many pods. Addresses and node ports are allocated by the registry, not here. */
 import type { Service, ServicePort } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { ageColumn, joined, labelsText, nameColumn, none, text, wide } from '../../columns.ts';
+import { ageColumn, joinOrNone, labelsText, nameColumn, none, textColumn, wideOnlyColumn } from '../../columns.ts';
 import type { Column } from '../../kind.ts';
 import {
   defaultService,
@@ -21,7 +21,7 @@ import { hasAnnotation, applicableWarnings } from '../../validation/warnings.ts'
 function externalText({ spec, status }: Service): string {
   const { type, externalIPs = [], externalName = '' } = spec;
   if (type === 'ExternalName') return externalName;
-  if (type !== 'LoadBalancer') return joined(externalIPs);
+  if (type !== 'LoadBalancer') return joinOrNone(externalIPs);
   const balanced = (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) => ip ?? hostname ?? []);
   return balanced.length + externalIPs.length === 0 ? '<pending>' : [...balanced, ...externalIPs].join(',');
 }
@@ -32,17 +32,19 @@ function portText({ port, nodePort = 0, protocol = '' }: ServicePort): string {
 
 const columns: readonly Column<Service>[] = [
   nameColumn,
-  text({ name: 'Type', description: 'How the service is reached.' }, ({ spec }) => spec.type ?? ''),
-  text(
+  textColumn({ name: 'Type', description: 'How the service is reached.' }, ({ spec }) => spec.type ?? ''),
+  textColumn(
     { name: 'Cluster-IP', description: 'Address inside the cluster.' },
     ({ spec }) => spec.clusterIPs?.[0] ?? (spec.clusterIP || none),
   ),
-  text({ name: 'External-IP', description: 'Addresses outside the cluster.' }, externalText),
-  text({ name: 'Port(s)', description: 'Ports, with node ports after the colon.' }, ({ spec }) =>
-    joined(spec.ports?.map(portText)),
+  textColumn({ name: 'External-IP', description: 'Addresses outside the cluster.' }, externalText),
+  textColumn({ name: 'Port(s)', description: 'Ports, with node ports after the colon.' }, ({ spec }) =>
+    joinOrNone(spec.ports?.map(portText)),
   ),
   ageColumn,
-  wide(text({ name: 'Selector', description: 'Which pods answer.' }, ({ spec }) => labelsText(spec.selector))),
+  wideOnlyColumn(
+    textColumn({ name: 'Selector', description: 'Which pods answer.' }, ({ spec }) => labelsText(spec.selector)),
+  ),
 ];
 
 function serviceWarnings(service: Service): readonly string[] {

@@ -1,7 +1,7 @@
 /** EndpointSlices: which addresses answer for a service. A service may have many slices of at most 1,000 endpoints. */
 import type { Endpoint, EndpointSlice } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { duplicate, invalid, missing, tooMany, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import { deepEqual } from '../../object-rules.ts';
@@ -41,11 +41,11 @@ function firstOf(values: readonly string[]): string {
 
 const columns: readonly Column<EndpointSlice>[] = [
   nameColumn,
-  text({ name: 'AddressType', description: 'What the addresses are.' }, ({ addressType }) => addressType),
-  text({ name: 'Ports', description: 'The first ports.' }, ({ ports }) =>
+  textColumn({ name: 'AddressType', description: 'What the addresses are.' }, ({ addressType }) => addressType),
+  textColumn({ name: 'Ports', description: 'The first ports.' }, ({ ports }) =>
     firstOf(ports.map(({ port, name }) => String(port ?? name ?? '*'))),
   ),
-  text({ name: 'Endpoints', description: 'The first addresses.' }, ({ endpoints }) =>
+  textColumn({ name: 'Endpoints', description: 'The first addresses.' }, ({ endpoints }) =>
     firstOf(endpoints.flatMap(({ addresses }) => addresses)),
   ),
   ageColumn,

@@ -1,9 +1,9 @@
 /** FlowSchemas: which requests share a priority level, and how they are told apart. */
-import { ageColumn, integer, nameColumn, none, text } from '../../columns.ts';
+import { ageColumn, integerColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { flowcontrolV1 as v1 } from '../../object.ts';
-import { changed, withOldMetadata } from '../../object-rules.ts';
+import { whenFieldChanged, withOldMetadata } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { each, notEmpty, repeated, wildcardAlone } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
@@ -154,17 +154,20 @@ export const flowSchemas = defineKind<v1.FlowSchema>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    text(
+    textColumn(
       { name: 'PriorityLevel', description: 'Where its requests wait.' },
       ({ spec }) => spec.priorityLevelConfiguration.name,
     ),
-    integer({ name: 'MatchingPrecedence', description: 'Less is asked first.' }, ({ spec }) => spec.matchingPrecedence),
-    text(
+    integerColumn(
+      { name: 'MatchingPrecedence', description: 'Less is asked first.' },
+      ({ spec }) => spec.matchingPrecedence,
+    ),
+    textColumn(
       { name: 'DistinguisherMethod', description: 'How its requests are told apart.' },
       ({ spec }) => spec.distinguisherMethod?.type ?? none,
     ),
     ageColumn,
-    text({ name: 'MissingPL', description: 'Whether its priority level is absent.' }, ({ status }) => {
+    textColumn({ name: 'MissingPL', description: 'Whether its priority level is absent.' }, ({ status }) => {
       const dangling = status?.conditions?.find(({ type }) => type === 'Dangling');
       return dangling?.status ?? '?';
     }),
@@ -175,6 +178,6 @@ export const flowSchemas = defineKind<v1.FlowSchema>({
   }),
   validate: validateSchema,
   validateStatusUpdate: ({ status }) => flowConditionErrors(status?.conditions),
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: { statusKeeps: [['metadata']], prepareForStatusUpdate: withOldMetadata },
 });

@@ -1,10 +1,10 @@
 /** PriorityLevelConfigurations: how many requests of a kind are worked on at a time, and how the others wait. */
-import { ageColumn, nameColumn, none, text } from '../../columns.ts';
+import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
 import type { Cell, Column } from '../../kind.ts';
 import type { flowcontrolV1 as v1 } from '../../object.ts';
-import { changed, withOldMetadata } from '../../object-rules.ts';
+import { whenFieldChanged, withOldMetadata } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { within } from '../../validation/checks.ts';
@@ -112,7 +112,7 @@ function limitColumn(
   description: string,
   cell: (spec: Level['spec']) => Cell | undefined,
 ): Column<Level> {
-  return text({ name, description }, ({ spec }) => cell(spec) ?? none);
+  return textColumn({ name, description }, ({ spec }) => cell(spec) ?? none);
 }
 
 export const priorityLevelConfigurations = defineKind<Level>({
@@ -125,7 +125,7 @@ export const priorityLevelConfigurations = defineKind<Level>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    text({ name: 'Type', description: 'Whether it is limited.' }, ({ spec }) => spec.type),
+    textColumn({ name: 'Type', description: 'Whether it is limited.' }, ({ spec }) => spec.type),
     limitColumn(
       'NominalConcurrencyShares',
       'Its share of all seats.',
@@ -147,6 +147,6 @@ export const priorityLevelConfigurations = defineKind<Level>({
   defaults: defaultLevel,
   validate: validateLevel,
   validateStatusUpdate: ({ status }) => flowConditionErrors(status?.conditions),
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: { statusKeeps: [['metadata']], prepareForStatusUpdate: withOldMetadata },
 });

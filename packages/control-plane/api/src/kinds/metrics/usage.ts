@@ -1,5 +1,5 @@
 /** The present usage of nodes and pods. The server asks the kubelets for it at each request, and stores nothing. */
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { NodeMetrics, PodMetrics } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -22,9 +22,9 @@ export const nodeMetrics = defineKind<NodeMetrics>({
   model: loadModel('metrics/v1beta1', 'NodeMetrics'),
   columns: [
     nameColumn,
-    text({ name: 'CPU', description: 'Processors in use.' }, ({ usage }) => usage['cpu'] ?? ''),
-    text({ name: 'Memory', description: 'Memory in use.' }, ({ usage }) => usage['memory'] ?? ''),
-    text(window, (object) => object.window),
+    textColumn({ name: 'CPU', description: 'Processors in use.' }, ({ usage }) => usage['cpu'] ?? ''),
+    textColumn({ name: 'Memory', description: 'Memory in use.' }, ({ usage }) => usage['memory'] ?? ''),
+    textColumn(window, (object) => object.window),
   ],
 });
 
@@ -35,5 +35,5 @@ export const podMetrics = defineKind<PodMetrics>({
   namespaced: true,
   storagePrefix: '/registry/metrics.k8s.io/pods/',
   model: loadModel('metrics/v1beta1', 'PodMetrics'),
-  columns: [nameColumn, text(window, (object) => object.window), ageColumn],
+  columns: [nameColumn, textColumn(window, (object) => object.window), ageColumn],
 });

@@ -1,11 +1,11 @@
 /** IngressClasses: which controller serves which ingresses. */
-import { ageColumn, nameColumn, none, text } from '../../columns.ts';
+import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, missing, tooLong } from '../../field-error.ts';
 import type { IngressClass, IngressClassParametersReference } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { domainPrefixedPath, formatted, givenFormatted, knownValue } from '../../validation/checks.ts';
+import { domainPrefixedPath, requireFormat, givenFormatted, knownValue } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
 
@@ -15,8 +15,8 @@ function parameterErrors({ apiGroup, kind, name, scope = '', namespace }: Ingres
   const path = 'spec.parameters';
   return [
     ...givenFormatted(`${path}.apiGroup`, apiGroup, dnsSubdomainProblems),
-    ...formatted(`${path}.kind`, kind, pathSegmentProblems),
-    ...formatted(`${path}.name`, name, pathSegmentProblems),
+    ...requireFormat(`${path}.kind`, kind, pathSegmentProblems),
+    ...requireFormat(`${path}.name`, name, pathSegmentProblems),
     ...knownValue(`${path}.scope`, scope, ['Cluster', 'Namespace']),
     ...(scope === 'Namespace' && namespace === undefined
       ? [missing(`${path}.namespace`, "`parameters.scope` is set to 'Namespace'")]
@@ -47,8 +47,8 @@ export const ingressClasses = defineKind<IngressClass>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    text({ name: 'Controller', description: 'Who serves its ingresses.' }, ({ spec }) => spec.controller ?? ''),
-    text({ name: 'Parameters', description: 'Settings of the controller.' }, ({ spec }) => {
+    textColumn({ name: 'Controller', description: 'Who serves its ingresses.' }, ({ spec }) => spec.controller ?? ''),
+    textColumn({ name: 'Parameters', description: 'Settings of the controller.' }, ({ spec }) => {
       const { apiGroup, kind = '', name = '' } = spec.parameters ?? {};
       if (!spec.parameters) return none;
       return apiGroup === undefined ? `${kind}/${name}` : `${kind}.${apiGroup}/${name}`;
@@ -65,5 +65,5 @@ export const ingressClasses = defineKind<IngressClass>({
     ...validateClass(object),
     ...immutable('spec.controller', object.spec.controller, old.spec.controller),
   ],
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
 });

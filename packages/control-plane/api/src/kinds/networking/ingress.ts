@@ -1,13 +1,13 @@
 /** Ingresses: HTTP from outside, by host and path, to services. */
 import { isIP } from 'node:net';
-import { ageColumn, nameColumn, none, text } from '../../columns.ts';
+import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing } from '../../field-error.ts';
 import type { HTTPIngressPath, Ingress, IngressBackend, IngressRule } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ipErrors } from '../../validation/addresses.ts';
-import { each, formatted, givenFormatted, knownValue, optionalFormatted } from '../../validation/checks.ts';
+import { each, requireFormat, givenFormatted, knownValue, optionalFormatted } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
@@ -24,13 +24,13 @@ function backendErrors({ service, resource }: IngressBackend, path: string): rea
   if (resource) {
     return [
       ...givenFormatted(`${path}.resource.apiGroup`, resource.apiGroup, dnsSubdomainProblems),
-      ...formatted(`${path}.resource.kind`, resource.kind, pathSegmentProblems),
-      ...formatted(`${path}.resource.name`, resource.name, pathSegmentProblems),
+      ...requireFormat(`${path}.resource.kind`, resource.kind, pathSegmentProblems),
+      ...requireFormat(`${path}.resource.name`, resource.name, pathSegmentProblems),
     ];
   }
   if (!service) return [invalid(path, '', 'resource or service backend is required')];
   const { name = '', number = 0 } = service.port ?? {};
-  const named = formatted(`${path}.service.name`, service.name, dnsLabelProblems);
+  const named = requireFormat(`${path}.service.name`, service.name, dnsLabelProblems);
   if (name !== '' && number !== 0) return [...named, invalid(path, '', 'cannot set both port name & port number')];
   if (name !== '') return [...named, ...invalidAll(`${path}.service.port.name`, name, portNameProblems(name))];
   if (number === 0) return [...named, missing(path, 'port name or number is required')];
@@ -133,14 +133,14 @@ export const ingresses = defineKind<Ingress>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    text({ name: 'Class', description: 'Which controller serves it.' }, ({ spec, metadata }) => {
+    textColumn({ name: 'Class', description: 'Which controller serves it.' }, ({ spec, metadata }) => {
       return spec.ingressClassName ?? metadata.annotations?.[classAnnotation] ?? none;
     }),
-    text({ name: 'Hosts', description: 'For which hosts.' }, hostsText),
-    text({ name: 'Address', description: 'Where it is reached.' }, ({ status }) =>
+    textColumn({ name: 'Hosts', description: 'For which hosts.' }, hostsText),
+    textColumn({ name: 'Address', description: 'Where it is reached.' }, ({ status }) =>
       (status?.loadBalancer?.ingress ?? []).map(({ ip = '', hostname = '' }) => ip || hostname).join(','),
     ),
-    text({ name: 'Ports', description: 'On which ports.' }, ({ spec }) =>
+    textColumn({ name: 'Ports', description: 'On which ports.' }, ({ spec }) =>
       (spec.tls ?? []).length > 0 ? '80, 443' : '80',
     ),
     ageColumn,
@@ -148,7 +148,7 @@ export const ingresses = defineKind<Ingress>({
   validate: (object) => [...validateIngress(object), ...classErrors(object)],
   validateUpdate: validateIngress,
   validateStatusUpdate: validateStatus,
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   warnings: (object, old) =>
     applicableWarnings([
       !old && hasAnnotation(object, 'kubernetes.io/ingress.class') && object.spec.ingressClassName === undefined,

@@ -1,9 +1,9 @@
 /** NetworkPolicies: which pods may reach which. */
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
 import type { IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { selectorText } from '../../pod/pod-columns.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { isWithin, parseRange, rangeErrors } from '../../validation/addresses.ts';
@@ -92,7 +92,7 @@ export const networkPolicies = defineKind<NetworkPolicy>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    text({ name: 'Pod-Selector', description: 'Whose traffic it rules.' }, ({ spec }) =>
+    textColumn({ name: 'Pod-Selector', description: 'Whose traffic it rules.' }, ({ spec }) =>
       selectorText(spec.podSelector),
     ),
     ageColumn,
@@ -114,5 +114,5 @@ export const networkPolicies = defineKind<NetworkPolicy>({
     };
   },
   validate: validatePolicy,
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
 });

@@ -1,12 +1,12 @@
 /** IPAddresses and ServiceCIDRs: which addresses services may have, and which are taken. */
 import { shortIpv6 } from '@flotilla/base';
-import { ageColumn, nameColumn, none, text } from '../../columns.ts';
+import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing } from '../../field-error.ts';
 import type { IPAddress, ServiceCIDR } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ipErrors, parseRange, rangeErrors } from '../../validation/addresses.ts';
-import { each, formatted, optionalFormatted } from '../../validation/checks.ts';
+import { each, requireFormat, optionalFormatted } from '../../validation/checks.ts';
 import { immutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
 import { withResetMetadata } from '../../object-rules.ts';
@@ -25,8 +25,8 @@ function parentErrors({ spec: { parentRef } }: IPAddress): readonly FieldError[]
   if (!parentRef) return [missing(path)];
   return [
     ...optionalFormatted(`${path}.group`, parentRef.group, dnsSubdomainProblems),
-    ...formatted(`${path}.resource`, parentRef.resource, pathSegmentProblems),
-    ...formatted(`${path}.name`, parentRef.name, pathSegmentProblems),
+    ...requireFormat(`${path}.resource`, parentRef.resource, pathSegmentProblems),
+    ...requireFormat(`${path}.name`, parentRef.name, pathSegmentProblems),
     ...optionalFormatted(`${path}.namespace`, parentRef.namespace, pathSegmentProblems),
   ];
 }
@@ -40,7 +40,7 @@ export const ipAddresses = defineKind<IPAddress>({
   nameRule: addressNameProblems,
   columns: [
     nameColumn,
-    text({ name: 'ParentRef', description: 'Whose address it is.' }, ({ spec }) => {
+    textColumn({ name: 'ParentRef', description: 'Whose address it is.' }, ({ spec }) => {
       if (!spec.parentRef) return none;
       const { group = '', resource, namespace = '', name } = spec.parentRef;
       return [group === '' ? resource : `${resource}.${group}`, namespace, name]
@@ -93,7 +93,7 @@ export const serviceCidrs = defineKind<ServiceCIDR>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    text({ name: 'CIDRs', description: 'The ranges.' }, ({ spec }) => (spec.cidrs ?? []).join(',')),
+    textColumn({ name: 'CIDRs', description: 'The ranges.' }, ({ spec }) => (spec.cidrs ?? []).join(',')),
     ageColumn,
   ],
   validate: rangesErrors,

@@ -1,12 +1,12 @@
 /** RuntimeClasses: they choose the runtime of a pod's containers. */
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicate } from '../../field-error.ts';
 import type { RuntimeClass } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { validateOverhead } from '../../pod/validate-resources.ts';
 import { validateTolerations } from '../../pod/validate-scheduling.ts';
-import { each, formatted, repeated } from '../../validation/checks.ts';
+import { each, requireFormat, repeated } from '../../validation/checks.ts';
 import { immutable, validateLabels } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 
@@ -16,7 +16,7 @@ function validateClass({ handler, overhead, scheduling }: RuntimeClass): readonl
     JSON.stringify([key, operator, value, effect]),
   );
   return [
-    ...formatted('handler', handler, dnsLabelProblems),
+    ...requireFormat('handler', handler, dnsLabelProblems),
     ...validateOverhead(overhead?.podFixed, 'overhead'),
     ...validateLabels(nodeSelector, 'scheduling.nodeSelector'),
     ...validateTolerations(tolerations, 'scheduling.tolerations'),
@@ -37,7 +37,7 @@ export const runtimeClasses = defineKind<RuntimeClass>({
   takesPlainFinalizers: true,
   columns: [
     nameColumn,
-    text({ name: 'Handler', description: 'What the node calls it.' }, ({ handler }) => handler),
+    textColumn({ name: 'Handler', description: 'What the node calls it.' }, ({ handler }) => handler),
     ageColumn,
   ],
   validate: validateClass,

@@ -1,9 +1,9 @@
 /** PodDisruptionBudgets: how many of some pods may be evicted at a time. */
-import { ageColumn, integer, nameColumn, text } from '../../columns.ts';
+import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid } from '../../field-error.ts';
 import type { IntOrString, PodDisruptionBudget } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { atMostAll, countOrPercent, knownValue, nonNegative } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
@@ -43,13 +43,13 @@ export const podDisruptionBudgets = defineKind<PodDisruptionBudget>({
   takesPlainFinalizers: true,
   columns: [
     nameColumn,
-    text({ name: 'Min Available', description: 'How many pods must stay.' }, ({ spec }) =>
+    textColumn({ name: 'Min Available', description: 'How many pods must stay.' }, ({ spec }) =>
       limitText(spec.minAvailable),
     ),
-    text({ name: 'Max Unavailable', description: 'How many pods may be missing.' }, ({ spec }) =>
+    textColumn({ name: 'Max Unavailable', description: 'How many pods may be missing.' }, ({ spec }) =>
       limitText(spec.maxUnavailable),
     ),
-    integer(
+    integerColumn(
       { name: 'Allowed Disruptions', description: 'How many pods may be evicted now.' },
       ({ status }) => status?.disruptionsAllowed ?? 0,
     ),
@@ -62,6 +62,6 @@ export const podDisruptionBudgets = defineKind<PodDisruptionBudget>({
       nonNegative(`status.${key}`, status?.[key]),
     ),
   ],
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: { allowUnconditionalUpdate: false },
 });

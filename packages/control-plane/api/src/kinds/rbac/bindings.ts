@@ -1,6 +1,6 @@
 /** RoleBindings and ClusterRoleBindings: who has a role. */
 import { defineKind } from '../../registration/define-kind.ts';
-import { ageColumn, nameColumn, text, wide } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import type { Column } from '../../kind.ts';
 import type { ClusterRoleBinding, RoleBinding } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -13,11 +13,13 @@ function columns<T extends AnyBinding>(): readonly Column<T>[] {
   const bound = (kind: string) => (binding: T) => subjectsText(binding, kind);
   return [
     nameColumn,
-    text({ name: 'Role', description: 'What is granted.' }, ({ roleRef }) => `${roleRef.kind}/${roleRef.name}`),
+    textColumn({ name: 'Role', description: 'What is granted.' }, ({ roleRef }) => `${roleRef.kind}/${roleRef.name}`),
     ageColumn,
-    wide(text({ name: 'Users', description: 'Users who have it.' }, bound('User'))),
-    wide(text({ name: 'Groups', description: 'Groups that have it.' }, bound('Group'))),
-    wide(text({ name: 'ServiceAccounts', description: 'Service accounts that have it.' }, bound('ServiceAccount'))),
+    wideOnlyColumn(textColumn({ name: 'Users', description: 'Users who have it.' }, bound('User'))),
+    wideOnlyColumn(textColumn({ name: 'Groups', description: 'Groups that have it.' }, bound('Group'))),
+    wideOnlyColumn(
+      textColumn({ name: 'ServiceAccounts', description: 'Service accounts that have it.' }, bound('ServiceAccount')),
+    ),
   ];
 }
 

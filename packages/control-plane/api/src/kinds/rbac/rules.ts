@@ -2,7 +2,7 @@
 import type { rbacV1 } from '../../object.ts';
 import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { each, formatted, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
+import { each, requireFormat, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
 import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
 
 export function ruleErrors(
@@ -74,7 +74,7 @@ export function bindingErrors(
   return [
     ...knownValue('roleRef.apiGroup', roleRef.apiGroup, [rbacGroup]),
     ...knownValue('roleRef.kind', roleRef.kind, isNamespaced ? ['Role', 'ClusterRole'] : ['ClusterRole']),
-    ...formatted('roleRef.name', roleRef.name, pathSegmentProblems),
+    ...requireFormat('roleRef.name', roleRef.name, pathSegmentProblems),
     ...each(subjects, 'subjects', (subject, path) => subjectErrors(subject, path, isNamespaced)),
   ];
 }

@@ -2,7 +2,7 @@
 import { isRecord } from '@flotilla/base';
 import { type FieldError, invalid, missing, notSupported, tooLong } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
-import { each, formatted, knownValue, optionalFormatted } from '../../validation/checks.ts';
+import { each, requireFormat, knownValue, optionalFormatted } from '../../validation/checks.ts';
 import { dnsSubdomainProblems, labelValueProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { byName, byValue, listErrors } from './device-lists.ts';
 import { driverErrors, fullAttributeErrors, wordErrors } from './device-names.ts';
@@ -64,7 +64,7 @@ function tolerationErrors({ key, operator, value = '', effect }: v1.DeviceTolera
 
 function wantedErrors(wanted: Wanted, path: string): readonly FieldError[] {
   return [
-    ...formatted(`${path}.deviceClassName`, wanted.deviceClassName, dnsSubdomainProblems),
+    ...requireFormat(`${path}.deviceClassName`, wanted.deviceClassName, dnsSubdomainProblems),
     ...selectorErrors(wanted.selectors, `${path}.selectors`),
     ...amountErrors(wanted, path),
     ...each(wanted.tolerations, `${path}.tolerations`, tolerationErrors),

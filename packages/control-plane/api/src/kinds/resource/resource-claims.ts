@@ -1,9 +1,9 @@
 /** ResourceClaims and their templates: pods ask for devices with them. DeviceClasses: what kinds of devices there are to ask for. */
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { forbidden, invalid } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
-import { changed, withResetMetadata } from '../../object-rules.ts';
+import { whenFieldChanged, withResetMetadata } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { immutable, validateAnnotations, validateLabels } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
@@ -34,7 +34,11 @@ export const resourceClaims = defineKind<v1.ResourceClaim>({
   plural: 'resourceclaims',
   namespaced: true,
   model: loadModel('resource/v1', 'ResourceClaim'),
-  columns: [nameColumn, text({ name: 'State', description: 'Whether it has its devices.' }, stateText), ageColumn],
+  columns: [
+    nameColumn,
+    textColumn({ name: 'State', description: 'Whether it has its devices.' }, stateText),
+    ageColumn,
+  ],
   defaults: (object) => ({ ...object, spec: defaultClaim(object.spec) }),
   validate: ({ spec }) => claimErrors(spec, 'spec'),
   validateUpdate: (object, old) => immutable('spec', object.spec, old.spec),
@@ -93,6 +97,6 @@ export const deviceClasses = defineKind<v1.DeviceClass>({
       ? []
       : [invalid('spec.extendedResourceName', name, 'must be a valid extended resource name')]),
   ],
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: { deleteAnswer: 'object' },
 });

@@ -1,12 +1,12 @@
 /** ResourceSlices: the devices that a driver has, and on which nodes. */
-import { ageColumn, nameColumn, text } from '../../columns.ts';
+import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalid, missing, tooLong, tooMany } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
-import { changed } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { formatted, requireOneOf } from '../../validation/checks.ts';
+import { requireFormat, requireOneOf } from '../../validation/checks.ts';
 import { immutable, invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
@@ -140,7 +140,7 @@ function deviceErrors(device: v1.Device, path: string): readonly FieldError[] {
       consumesCounters,
       `${path}.consumesCounters`,
       ({ counterSet, counters }, at) => [
-        ...formatted(`${at}.counterSet`, counterSet, dnsLabelProblems),
+        ...requireFormat(`${at}.counterSet`, counterSet, dnsLabelProblems),
         ...counterErrors(counters, `${at}.counters`),
       ],
       { max: consumedSetsMax, keyOf: ({ counterSet }) => counterSet },
@@ -179,7 +179,7 @@ function validateSlice({ spec }: v1.ResourceSlice): readonly FieldError[] {
       spec.sharedCounters,
       'spec.sharedCounters',
       (set, at) => [
-        ...formatted(`${at}.name`, set.name, dnsLabelProblems),
+        ...requireFormat(`${at}.name`, set.name, dnsLabelProblems),
         ...counterErrors(set.counters, `${at}.counters`),
       ],
       { ...byName, max: counterSetsMax },
@@ -209,9 +209,9 @@ export const resourceSlices = defineKind<v1.ResourceSlice>({
   },
   columns: [
     nameColumn,
-    text({ name: 'Node', description: 'Where its devices are.' }, ({ spec }) => spec.nodeName ?? ''),
-    text({ name: 'Driver', description: 'Who has them.' }, ({ spec }) => spec.driver),
-    text({ name: 'Pool', description: 'What they belong to.' }, ({ spec }) => spec.pool.name),
+    textColumn({ name: 'Node', description: 'Where its devices are.' }, ({ spec }) => spec.nodeName ?? ''),
+    textColumn({ name: 'Driver', description: 'Who has them.' }, ({ spec }) => spec.driver),
+    textColumn({ name: 'Pool', description: 'What they belong to.' }, ({ spec }) => spec.pool.name),
     ageColumn,
   ],
   validate: validateSlice,
@@ -221,6 +221,6 @@ export const resourceSlices = defineKind<v1.ResourceSlice>({
     ...immutable('spec.driver', object.spec.driver, old.spec.driver),
     ...immutable('spec.nodeName', object.spec.nodeName, old.spec.nodeName),
   ],
-  raisesGeneration: changed('spec'),
+  raisesGeneration: whenFieldChanged('spec'),
   strategy: { deleteAnswer: 'object', defaultTimes },
 });

@@ -1,5 +1,5 @@
 /** PriorityClasses: the priorities of pods. */
-import { ageColumn, boolean, integer, nameColumn, text } from '../../columns.ts';
+import { ageColumn, booleanColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden } from '../../field-error.ts';
 import type { PriorityClass } from '../../object.ts';
@@ -56,13 +56,13 @@ export const priorityClasses = defineKind<PriorityClass>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    integer({ name: 'Value', description: 'More is more urgent.' }, ({ value }) => value),
-    boolean(
+    integerColumn({ name: 'Value', description: 'More is more urgent.' }, ({ value }) => value),
+    booleanColumn(
       { name: 'Global-Default', description: 'Whether pods without a class have it.' },
       ({ globalDefault = false }) => globalDefault,
     ),
     ageColumn,
-    text(
+    textColumn(
       { name: 'PreemptionPolicy', description: 'Whether its pods may end others.' },
       ({ preemptionPolicy = '' }) => preemptionPolicy,
     ),

@@ -1,5 +1,5 @@
 /** The kinds through which storage drivers and the cluster speak: drivers, their nodes, attachments and capacities. */
-import { ageColumn, boolean, integer, joined, nameColumn, text } from '../../columns.ts';
+import { ageColumn, booleanColumn, integerColumn, joinOrNone, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { duplicate, type FieldError, forbidden, invalid, missing, tooLong } from '../../field-error.ts';
 import type {
@@ -63,27 +63,29 @@ export const csiDrivers = defineKind<CSIDriver>({
   model: loadModel('storage/v1', 'CSIDriver'),
   columns: [
     nameColumn,
-    boolean(
+    booleanColumn(
       { name: 'AttachRequired', description: 'Whether volumes are attached first.' },
       ({ spec }) => spec.attachRequired ?? true,
     ),
-    boolean(
+    booleanColumn(
       { name: 'PodInfoOnMount', description: 'Whether it wants to know the pod.' },
       ({ spec }) => spec.podInfoOnMount ?? false,
     ),
-    boolean(
+    booleanColumn(
       { name: 'StorageCapacity', description: 'Whether it tells how much room there is.' },
       ({ spec }) => spec.storageCapacity ?? false,
     ),
-    text(
+    textColumn(
       { name: 'TokenRequests', description: 'For whom the tokens are that it gets.' },
       ({ spec }) => spec.tokenRequests?.map(({ audience }) => audience).join(',') ?? '<unset>',
     ),
-    boolean(
+    booleanColumn(
       { name: 'RequiresRepublish', description: 'Whether it is called again and again.' },
       ({ spec }) => spec.requiresRepublish ?? false,
     ),
-    text({ name: 'Modes', description: 'How long its volumes live.' }, ({ spec }) => joined(spec.volumeLifecycleModes)),
+    textColumn({ name: 'Modes', description: 'How long its volumes live.' }, ({ spec }) =>
+      joinOrNone(spec.volumeLifecycleModes),
+    ),
     ageColumn,
   ],
   defaults: (object) => ({
@@ -167,7 +169,7 @@ export const csiNodes = defineKind<CSINode>({
   model: loadModel('storage/v1', 'CSINode'),
   columns: [
     nameColumn,
-    integer({ name: 'Drivers', description: 'Drivers that run on it.' }, ({ spec }) => spec.drivers.length),
+    integerColumn({ name: 'Drivers', description: 'Drivers that run on it.' }, ({ spec }) => spec.drivers.length),
     ageColumn,
   ],
   validate: validateCsiNode,
@@ -224,10 +226,10 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
   model: loadModel('storage/v1', 'VolumeAttachment'),
   columns: [
     nameColumn,
-    text({ name: 'Attacher', description: 'The driver.' }, ({ spec }) => spec.attacher),
-    text({ name: 'PV', description: 'The volume.' }, ({ spec }) => spec.source.persistentVolumeName ?? ''),
-    text({ name: 'Node', description: 'Where to.' }, ({ spec }) => spec.nodeName),
-    boolean({ name: 'Attached', description: 'Whether it is there.' }, ({ status }) => status?.attached ?? false),
+    textColumn({ name: 'Attacher', description: 'The driver.' }, ({ spec }) => spec.attacher),
+    textColumn({ name: 'PV', description: 'The volume.' }, ({ spec }) => spec.source.persistentVolumeName ?? ''),
+    textColumn({ name: 'Node', description: 'Where to.' }, ({ spec }) => spec.nodeName),
+    booleanColumn({ name: 'Attached', description: 'Whether it is there.' }, ({ status }) => status?.attached ?? false),
     ageColumn,
   ],
   validate: validateAttachment,
@@ -257,11 +259,11 @@ export const csiStorageCapacities = defineKind<CSIStorageCapacity>({
   model: loadModel('storage/v1', 'CSIStorageCapacity'),
   columns: [
     nameColumn,
-    text(
+    textColumn(
       { name: 'StorageClassName', description: 'Volumes of which class.' },
       ({ storageClassName }) => storageClassName,
     ),
-    text({ name: 'Capacity', description: 'How much room there is.' }, ({ capacity = '<unset>' }) => capacity),
+    textColumn({ name: 'Capacity', description: 'How much room there is.' }, ({ capacity = '<unset>' }) => capacity),
   ],
   validate: validateCapacity,
   validateUpdate: (object, old) => [
@@ -285,7 +287,7 @@ export const volumeAttributesClasses = defineKind<VolumeAttributesClass>({
   model: loadModel('storage/v1', 'VolumeAttributesClass'),
   columns: [
     nameColumn,
-    text({ name: 'DriverName', description: 'The driver that knows it.' }, ({ driverName }) => driverName),
+    textColumn({ name: 'DriverName', description: 'The driver that knows it.' }, ({ driverName }) => driverName),
     ageColumn,
   ],
   validate: validateAttributes,

@@ -1,7 +1,7 @@
 /** Rules for the name and the parameters of a driver in classes of volumes. */
 import { type FieldError, invalid, missing, tooLong } from '../../field-error.ts';
 import type { StringMap } from '../../object.ts';
-import { formatted } from '../../validation/checks.ts';
+import { requireFormat } from '../../validation/checks.ts';
 import { qualifiedNameProblems } from '../../validation/names.ts';
 
 const parametersMax = 512;
@@ -9,7 +9,7 @@ const parametersMaxBytes = 256 * 1024;
 
 /** The name of a driver; capital letters count as small ones. */
 export function driverErrors(field: string, driver: string): readonly FieldError[] {
-  return formatted(field, driver, (name) => qualifiedNameProblems(name.toLowerCase()));
+  return requireFormat(field, driver, (name) => qualifiedNameProblems(name.toLowerCase()));
 }
 
 export function parameterErrors(parameters: StringMap = {}): readonly FieldError[] {

@@ -1,5 +1,5 @@
 /** StorageClasses: how volumes are made for claims. */
-import { ageColumn, boolean, nameColumn, text } from '../../columns.ts';
+import { ageColumn, booleanColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { duplicate, type FieldError, missing } from '../../field-error.ts';
 import type { StorageClass, TopologySelectorTerm } from '../../object.ts';
@@ -64,16 +64,16 @@ export const storageClasses = defineKind<StorageClass>({
       cell: ({ metadata }) =>
         metadata.annotations?.[defaultMark] === 'true' ? `${metadata.name} (default)` : metadata.name,
     },
-    text({ name: 'Provisioner', description: 'Who makes its volumes.' }, ({ provisioner }) => provisioner),
-    text(
+    textColumn({ name: 'Provisioner', description: 'Who makes its volumes.' }, ({ provisioner }) => provisioner),
+    textColumn(
       { name: 'ReclaimPolicy', description: 'What becomes of a volume whose claim is gone.' },
       ({ reclaimPolicy = '' }) => reclaimPolicy,
     ),
-    text(
+    textColumn(
       { name: 'VolumeBindingMode', description: 'When volumes are made.' },
       ({ volumeBindingMode = '' }) => volumeBindingMode,
     ),
-    boolean(
+    booleanColumn(
       { name: 'AllowVolumeExpansion', description: 'Whether volumes may grow.' },
       ({ allowVolumeExpansion = false }) => allowVolumeExpansion,
     ),

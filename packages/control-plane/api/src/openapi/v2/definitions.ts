@@ -17,20 +17,22 @@ export const scalarDefinitions: Readonly<Record<string, OpenApiV2Schema>> = Obje
   ]),
 );
 
-export function reference(name: string): OpenApiV2Schema {
+export function definitionReference(name: string): OpenApiV2Schema {
   return { $ref: `#/definitions/${name}` };
 }
 
 function schemaOf(schema: Schema): OpenApiV2Schema {
   switch (schema.type) {
     case 'model':
-      return reference(schema.name);
+      return definitionReference(schema.name);
     case 'list':
       return { type: 'array', items: schemaOf(schema.items) };
     case 'map':
       return { type: 'object', additionalProperties: schemaOf(schema.values) };
     default:
-      return isNamedScalar(schema.type) ? reference(namedScalars[schema.type].name) : plainScalars[schema.type];
+      return isNamedScalar(schema.type)
+        ? definitionReference(namedScalars[schema.type].name)
+        : plainScalars[schema.type];
   }
 }
 

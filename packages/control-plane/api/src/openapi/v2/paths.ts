@@ -2,7 +2,7 @@
 import type { Kind } from '../../kind.ts';
 import { pathsIn } from '../dialect.ts';
 import { type Body, type Operation, type Parameter, jsonType, textType } from '../operations.ts';
-import { reference } from './definitions.ts';
+import { definitionReference } from './definitions.ts';
 import type {
   OpenApiV2BodyParameter,
   OpenApiV2Operation,
@@ -18,7 +18,7 @@ function parameterOf({ name, in: place, type, description }: Parameter): OpenApi
 }
 
 function bodyParameter({ model, required }: Body): OpenApiV2BodyParameter {
-  return { name: 'body', in: 'body', ...(required && { required }), schema: reference(model) };
+  return { name: 'body', in: 'body', ...(required && { required }), schema: definitionReference(model) };
 }
 
 function requestOf({
@@ -35,7 +35,7 @@ function requestOf({
 }
 
 function answerOf({ answer }: Operation): Pick<OpenApiV2Response, 'schema'> {
-  return { schema: answer === undefined ? { type: 'string' } : reference(answer) };
+  return { schema: answer === undefined ? { type: 'string' } : definitionReference(answer) };
 }
 
 /** All paths of a kind. */

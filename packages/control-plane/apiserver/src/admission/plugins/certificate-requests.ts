@@ -5,7 +5,13 @@
  */
 import { type CertificateSigningRequest, deepEqual, requestedCertificate } from '@flotilla/api';
 import type { User } from '../../request/user.ts';
-import { type AdmissionAttributes, type AdmissionPlugin, type Allows, isCreation, rejection } from '../plugin.ts';
+import {
+  type AdmissionAttributes,
+  type AdmissionPlugin,
+  type Allows,
+  isCreation,
+  admissionRejection,
+} from '../plugin.ts';
 
 const requests = 'certificatesigningrequests.certificates.k8s.io';
 const clientSigner = 'kubernetes.io/kube-apiserver-client';
@@ -43,9 +49,9 @@ export const certificateSubjectRestriction: AdmissionPlugin = {
     const { spec } = attributes.object as CertificateSigningRequest;
     if (!isCreation(attributes) || spec.signerName !== clientSigner) return;
     const asked = requestedCertificate(spec.request);
-    if (!asked) throw rejection(attributes, 'failed to parse CSR: its subject is malformed');
+    if (!asked) throw admissionRejection(attributes, 'failed to parse CSR: its subject is malformed');
     if (!asked.organizations.includes('system:masters')) return;
-    throw rejection(attributes, `use of ${clientSigner} signer with system:masters group is not allowed`);
+    throw admissionRejection(attributes, `use of ${clientSigner} signer with system:masters group is not allowed`);
   },
 };
 
@@ -56,7 +62,10 @@ async function checkSigner(allows: Allows, attributes: AdmissionAttributes, verb
     allows(user, { verb, group: 'certificates.k8s.io', resource: 'signers', name, namespace: '' });
   const wildcard = `${signerName.split('/')[0]}/*`;
   if ((await mayUse(attributes.user, signerName)) || (await mayUse(attributes.user, wildcard))) return;
-  throw rejection(attributes, `user not permitted to ${verb} requests with signerName ${JSON.stringify(signerName)}`);
+  throw admissionRejection(
+    attributes,
+    `user not permitted to ${verb} requests with signerName ${JSON.stringify(signerName)}`,
+  );
 }
 
 /**

@@ -2,7 +2,7 @@
  * An apply, and an update of some kinds, creates an object that is absent. Such a request was authorized for `patch` or `update`, and needs
  * the verb `create` too. Kubernetes checks this in its handlers, and has no plugin for it.
  */
-import { type AdmissionPlugin, type Allows, rejection } from '../plugin.ts';
+import { type AdmissionPlugin, type Allows, admissionRejection } from '../plugin.ts';
 
 export function creationRight(allows: Allows): AdmissionPlugin {
   return {
@@ -11,7 +11,7 @@ export function creationRight(allows: Allows): AdmissionPlugin {
       const { isCreatedByUpdate, user, resource, namespace, name } = attributes;
       if (isCreatedByUpdate !== true || (await allows(user, { verb: 'create', ...resource, namespace, name }))) return;
       const [who, what, group] = [user.name, resource.resource, resource.group].map((text) => JSON.stringify(text));
-      throw rejection(attributes, `User ${who} cannot create resource ${what} in API group ${group}`);
+      throw admissionRejection(attributes, `User ${who} cannot create resource ${what} in API group ${group}`);
     },
   };
 }

@@ -3,7 +3,7 @@
  * address to their own pods (CVE-2020-8554). Existing addresses may stay or be removed.
  */
 import type { Service } from '@flotilla/api';
-import { type AdmissionPlugin, rejection } from '../plugin.ts';
+import { type AdmissionPlugin, admissionRejection } from '../plugin.ts';
 
 export const denyServiceExternalIPs: AdmissionPlugin = {
   name: 'DenyServiceExternalIPs',
@@ -13,6 +13,6 @@ export const denyServiceExternalIPs: AdmissionPlugin = {
     if (operation === 'DELETE' || subresource !== '') return;
     const known = new Set((current as Service | undefined)?.spec.externalIPs);
     const isNew = (object as Service).spec.externalIPs?.some((address) => !known.has(address)) === true;
-    if (isNew) throw rejection(attributes, 'Use of external IPs is denied by admission control.');
+    if (isNew) throw admissionRejection(attributes, 'Use of external IPs is denied by admission control.');
   },
 };

@@ -15,7 +15,7 @@ import {
   parseQuantity,
   podResources,
 } from '@flotilla/api';
-import { type AdmissionAttributes, type AdmissionPlugin, isCreation, rejection } from '../plugin.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, isCreation, admissionRejection } from '../plugin.ts';
 
 const annotation = 'kubernetes.io/limit-ranger';
 
@@ -46,7 +46,8 @@ export const limitRanger: AdmissionPlugin = {
     for (const { spec } of ranges) {
       const problems = [...new Set(spec.limits.flatMap(check))];
       const [first, ...more] = problems;
-      if (first !== undefined) throw rejection(attributes, more.length === 0 ? first : `[${problems.join(', ')}]`);
+      if (first !== undefined)
+        throw admissionRejection(attributes, more.length === 0 ? first : `[${problems.join(', ')}]`);
     }
   },
 };

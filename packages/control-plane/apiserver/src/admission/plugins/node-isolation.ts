@@ -6,7 +6,7 @@
 import { type Node, deepEqual, nodeAddressKey, nodeAddressKeys, nodes, serviceCidrs } from '@flotilla/api';
 import { isInRanges } from '@flotilla/base';
 import { nodeNameOf } from '../../request/user.ts';
-import { type AdmissionPlugin, type ClusterReader, rejection } from '../plugin.ts';
+import { type AdmissionPlugin, type ClusterReader, admissionRejection } from '../plugin.ts';
 
 const hostnameLabel = 'kubernetes.io/hostname';
 /** Each new address is compared with all nodes. */
@@ -21,7 +21,7 @@ export const nodeIsolation: AdmissionPlugin = {
     if (node === undefined || operation === 'DELETE') return;
     const [next, old] = [object as Node, current as Node | undefined];
     const action = forbiddenChange(next, old) ?? (await foreignAddress(next, old, cluster));
-    if (action !== undefined) throw rejection(attributes, `node "${node}" is not allowed to ${action}`);
+    if (action !== undefined) throw admissionRejection(attributes, `node "${node}" is not allowed to ${action}`);
   },
 };
 

@@ -3,7 +3,7 @@
  * must be allowed to delete the object, and to set finalizers on an owner whose deletion waits for the object.
  */
 import { type KindRegistry, type KubeObject, type OwnerReference, deepEqual } from '@flotilla/api';
-import { type AdmissionAttributes, type AdmissionPlugin, type Allows, rejection } from '../plugin.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, type Allows, admissionRejection } from '../plugin.ts';
 
 export function ownerReferencesPermissionEnforcement(allows: Allows, kinds: () => KindRegistry): AdmissionPlugin {
   return {
@@ -15,11 +15,11 @@ export function ownerReferencesPermissionEnforcement(allows: Allows, kinds: () =
       if (deepEqual(owners, old)) return;
       const own = { ...resource, subresource, namespace, name: operation === 'CREATE' ? '' : name };
       if (!(await allows(user, { verb: 'delete', ...own }))) {
-        throw rejection(attributes, "cannot set an ownerRef on a resource you can't delete: , <nil>");
+        throw admissionRejection(attributes, "cannot set an ownerRef on a resource you can't delete: , <nil>");
       }
       for (const owner of newlyBlocking(owners, old)) {
         if (await mayHold(attributes, owner)) continue;
-        throw rejection(
+        throw admissionRejection(
           attributes,
           "cannot set blockOwnerDeletion if an ownerReference refers to a resource you can't set finalizers on: , <nil>",
         );
@@ -30,7 +30,7 @@ export function ownerReferencesPermissionEnforcement(allows: Allows, kinds: () =
   async function mayHold(attributes: AdmissionAttributes, owner: OwnerReference): Promise<boolean> {
     const kind = kinds().byType(owner);
     if (!kind) {
-      throw rejection(
+      throw admissionRejection(
         attributes,
         `cannot set blockOwnerDeletion in this case because cannot find RESTMapping for APIVersion ${owner.apiVersion} Kind ${owner.kind}`,
       );

@@ -9,7 +9,7 @@ import {
   mutatingAdmissionPolicies,
   validatingAdmissionPolicies,
 } from '@flotilla/api';
-import { type AdmissionPlugin, type Allows, type ClusterReader, rejection } from '../plugin.ts';
+import { type AdmissionPlugin, type Allows, type ClusterReader, admissionRejection } from '../plugin.ts';
 import type { Binding, Policy } from '../policy/invocations.ts';
 
 /** The fields of a policy or a binding that choose parameters. */
@@ -43,7 +43,7 @@ export function parameterRights(allows: Allows, kinds: () => KindRegistry): Admi
       const { group = '*', plural: resource = '*' } = kinds().byType({ apiVersion, kind }) ?? {};
       const { namespace = '', name = '' } = paramRef ?? {};
       if (await allows(user, { verb: 'get', group, resource, namespace, name })) return;
-      throw rejection(
+      throw admissionRejection(
         attributes,
         `user ${JSON.stringify(user.name)} must have "get" permission on the parameters (${resource})`,
       );

@@ -1,6 +1,6 @@
 /** A claim may grow once it is bound, and only where its class says that volumes can. */
 import { type PersistentVolumeClaim, compareQuantities, parseQuantity, storageClasses } from '@flotilla/api';
-import { type AdmissionPlugin, rejection } from '../plugin.ts';
+import { type AdmissionPlugin, admissionRejection } from '../plugin.ts';
 
 export const persistentVolumeClaimResize: AdmissionPlugin = {
   name: 'PersistentVolumeClaimResize',
@@ -11,12 +11,12 @@ export const persistentVolumeClaimResize: AdmissionPlugin = {
     const [claim, old] = [object as PersistentVolumeClaim, current as PersistentVolumeClaim];
     if (compareQuantities(sizeOf(claim), sizeOf(old)) <= 0) return;
     if (old.status?.phase !== 'Bound') {
-      throw rejection(attributes, 'Only bound persistent volume claims can be expanded');
+      throw admissionRejection(attributes, 'Only bound persistent volume claims can be expanded');
     }
     const [name, oldName] = [classOf(claim), classOf(old)];
     const storageClass = name === '' || name !== oldName ? undefined : await cluster.get(storageClasses, name);
     if (storageClass?.allowVolumeExpansion === true) return;
-    throw rejection(
+    throw admissionRejection(
       attributes,
       'only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize',
     );

@@ -3,7 +3,7 @@
  * 0.
  */
 import { type Pod, type PriorityClass, priorityClasses } from '@flotilla/api';
-import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, rejection } from '../plugin.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, admissionRejection } from '../plugin.ts';
 
 type Urgency = Pick<PriorityClass, 'value' | 'preemptionPolicy'> & { readonly className: string | undefined };
 
@@ -34,7 +34,7 @@ export const priority: AdmissionPlugin = {
     if ((object as PriorityClass).globalDefault !== true) return;
     const other = await defaultClass(cluster);
     if (!other || (operation === 'UPDATE' && other.metadata.name === object.metadata.name)) return;
-    throw rejection(
+    throw admissionRejection(
       attributes,
       `PriorityClass ${other.metadata.name} is already marked as default. Only one default can exist`,
     );
@@ -51,7 +51,8 @@ function withKeptUrgency(pod: Pod, { spec: old }: Pod): Pod {
 async function urgencyOf({ spec }: Pod, attributes: AdmissionAttributes, cluster: ClusterReader): Promise<Urgency> {
   const { priorityClassName: className = '' } = spec;
   const found = className === '' ? await defaultClass(cluster) : await cluster.get(priorityClasses, className);
-  if (!found && className !== '') throw rejection(attributes, `no PriorityClass with name ${className} was found`);
+  if (!found && className !== '')
+    throw admissionRejection(attributes, `no PriorityClass with name ${className} was found`);
   return {
     value: found?.value ?? 0,
     preemptionPolicy: found?.preemptionPolicy ?? 'PreemptLowerPriority',
@@ -68,10 +69,10 @@ function checkGiven(
   const computed = (result: string | number): string =>
     `must not be provided in pod spec; priority admission controller computed ${result} from the given PriorityClass name`;
   if (spec.priority !== undefined && spec.priority !== value) {
-    throw rejection(attributes, `the integer value of priority (${spec.priority}) ${computed(value)}`);
+    throw admissionRejection(attributes, `the integer value of priority (${spec.priority}) ${computed(value)}`);
   }
   if (spec.preemptionPolicy !== undefined && spec.preemptionPolicy !== preemptionPolicy) {
-    throw rejection(
+    throw admissionRejection(
       attributes,
       `the string value of PreemptionPolicy (${spec.preemptionPolicy}) ${computed(preemptionPolicy)}`,
     );

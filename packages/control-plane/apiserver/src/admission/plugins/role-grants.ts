@@ -20,7 +20,7 @@ import {
   type AdmissionPlugin,
   type Allows,
   type ClusterReader,
-  rejection,
+  admissionRejection,
 } from '../plugin.ts';
 
 export interface RoleRights {
@@ -73,7 +73,7 @@ async function checkRole({ allows, rulesFor }: RoleRights, attributes: Admission
     ((role as ClusterRole | undefined)?.aggregationRule?.clusterRoleSelectors ?? []).length > 0;
   rejectMissing(attributes, own, (object as ClusterRole).rules ?? []);
   if ((gathers(object) || gathers(current)) && missingRules(own.rules, everything).next().done !== true) {
-    throw rejection(attributes, 'must have cluster-admin privileges to use the aggregationRule');
+    throw admissionRejection(attributes, 'must have cluster-admin privileges to use the aggregationRule');
   }
 }
 
@@ -97,7 +97,7 @@ function rejectMissing(attributes: AdmissionAttributes, own: UserRules, wanted: 
   if (missing.length === 0) return;
   const { name, groups } = attributes.user;
   const problems = own.problems.length === 0 ? '' : `; resolution errors: [${own.problems.join(', ')}]`;
-  throw rejection(
+  throw admissionRejection(
     attributes,
     `user ${JSON.stringify(name)} (groups=${quotedList(groups)}) is attempting to grant RBAC permissions not currently held:\n${ruleTexts(missing).join('\n')}${problems}`,
   );
@@ -109,7 +109,10 @@ function firstMissing(attributes: AdmissionAttributes, own: UserRules, wanted: r
   const spend = (more: number): void => {
     if ((steps += more) <= stepsMax) return;
     const remedy = 'shorten their lists, or ask for the verb escalate or bind';
-    throw rejection(attributes, `the rules name too many actions to compare with those currently held: ${remedy}`);
+    throw admissionRejection(
+      attributes,
+      `the rules name too many actions to compare with those currently held: ${remedy}`,
+    );
   };
   const missing: Rule[] = [];
   for (const rule of missingRules(own.rules, wanted, spend)) {

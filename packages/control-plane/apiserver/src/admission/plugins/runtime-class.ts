@@ -5,7 +5,7 @@ import {
   type AdmissionPlugin,
   type ClusterReader,
   isCreation,
-  rejection,
+  admissionRejection,
 } from '../plugin.ts';
 
 export const runtimeClass: AdmissionPlugin = {
@@ -18,7 +18,10 @@ export const runtimeClass: AdmissionPlugin = {
     const { overhead, scheduling } = found;
     const { podFixed } = overhead ?? {};
     if (overhead && pod.spec.overhead && !deepEqual(pod.spec.overhead, podFixed)) {
-      throw rejection(attributes, "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead");
+      throw admissionRejection(
+        attributes,
+        "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead",
+      );
     }
     return {
       ...pod,
@@ -36,10 +39,16 @@ export const runtimeClass: AdmissionPlugin = {
     const { overhead } = pod.spec;
     if (found?.overhead) {
       if (deepEqual(found.overhead.podFixed, overhead)) return;
-      throw rejection(attributes, "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead");
+      throw admissionRejection(
+        attributes,
+        "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead",
+      );
     }
     if (overhead) {
-      throw rejection(attributes, 'pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead');
+      throw admissionRejection(
+        attributes,
+        'pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead',
+      );
     }
   },
 };
@@ -52,7 +61,7 @@ async function classOf(
   const { runtimeClassName: name } = spec;
   if (name === undefined) return undefined;
   const found = await cluster.get(runtimeClasses, name);
-  if (!found) throw rejection(attributes, `pod rejected: RuntimeClass ${JSON.stringify(name)} not found`);
+  if (!found) throw admissionRejection(attributes, `pod rejected: RuntimeClass ${JSON.stringify(name)} not found`);
   return found;
 }
 
@@ -65,7 +74,7 @@ function schedulingOf(
   for (const [key, value] of Object.entries(nodeSelector)) {
     const wanted = own[key];
     if (wanted === undefined || wanted === value) continue;
-    throw rejection(
+    throw admissionRejection(
       attributes,
       `conflict: runtimeClass.scheduling.nodeSelector[${key}] = ${value}; pod.spec.nodeSelector[${key}] = ${wanted}`,
     );

@@ -16,7 +16,7 @@ import {
   type AdmissionPlugin,
   type ClusterReader,
   isCreation,
-  rejection,
+  admissionRejection,
 } from '../plugin.ts';
 
 const enforcesSecrets = 'kubernetes.io/enforce-mountable-secrets';
@@ -62,12 +62,14 @@ export function serviceAccount({ clock, randomness, givesTokens }: AccountDepend
       if (!isCreation(attributes) && !addsContainers) return;
       const { serviceAccountName = '', volumes = [] } = pod.spec;
       if (isMirrorPod(pod)) {
-        if (serviceAccountName !== '') throw rejection(attributes, 'a mirror pod may not reference service accounts');
+        if (serviceAccountName !== '')
+          throw admissionRejection(attributes, 'a mirror pod may not reference service accounts');
         // Leave out the metadata, because a mirror pod would count as naming no objects.
         const { secrets } = namedObjects({ ...pod, metadata: { name: pod.metadata.name } });
-        if (secrets.size > 0) throw rejection(attributes, 'a mirror pod may not reference secrets');
+        if (secrets.size > 0) throw admissionRejection(attributes, 'a mirror pod may not reference secrets');
         const hasToken = volumes.some(({ projected }) => projected?.sources?.some((one) => one.serviceAccountToken));
-        if (hasToken) throw rejection(attributes, 'a mirror pod may not use ServiceAccountToken volume projections');
+        if (hasToken)
+          throw admissionRejection(attributes, 'a mirror pod may not use ServiceAccountToken volume projections');
         return;
       }
       if (serviceAccountName === '') return;
@@ -99,7 +101,7 @@ async function accountOf(
     if (name !== 'default' || tries === triesMax) break;
     await sleep(clock, retryMs);
   }
-  throw rejection(
+  throw admissionRejection(
     attributes,
     `error looking up service account ${namespace}/${name}: serviceaccount ${JSON.stringify(name)} not found`,
   );
@@ -124,25 +126,25 @@ function checkSecrets(attributes: AdmissionAttributes, spec: Pod['spec'], accoun
   const rule = `is not allowed because service account ${account.metadata.name} does not reference that`;
   for (const { secret } of spec.volumes ?? []) {
     if (!secret || listed.has(secret.secretName)) continue;
-    throw rejection(attributes, `volume with secret.secretName="${secret.secretName}" ${rule} secret`);
+    throw admissionRejection(attributes, `volume with secret.secretName="${secret.secretName}" ${rule} secret`);
   }
   for (const { container, env = [], envFrom = [] } of allContainers(spec)) {
     for (const { name, valueFrom } of env) {
       const secret = valueFrom?.secretKeyRef?.name;
       if (secret === undefined || listed.has(secret)) continue;
       const at = `${container} with envVar ${name} referencing secret.secretName="${secret}"`;
-      throw rejection(attributes, `${at} ${rule} secret`);
+      throw admissionRejection(attributes, `${at} ${rule} secret`);
     }
     for (const { secretRef } of envFrom) {
       if (secretRef?.name === undefined || listed.has(secretRef.name)) continue;
       const at = `${container} with envFrom referencing secret.secretName="${secretRef.name}"`;
-      throw rejection(attributes, `${at} ${rule} secret`);
+      throw admissionRejection(attributes, `${at} ${rule} secret`);
     }
   }
   const pulling = new Set((account.imagePullSecrets ?? []).map(({ name }) => name));
   for (const [index, { name = '' }] of (spec.imagePullSecrets ?? []).entries()) {
     if (!pulling.has(name))
-      throw rejection(attributes, `imagePullSecrets[${index}].name="${name}" ${rule} imagePullSecret`);
+      throw admissionRejection(attributes, `imagePullSecrets[${index}].name="${name}" ${rule} imagePullSecret`);
   }
 }
 

@@ -23,7 +23,7 @@ import {
   services,
 } from '@flotilla/api';
 import { ipNumber, parseIpRange, shortIpv6 } from '@flotilla/base';
-import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, rejection } from '../plugin.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, admissionRejection } from '../plugin.ts';
 
 export const serviceIsolation: AdmissionPlugin = {
   name: 'ServiceIsolation',
@@ -44,7 +44,7 @@ export const serviceIsolation: AdmissionPlugin = {
     if (attributes.resource.resource !== 'services' || !service || !writesSpec(attributes)) return undefined;
     if (!hasNodePorts(service.spec) && requestedExternalIps(service).length === 0) return undefined;
     const conflict = findConflict(service, attributes.current as Service | undefined, await readCluster(cluster));
-    if (conflict !== undefined) throw rejection(attributes, conflict);
+    if (conflict !== undefined) throw admissionRejection(attributes, conflict);
     return undefined;
   },
 };
@@ -59,7 +59,7 @@ function checkAllowList(attributes: AdmissionAttributes): void {
     return;
   const [entry] = parseAllowList(object as ConfigMap).malformed;
   if (entry === undefined) return;
-  throw rejection(
+  throw admissionRejection(
     attributes,
     `"${entry}" is neither an IP address nor a CIDR; write a value such as "192.0.2.7, 198.51.100.0/28"`,
   );
@@ -69,7 +69,7 @@ function checkAddressSettings(attributes: AdmissionAttributes): void {
   const { namespace, name, object } = attributes;
   if (namespace !== addressSettings.namespace || name !== addressSettings.name || !writesSpec(attributes)) return;
   const [problem] = parseAddressSettings(object as ConfigMap).problems;
-  if (problem !== undefined) throw rejection(attributes, problem);
+  if (problem !== undefined) throw admissionRejection(attributes, problem);
 }
 
 interface ClusterState {

@@ -22,7 +22,7 @@ import {
   type Allows,
   type ClusterReader,
   isDue,
-  rejection,
+  admissionRejection,
 } from '../plugin.ts';
 import { type Invocation, findPolicyInvocations } from './invocations.ts';
 import { evaluationOfPolicy, isWanted, policyBudget, compilePolicyPrograms } from './programs.ts';
@@ -65,7 +65,7 @@ async function changedBy(
 function policyRejection({ policy, binding }: Changing, problem: string, attributes: AdmissionAttributes): ApiError {
   const by = binding ? ` with binding '${binding.metadata.name}'` : '';
   const message = `policy '${policy.metadata.name}'${by} denied request: ${problem}`;
-  const { status } = rejection(attributes, message);
+  const { status } = admissionRejection(attributes, message);
   return new ApiError({ ...status, message, reason: 'Invalid', details: { ...status.details, causes: [{ message }] } });
 }
 

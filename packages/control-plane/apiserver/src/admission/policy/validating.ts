@@ -20,7 +20,7 @@ import {
   type AdmissionPlugin,
   type Allows,
   type ClusterReader,
-  rejection,
+  admissionRejection,
 } from '../plugin.ts';
 import { type Invocation, findPolicyInvocations } from './invocations.ts';
 import { evaluationOfPolicy, isWanted, policyBudget, compilePolicyPrograms } from './programs.ts';
@@ -80,7 +80,7 @@ async function objectionsOf(policy: ValidatingAdmissionPolicy, evaluation: Evalu
 function denialOf({ policy, binding }: Judged, objection: Objection, attributes: AdmissionAttributes): ApiError {
   const by = binding ? ` with binding '${binding.metadata.name}'` : '';
   const message = `ValidatingAdmissionPolicy '${policy.metadata.name}'${by} denied request: ${objection.message}`;
-  const { status } = rejection(attributes, message);
+  const { status } = admissionRejection(attributes, message);
   const codes: Readonly<Record<string, number>> = { Forbidden: 403, Unauthorized: 401, RequestEntityTooLarge: 413 };
   return new ApiError({
     ...status,

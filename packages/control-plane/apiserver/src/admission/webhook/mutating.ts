@@ -10,7 +10,7 @@ import {
 } from '@flotilla/api';
 import { shownIn, withChange } from '../matching/shown.ts';
 import { type AdmissionAttributes, type AdmissionPlugin, type Allows, type ClusterReader, isDue } from '../plugin.ts';
-import { type Answer, type AskWebhook, denial, webhookCallError } from './review.ts';
+import { type Answer, type AskWebhook, webhookDenialError, webhookCallError } from './review.ts';
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';
 
 /** @param text a JSON patch; empty: none. */
@@ -63,7 +63,7 @@ export function mutatingWebhooks(allows: Allows, askWebhook: AskWebhook): Admiss
         const answer = await answerOf(configured, { attributes: present, kind }, cluster);
         if (!answer) continue;
         forwardWarningsAndAnnotations(webhook.name, answer, attributes);
-        if (!answer.isAllowed) throw denial(webhook.name, answer);
+        if (!answer.isAllowed) throw webhookDenialError(webhook.name, answer);
         const changed = await patched(present, kind, answer.patch);
         const mutated = !deepEqual(changed, object);
         attributes.annotate(

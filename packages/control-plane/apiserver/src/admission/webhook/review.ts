@@ -92,7 +92,7 @@ async function askWebhook(webhook: Webhook, { attributes, kind }: Question, netw
 }
 
 /** The rejection that the caller gets, in the webhook's own words. */
-export function denial(name: string, { status }: Answer): ApiError {
+export function webhookDenialError(name: string, { status }: Answer): ApiError {
   const denied = `admission webhook ${JSON.stringify(name)} denied the request`;
   const { message = '', reason, code = 0 } = status;
   const text = message !== '' ? `: ${message}` : reason !== undefined ? `: ${reason}` : ' without explanation';

@@ -5,7 +5,7 @@
 import { type ValidatingWebhook, validatingWebhookConfigurations } from '@flotilla/api';
 import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from '../plugin.ts';
 import { forwardWarningsAndAnnotations } from './mutating.ts';
-import { type Answer, type AskWebhook, denial, webhookCallError } from './review.ts';
+import { type Answer, type AskWebhook, webhookDenialError, webhookCallError } from './review.ts';
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';
 
 export function validatingWebhooks(allows: Allows, askWebhook: AskWebhook): AdmissionPlugin {
@@ -26,7 +26,7 @@ export function validatingWebhooks(allows: Allows, askWebhook: AskWebhook): Admi
       return;
     }
     forwardWarningsAndAnnotations(webhook.name, answer, attributes);
-    if (!answer.isAllowed) throw denial(webhook.name, answer);
+    if (!answer.isAllowed) throw webhookDenialError(webhook.name, answer);
   };
 
   return {

@@ -1,6 +1,6 @@
 /** Maps the claims of an ID token to a user. Error messages match Kubernetes. */
 import type { JWTPayload } from 'jose';
-import { type User, authenticated } from '../../request/user.ts';
+import { type User, authenticatedUser } from '../../request/user.ts';
 import type { PlainClaims } from './settings.ts';
 
 /** @throws Error that says which claim is missing or wrong. */
@@ -8,7 +8,7 @@ export function claimedUser(claims: JWTPayload, settings: PlainClaims): User {
   const name = userName(claims, settings);
   const groups = readGroupsClaim(claims, settings);
   checkClaims(claims, settings.requiredClaims);
-  return authenticated(name, groups);
+  return authenticatedUser(name, groups);
 }
 
 /** @throws Error for a claim that is missing or has another value. */

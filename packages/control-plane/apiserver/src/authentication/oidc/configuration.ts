@@ -4,8 +4,8 @@ import { type Schema, boolean, list, optional, record, text } from '@flotilla/ba
 import { type Program, type Value, readAny } from '@flotilla/cel';
 import type { JWTPayload } from 'jose';
 import { invalidConfiguration, readConfiguration } from '../../config/files.ts';
-import { evaluateWithVariable, expression } from '../../config/expressions.ts';
-import { type User, authenticated } from '../../request/user.ts';
+import { evaluateWithVariable, celExpressionSchema } from '../../config/expressions.ts';
+import { type User, authenticatedUser } from '../../request/user.ts';
 import { checkClaims, readGroupsClaim, userName } from './claimed-user.ts';
 import { type OidcSettings, issuerProblem, signingAlgorithms } from './settings.ts';
 
@@ -26,7 +26,7 @@ const url: Schema<string> = (value, path, report) => {
   return given;
 };
 const someClaims = (...kinds: readonly string[]) =>
-  optional<Program | undefined>(expression(claimsScope, kinds), undefined);
+  optional<Program | undefined>(celExpressionSchema(claimsScope, kinds), undefined);
 const prefixed = (...kinds: readonly string[]) =>
   record({ claim: optional(word, ''), prefix: perhapsEmpty, expression: someClaims(...kinds) });
 
@@ -61,7 +61,7 @@ const provider = record({
       list(
         record({
           key: text(/^[a-z0-9.-]+\/[^A-Z]+$/u, 'a path of small letters in a domain, such as example.com/team'),
-          valueExpression: expression(claimsScope, ['string', 'list']),
+          valueExpression: celExpressionSchema(claimsScope, ['string', 'list']),
         }),
         many,
       ),
@@ -69,7 +69,7 @@ const provider = record({
     ),
   }),
   userValidationRules: optional(
-    list(record({ expression: expression(userScope, ['bool']), message: optional(anyText, '') }), many),
+    list(record({ expression: celExpressionSchema(userScope, ['bool']), message: optional(anyText, '') }), many),
     [],
   ),
 });
@@ -166,7 +166,7 @@ function userOf(payload: JWTPayload, config: ProviderConfig): User {
   const facts = extra
     .map(({ key, valueExpression }) => [key, textsOf(ask(valueExpression), `extra ${key}`)] as const)
     .filter(([, values]) => values.length > 0);
-  const user = authenticated(name, own, {
+  const user = authenticatedUser(name, own, {
     ...(uidText !== undefined && { uid: uidText }),
     ...(facts.length > 0 && { extra: Object.fromEntries(facts) }),
   });

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { UserInfo } from '@flotilla/api';
 import { createTtlCache } from '@flotilla/base';
 import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../../egress/review-webhook.ts';
-import { authenticated } from '../../request/user.ts';
+import { authenticatedUser } from '../../request/user.ts';
 import type { TokenAuthenticator, TokenVerdict } from '../authenticator.ts';
 
 export interface TokenWebhookSettings extends ReviewWebhookSettings {
@@ -52,5 +52,5 @@ function verdictOf(
   if (status.authenticated !== true) return error === '' ? undefined : { type: 'rejected', why: error };
   const { username = '', uid = '', groups = [], extra } = user;
   const more = { ...(uid !== '' && { uid }), ...(extra && { extra }) };
-  return { type: 'known', user: authenticated(username, groups, more), audiences };
+  return { type: 'known', user: authenticatedUser(username, groups, more), audiences };
 }

@@ -21,7 +21,7 @@ import type { AddressRange } from './address-range.ts';
 import type { Allocator } from './allocator.ts';
 import { withFamilies } from './families.ts';
 import { type ServiceRange, serviceRanges } from './ranges.ts';
-import { reservations } from './reservations.ts';
+import { createReservations } from './reservations.ts';
 
 const headless = 'None';
 export const managedByLabel = 'ipaddress.kubernetes.io/managed-by';
@@ -38,7 +38,7 @@ export interface AddressesOptions {
 }
 
 export function serviceAddresses({ client, ownRanges, prepared, clock, randomness }: AddressesOptions): Allocator {
-  const addresses = reservations({ client, prefix: ipAddresses.resource.storagePrefix, randomness });
+  const addresses = createReservations({ client, prefix: ipAddresses.resource.storagePrefix, randomness });
   const readRanges = async (signal: AbortSignal): Promise<readonly ServiceRange[]> => {
     await prepared;
     return serviceRanges(client, signal);

@@ -12,7 +12,7 @@ import { checkFamilies } from './families.ts';
 import { ensureOwnRange, keepRanges } from './keep-ranges.ts';
 import { portRange, serviceNodePorts } from './node-ports.ts';
 import { moveServicesIntoRanges, nodePortsPrefix } from './repair.ts';
-import { type Reservations, reservations } from './reservations.ts';
+import { type Reservations, createReservations } from './reservations.ts';
 
 export interface ServiceAllocatorOptions {
   readonly client: EtcdClient;
@@ -39,7 +39,7 @@ export interface ServiceAllocator {
 /** @throws OperatingError `INVALID_PORT_RANGE` */
 export function serviceAllocator(options: ServiceAllocatorOptions): ServiceAllocator {
   const { client, ownRanges, nodePortRange, randomness } = options;
-  const ports = reservations({ client, prefix: nodePortsPrefix, randomness });
+  const ports = createReservations({ client, prefix: nodePortsPrefix, randomness });
   const range = portRange(nodePortRange);
   const onLoopback = ownRanges.some(({ cidr }) => isLoopbackAddress(cidr.split('/')[0] ?? ''));
   const configured = ownRanges.map(({ family }) => family);

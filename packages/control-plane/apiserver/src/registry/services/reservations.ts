@@ -44,7 +44,7 @@ export interface ReservationsOptions {
   readonly randomness: Randomness;
 }
 
-export function reservations({ client, prefix, randomness }: ReservationsOptions): Reservations {
+export function createReservations({ client, prefix, randomness }: ReservationsOptions): Reservations {
   const isFree = async (thing: string, signal: AbortSignal): Promise<boolean> => {
     const { count } = await client.kv.range({ key: prefix + thing, countOnly: true }, { signal });
     return count === 0;

@@ -10,7 +10,7 @@ import { pathTo, findServedResource } from '../../server/discovery.ts';
 import { getJson } from '../../server/request.ts';
 import { useObjects } from '../../server/use-objects.ts';
 import { type Reader, useRepeated } from '../../server/use-repeated.ts';
-import { drain, patchSpec, remove, restart, runNow, scale } from '../../server/writes.ts';
+import { drainNode, patchSpec, deleteObject, restartWorkload, runNow, scaleWorkload } from '../../server/writes.ts';
 
 const subjectOf = ({ kind, metadata: { name, namespace } }: KubeObject): string =>
   `${kind} ${name}${namespace ? ` in ${namespace}` : ''}`;
@@ -23,7 +23,7 @@ export function Actions({ object }: { readonly object: KubeObject }): VNode {
         <Action
           verb="Scale"
           subject={subjectOf(object)}
-          run={({ form }) => scale(object, Number(form.get('replicas')))}
+          run={({ form }) => scaleWorkload(object, Number(form.get('replicas')))}
         >
           <Replicas object={object} />
         </Action>
@@ -77,7 +77,7 @@ function Restart({ workload }: { readonly workload: RollingWorkload }): VNode {
     );
   }
   return (
-    <Action key="restart" verb="Restart" subject={subject} run={() => restart(workload)}>
+    <Action key="restart" verb="Restart" subject={subject} run={() => restartWorkload(workload)}>
       <p>All its pods are replaced, following its update strategy.</p>
     </Action>
   );
@@ -137,7 +137,7 @@ function NodeActions({ node }: { readonly node: Node }): VNode {
         verb="Drain"
         subject={subjectOf(node)}
         isDestructive
-        run={(progress) => drain(node, progress)}
+        run={(progress) => drainNode(node, progress)}
       >
         <p>
           The node is cordoned, and its pods are evicted as their disruption budgets allow. Static pods and those of
@@ -167,7 +167,7 @@ function Delete({ object }: { readonly object: KubeObject }): VNode {
   const { name } = object.metadata;
   const { text, isGrave } = deletionWarning(object);
   return (
-    <Action verb="Delete" subject={subjectOf(object)} isDestructive run={() => remove(object)}>
+    <Action verb="Delete" subject={subjectOf(object)} isDestructive run={() => deleteObject(object)}>
       <p>{text} This cannot be undone.</p>
       {isGrave && (
         <label class="field">

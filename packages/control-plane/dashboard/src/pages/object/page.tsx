@@ -6,7 +6,7 @@ import { assessHealth } from '../../objects/health.ts';
 import { type Reference, isKind } from '../../objects/kinds.ts';
 import { linkTo } from '../../objects/route.ts';
 import { holdsSecret, withSecretsHidden } from '../../objects/secrets.ts';
-import { lazy } from '../../parts/lazy.tsx';
+import { lazyComponent } from '../../parts/lazy.tsx';
 import { Problems, State } from '../../parts/marks.tsx';
 import { findServedResource } from '../../server/discovery.ts';
 import { useObjects } from '../../server/use-objects.ts';
@@ -16,7 +16,7 @@ import { PodLogs, WorkloadLogs } from './logs.tsx';
 import { Summary } from './summary.tsx';
 import { Terminal } from './terminal.tsx';
 
-const Yaml = lazy(async () => (await import('./yaml.tsx')).Yaml);
+const Yaml = lazyComponent(async () => (await import('./yaml.tsx')).Yaml);
 
 interface Tab {
   readonly name: string;

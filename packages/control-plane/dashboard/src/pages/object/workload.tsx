@@ -17,7 +17,7 @@ import {
 } from '../../objects/rollout.ts';
 import { Action } from '../../parts/action.tsx';
 import { Card, Facts, chips } from '../../parts/card.tsx';
-import { lazy } from '../../parts/lazy.tsx';
+import { lazyComponent } from '../../parts/lazy.tsx';
 import { type Column, List, Table, ageColumn, linkColumn, stateColumn } from '../../parts/list.tsx';
 import { Age, Link, Problems, State } from '../../parts/marks.tsx';
 import { Usage } from '../../parts/usage.tsx';
@@ -26,7 +26,7 @@ import { type Workloads, usePodsOf } from '../../server/use-workloads.ts';
 import { rollBack } from '../../server/writes.ts';
 import { PodList } from '../pods.tsx';
 
-const Diff = lazy(async () => (await import('../../parts/code.tsx')).Diff);
+const Diff = lazyComponent(async () => (await import('../../parts/code.tsx')).Diff);
 
 const imagesOf = (spec: PodSpec | undefined): VNode[] => chips(allContainers(spec).map(({ image }) => image));
 

@@ -6,7 +6,7 @@
 import type { LabelRequirements, Pod } from '@flotilla/api';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
-import { type PodSelection, selects } from '../../nodes/pod-counts.ts';
+import { type PodSelection, selectsPod } from '../../nodes/pod-counts.ts';
 import { noDomain } from '../../nodes/topology-domains.ts';
 import {
   type Constraint,
@@ -58,7 +58,7 @@ export function podTopologySpread(
       countedBy.get(pod) ??
       constraintsOf(pod, 'DoNotSchedule').map(({ selection }) => ({ ...selection, countsTerminating: true }));
     countedBy.set(pod, selections);
-    return selections.some((selection) => selects(selection, event.pod));
+    return selections.some((selection) => selectsPod(selection, event.pod));
   };
 
   return {

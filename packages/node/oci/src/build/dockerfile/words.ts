@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { OperatingError } from '@flotilla/base';
 
 /** The failure of an instruction. The builder adds its location. */
-export function invalid(message: string, cause?: unknown): OperatingError {
+export function instructionError(message: string, cause?: unknown): OperatingError {
   return new OperatingError('INSTRUCTION_FAILED', message, { cause });
 }
 
@@ -50,13 +50,13 @@ export function expandWord(text: string, { variables, escape, isHeredoc = false 
   let [at, nesting, growth] = [0, 0, 0];
 
   const counted = (value: string): string => {
-    if ((growth += value.length) > growthMaxLength) throw invalid('the variables expand to more than 128 KiB');
+    if ((growth += value.length) > growthMaxLength) throw instructionError('the variables expand to more than 128 KiB');
     return value;
   };
 
   /** Reads up to one of the characters `ends`, which is not consumed. */
   const read = (ends: string, isQuoted: boolean): string => {
-    if ((nesting += 1) > maxNesting) throw invalid('the variables are nested too deeply');
+    if ((nesting += 1) > maxNesting) throw instructionError('the variables are nested too deeply');
     let result = '';
     while (at < text.length && !ends.includes(text.charAt(at))) {
       const char = text.charAt(at++);
@@ -79,7 +79,7 @@ export function expandWord(text: string, { variables, escape, isHeredoc = false 
   };
 
   const closed = (content: string, end: string): string => {
-    if (text.charAt(at++) !== end) throw invalid(`missing ${end} in ${text}`);
+    if (text.charAt(at++) !== end) throw instructionError(`missing ${end} in ${text}`);
     return content;
   };
 
@@ -91,7 +91,7 @@ export function expandWord(text: string, { variables, escape, isHeredoc = false 
     const operator = take(/:?[-+?]|##?|%%?|\/\/?/y);
     const operand = read(operator.startsWith('/') ? '/}' : '}', false);
     const replacement = take(/\//y) === '' ? '' : read('}', false);
-    if (name === '' || (operator === '' && operand !== '')) throw invalid(`bad substitution in ${text}`);
+    if (name === '' || (operator === '' && operand !== '')) throw instructionError(`bad substitution in ${text}`);
     return closed(counted(substitute({ name, value, operator, operand, replacer: () => counted(replacement) })), '}');
   };
 
@@ -118,7 +118,7 @@ function substitute({ name, value: given, operator, operand, replacer }: Substit
       return isSet ? operand : '';
     case '?':
       if (isSet) return value;
-      throw invalid(`${name}: ${operand || 'is not set'}`);
+      throw instructionError(`${name}: ${operand || 'is not set'}`);
     case '#':
     case '##':
       return value.replace(wildcardRegExp(`^${pattern(operator === '#' ? '.*?' : '.*')}`), '');

@@ -16,8 +16,8 @@ import {
   readTar,
   tarTypes,
 } from '../../layers/tar.ts';
-import { invalid } from '../dockerfile/words.ts';
-import { type Content, type FileNode, fromLatin1, newDirectory, nodeAt, put } from './tree.ts';
+import { instructionError } from '../dockerfile/words.ts';
+import { type Content, type FileNode, fromLatin1, newDirectory, nodeAt, putInTree } from './tree.ts';
 
 /** An entry of a tar file, as JSON. */
 export interface ListedEntry extends Omit<FileNode, 'content' | 'children'> {
@@ -82,11 +82,12 @@ export function applyListing(root: FileNode, { archive, entries }: Listing): voi
     if (isWhiteout(entry)) continue;
     if (node.type === tarTypes.hardLink) {
       const target = nodeAt(root, node.link ?? '');
-      if (!target || target.children) throw invalid(`the hard link ${fromLatin1(path)} has no target in its archive`);
-      put(root, path, target);
+      if (!target || target.children)
+        throw instructionError(`the hard link ${fromLatin1(path)} has no target in its archive`);
+      putInTree(root, path, target);
     } else if (digest !== undefined) {
-      put(root, path, { ...node, content: { size, digest: () => digest, source: { archive, position } } });
-    } else put(root, path, node.type === tarTypes.directory ? newDirectory(node) : node);
+      putInTree(root, path, { ...node, content: { size, digest: () => digest, source: { archive, position } } });
+    } else putInTree(root, path, node.type === tarTypes.directory ? newDirectory(node) : node);
   }
 }
 
@@ -123,7 +124,7 @@ export async function* writeEntries(entries: Iterable<Placed>): AsyncGenerator<B
       if (wanted.delete(position++) && wanted.size === 0) break;
       for await (const _ of content);
     }
-    if (wanted.size > 0) throw invalid(`${archive} is damaged`);
+    if (wanted.size > 0) throw instructionError(`${archive} is damaged`);
   }
   yield Buffer.alloc(2 * blockBytes);
 }

@@ -6,7 +6,7 @@ import { spawn } from '@flotilla/base/child-process';
 import { type UserNamespace, toolEnvironment } from '@flotilla/linux';
 import { opaqueMarker, splitEntryPath, whiteout } from '../../layers/entries.ts';
 import { type TarHeader, blockBytes, formatHeader, newHeader, padding, readTar, tarTypes } from '../../layers/tar.ts';
-import { invalid } from '../dockerfile/words.ts';
+import { instructionError } from '../dockerfile/words.ts';
 import { deviceField } from './archives.ts';
 import { type FileNode, checkName, nodeAt } from './tree.ts';
 
@@ -44,7 +44,7 @@ export async function* readChanges(upper: string, options: ChangeOptions): Async
     yield* translateChanges(chunks, options);
     while ((await chunks.next()).done !== true);
     const [complaint] = await ending;
-    if (child.exitCode !== 0) throw invalid(`failed to read the changed files: ${complaint.trim()}`);
+    if (child.exitCode !== 0) throw instructionError(`failed to read the changed files: ${complaint.trim()}`);
   } finally {
     child.kill('SIGKILL');
   }

@@ -17,7 +17,7 @@ import { posix, resolve } from 'node:path';
 import { isBelow } from '@flotilla/linux';
 import { tarTypes } from '../../layers/tar.ts';
 import { failureAt } from '../dockerfile/parser.ts';
-import { invalid } from '../dockerfile/words.ts';
+import { instructionError } from '../dockerfile/words.ts';
 import type { IgnoreRules } from './patterns.ts';
 import { type Content, type FileNode, fromLatin1, newDirectory, toLatin1 } from './tree.ts';
 
@@ -58,7 +58,7 @@ export function openContext(directory: string, rules: IgnoreRules): FileNode {
 /** Every reading must find the same bytes, or the cache would keep a layer under the key of other content. @param path without symlinks */
 export function fileContent(path: Buffer, size: number): Content {
   let known: string | undefined;
-  const changed = (): Error => invalid(`${fromLatin1(path.toString('latin1'))} has changed during the build`);
+  const changed = (): Error => instructionError(`${fromLatin1(path.toString('latin1'))} has changed during the build`);
   function* source(): Generator<Buffer> {
     const file = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
     try {

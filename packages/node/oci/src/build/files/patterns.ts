@@ -1,8 +1,8 @@
 /** Wildcards in the sources of COPY and in `.dockerignore`: those of Go's `filepath.Match`, and `**` for any directories. */
 import { posix } from 'node:path';
 import { splitEntryPath } from '../../layers/entries.ts';
-import { invalid, wildcardRegExp } from '../dockerfile/words.ts';
-import { type FileNode, fromLatin1, resolve, toLatin1, walk } from './tree.ts';
+import { instructionError, wildcardRegExp } from '../dockerfile/words.ts';
+import { type FileNode, fromLatin1, resolveInTree, toLatin1, walkTree } from './tree.ts';
 
 const wildcards: Readonly<Record<string, string>> = { '**/': '(?:.*/)?', '**': '.*', '*': '[^/]*', '?': '[^/]' };
 
@@ -15,7 +15,7 @@ function compile(pattern: string): RegExp {
   try {
     return wildcardRegExp(`^${source}(?:/|$)`);
   } catch (error) {
-    throw invalid(`invalid pattern ${pattern}`, error);
+    throw instructionError(`invalid pattern ${pattern}`, error);
   }
 }
 
@@ -28,19 +28,19 @@ export function glob(root: FileNode, pattern: string): readonly string[] {
   const parts = splitEntryPath(posix.join('/', pattern));
   const first = parts.findIndex(hasWildcards);
   const start = toLatin1(parts.splice(0, first === -1 ? parts.length : first).join('/'));
-  let found = new Map([[start, resolve(root, start).node]]);
+  let found = new Map([[start, resolveInTree(root, start).node]]);
   for (const part of parts) {
     const matcher = compile(part);
     const matches = (directory: FileNode) =>
       part === '**'
-        ? [['', directory] as const, ...walk(directory)]
+        ? [['', directory] as const, ...walkTree(directory)]
         : [...(directory.children?.() ?? [])].filter(([name]) => matcher.test(fromLatin1(name)));
     const before = found;
     found = new Map();
     for (const [path, node] of before)
       for (const [name, match] of node?.children ? matches(node) : []) found.set(posix.join(path, name), match);
   }
-  return [...found.keys()].filter((path) => resolve(root, path).node).sort();
+  return [...found.keys()].filter((path) => resolveInTree(root, path).node).sort();
 }
 
 export interface IgnoreRules {

@@ -7,7 +7,7 @@
 import { posix } from 'node:path';
 import { maxSymlinks, splitEntryPath, whiteout } from '../../layers/entries.ts';
 import { type FileMetadata, tarTypes } from '../../layers/tar.ts';
-import { invalid } from '../dockerfile/words.ts';
+import { instructionError } from '../dockerfile/words.ts';
 
 export interface FileNode extends FileMetadata {
   /** One of `tarTypes`, but never a hard link: such files share their `content`. */
@@ -42,7 +42,7 @@ export function newDirectory(metadata: Partial<FileMetadata> = {}): FileNode {
 /** @throws OperatingError `INSTRUCTION_FAILED` for a name that would delete other files when its layer is unpacked */
 export function checkName(path: string): void {
   if (posix.basename(path).startsWith(whiteout))
-    throw invalid(`/${fromLatin1(path)}: in an image, a name cannot begin with ${whiteout}`);
+    throw instructionError(`/${fromLatin1(path)}: in an image, a name cannot begin with ${whiteout}`);
 }
 
 export interface Resolved {
@@ -52,7 +52,7 @@ export interface Resolved {
 }
 
 /** Follows all symlinks as if `root` were `/`. @throws OperatingError `INSTRUCTION_FAILED` */
-export function resolve(root: FileNode, path: string): Resolved {
+export function resolveInTree(root: FileNode, path: string): Resolved {
   const pending = splitEntryPath(path).reverse();
   const trail: { readonly name: string; readonly node: FileNode | undefined }[] = [];
   const current = (): FileNode | undefined => (trail.length === 0 ? root : trail.at(-1)?.node);
@@ -61,7 +61,8 @@ export function resolve(root: FileNode, path: string): Resolved {
     const node = current()?.children?.().get(name);
     if (name === '..') trail.pop();
     else if (node?.link === undefined) trail.push({ name, node });
-    else if ((followed += 1) > maxSymlinks) throw invalid(`too many levels of symbolic links in ${fromLatin1(path)}`);
+    else if ((followed += 1) > maxSymlinks)
+      throw instructionError(`too many levels of symbolic links in ${fromLatin1(path)}`);
     else {
       if (node.link.startsWith('/')) trail.length = 0;
       pending.push(...splitEntryPath(node.link).reverse());
@@ -76,7 +77,7 @@ export function nodeAt(root: FileNode, path: string): FileNode | undefined {
 }
 
 /** Puts a node at a path, in place of whatever is in its way. A directory gets no children but those of the one that it replaces. */
-export function put(root: FileNode, path: string, node: FileNode): void {
+export function putInTree(root: FileNode, path: string, node: FileNode): void {
   const parts = splitEntryPath(path);
   let siblings = root.children?.();
   for (const [index, name] of parts.entries()) {
@@ -89,7 +90,7 @@ export function put(root: FileNode, path: string, node: FileNode): void {
 }
 
 /** Everything below a directory, sorted, parents first. @param skips leaves out an entry and all below it */
-export function* walk(
+export function* walkTree(
   directory: FileNode,
   skips: (path: string) => boolean = () => false,
   prefix = '',
@@ -98,7 +99,7 @@ export function* walk(
     const path = posix.join(prefix, name);
     if (skips(path)) continue;
     yield [path, node];
-    yield* walk(node, skips, path);
+    yield* walkTree(node, skips, path);
   }
 }
 

@@ -6,7 +6,7 @@ import { spawn } from '@flotilla/base/child-process';
 import { missingPackages, toolEnvironment } from '@flotilla/linux';
 import { firstBytes } from '../../layers/streams.ts';
 import { tarTypes } from '../../layers/tar.ts';
-import { invalid } from '../dockerfile/words.ts';
+import { instructionError } from '../dockerfile/words.ts';
 import { type ListedEntry, applyListing, listArchive, readContent } from '../files/archives.ts';
 import { fileContent } from '../files/context.ts';
 import { type Content, type FileNode, newDirectory } from '../files/tree.ts';
@@ -14,11 +14,12 @@ import { writeFile } from '../stage/cache.ts';
 import type { Build } from './scope.ts';
 
 export async function downloadFile(source: string, checksum: string | undefined, build: Build) {
-  if (!URL.canParse(source)) throw invalid(`invalid URL: ${source}`);
+  if (!URL.canParse(source)) throw instructionError(`invalid URL: ${source}`);
   const url = new URL(source);
   const path = join(build.cache.newScratch(), 'download');
   const { digest, size } = await writeFile(path, build.download(url));
-  if (checksum !== undefined && checksum !== digest) throw invalid(`digest mismatch: the download has ${digest}`);
+  if (checksum !== undefined && checksum !== digest)
+    throw instructionError(`digest mismatch: the download has ${digest}`);
   const metadata = { mode: 0o600, uid: 0, gid: 0, mtime: Math.floor(build.clock.wallMs() / 1000) };
   const node: FileNode = { ...metadata, type: tarTypes.file, content: fileContent(Buffer.from(path), size) };
   return { name: posix.basename(url.pathname) || '__unnamed__', node };
@@ -40,7 +41,7 @@ export async function openArchive(content: Content, { cache }: Build): Promise<F
   try {
     for await (const entry of listArchive(archive)) entries.push(entry);
   } catch (error) {
-    if (entries.length > 0) throw invalid(`the archive is damaged: ${errorMessageOf(error)}`, error);
+    if (entries.length > 0) throw instructionError(`the archive is damaged: ${errorMessageOf(error)}`, error);
   }
   if (entries.length === 0) return undefined;
   const root = newDirectory();
@@ -49,12 +50,13 @@ export async function openArchive(content: Content, { cache }: Build): Promise<F
 }
 
 async function decompress(file: string, { program, from }: (typeof decompressors)[number]): Promise<string> {
-  if (missingPackages({ [program]: from }).includes(from)) throw invalid(`install the package ${from} to unpack this`);
+  if (missingPackages({ [program]: from }).includes(from))
+    throw instructionError(`install the package ${from} to unpack this`);
   const child = spawn(program, ['-dc', file], { env: toolEnvironment(), stdio: ['ignore', 'pipe', 'ignore'] });
   const closed = once(child, 'close');
   markHandled(closed);
   await writeFile(`${file}.tar`, child.stdout);
   await closed;
-  if (child.exitCode !== 0) throw invalid(`the archive is damaged: ${program} cannot decompress it`);
+  if (child.exitCode !== 0) throw instructionError(`the archive is damaged: ${program} cannot decompress it`);
   return `${file}.tar`;
 }

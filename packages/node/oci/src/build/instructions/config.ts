@@ -2,7 +2,7 @@
 import { durationMs } from '@flotilla/base';
 import { parseSignal } from '@flotilla/linux';
 import { type Instruction, parseInstructions, parseJsonForm, withHeredocs } from '../dockerfile/parser.ts';
-import { invalid, splitWords } from '../dockerfile/words.ts';
+import { instructionError, splitWords } from '../dockerfile/words.ts';
 import { type RunConfig, parseImageEnvironment, splitAssignment } from '../stage/stage.ts';
 import { type Scope, parseCount } from './scope.ts';
 
@@ -48,21 +48,22 @@ export const configInstructions: Readonly<Record<string, (scope: Scope) => RunCo
   },
   SHELL({ instruction }) {
     const words = parseJsonForm(instruction.text);
-    if (!words?.length) throw invalid('SHELL needs the JSON form, as in SHELL ["/bin/bash", "-c"]');
+    if (!words?.length) throw instructionError('SHELL needs the JSON form, as in SHELL ["/bin/bash", "-c"]');
     return { Shell: words };
   },
   STOPSIGNAL({ instruction, expand }) {
     const signal = expand(instruction.text);
-    if (parseSignal(signal) === 'SIGTERM' && !/^(?:SIG)?TERM$/.test(signal)) throw invalid(`invalid signal: ${signal}`);
+    if (parseSignal(signal) === 'SIGTERM' && !/^(?:SIG)?TERM$/.test(signal))
+      throw instructionError(`invalid signal: ${signal}`);
     return { StopSignal: signal };
   },
   USER({ instruction, expand }) {
-    if (instructionWords(instruction).length > 1) throw invalid('USER takes one argument');
+    if (instructionWords(instruction).length > 1) throw instructionError('USER takes one argument');
     return { User: expand(instruction.text) };
   },
   VOLUME({ stage, instruction, expand }) {
     const paths = instructionWords(instruction).map(expand);
-    if (paths.includes('')) throw invalid('VOLUME needs a path');
+    if (paths.includes('')) throw instructionError('VOLUME needs a path');
     return { Volumes: { ...stage.config.Volumes, ...setOf(paths) } };
   },
 };
@@ -91,7 +92,7 @@ export function declaredArgs(instruction: Instruction, expand: Scope['expand']) 
 export function parseTrigger(text: string, location: string): readonly Instruction[] {
   const instructions = [...parseInstructions(text, { locate: () => location, escape: '\\' })];
   const forbidden = instructions.find(({ keyword }) => ['FROM', 'MAINTAINER', 'ONBUILD'].includes(keyword));
-  if (forbidden) throw invalid(`${forbidden.keyword} is not allowed as an ONBUILD trigger`);
+  if (forbidden) throw instructionError(`${forbidden.keyword} is not allowed as an ONBUILD trigger`);
   return instructions;
 }
 
@@ -101,7 +102,7 @@ function pairsOf({ instruction, expand }: Scope): readonly (readonly [string, st
   const [first = '', ...rest] = splitWords(text, escape);
   if (!first.includes('=') && rest.length > 0) return [[expand(first), expand(text.slice(first.length).trim())]];
   return [first, ...rest].map(splitAssignment).map(([name, value]) => {
-    if (value === undefined || name === '') throw invalid(`${keyword} needs NAME=VALUE, not "${name}"`);
+    if (value === undefined || name === '') throw instructionError(`${keyword} needs NAME=VALUE, not "${name}"`);
     return [expand(name), expand(value)];
   });
 }
@@ -109,7 +110,7 @@ function pairsOf({ instruction, expand }: Scope): readonly (readonly [string, st
 /** As in Docker, a host's address and port may come first, and mean nothing. */
 function parsePorts(text: string): readonly string[] {
   const [, first, last = first, protocol = 'tcp'] = /^(?:.*:)?(\d+)(?:-(\d+))?(?:\/(tcp|udp|sctp))?$/i.exec(text) ?? [];
-  if (!(Number(first) <= Number(last) && Number(last) < 65_536)) throw invalid(`invalid port: ${text}`);
+  if (!(Number(first) <= Number(last) && Number(last) < 65_536)) throw instructionError(`invalid port: ${text}`);
   const length = Number(last) - Number(first) + 1;
   return Array.from({ length }, (_, offset) => `${Number(first) + offset}/${protocol.toLowerCase()}`);
 }
@@ -128,12 +129,13 @@ const healthDurations = {
 function healthcheckOf({ instruction: { text }, flags }: Scope): object {
   if (/^none$/i.test(text)) return { Test: ['NONE'] };
   const command = /^cmd\s+(.+)$/is.exec(text)?.[1];
-  if (command === undefined) throw invalid('write HEALTHCHECK CMD COMMAND, or HEALTHCHECK NONE');
+  if (command === undefined) throw instructionError('write HEALTHCHECK CMD COMMAND, or HEALTHCHECK NONE');
   const words = parseJsonForm(command);
   const durations = Object.entries(healthDurations).flatMap(([flag, field]) =>
     flags(flag).map((value) => {
       const ms = durationMs(value);
-      if (ms === undefined || ms < 0) throw invalid(`--${flag} must be a duration such as 30s, not "${value}"`);
+      if (ms === undefined || ms < 0)
+        throw instructionError(`--${flag} must be a duration such as 30s, not "${value}"`);
       return [field, Math.round(ms * 1e6)] as const;
     }),
   );

@@ -5,7 +5,7 @@ import { sha256Digest } from '../../format/manifest.ts';
 import { splitEntryPath } from '../../layers/entries.ts';
 import { tarTypes } from '../../layers/tar.ts';
 import type { Heredoc } from '../dockerfile/parser.ts';
-import { expandWord, invalid } from '../dockerfile/words.ts';
+import { expandWord, instructionError } from '../dockerfile/words.ts';
 import { writeEntries } from '../files/archives.ts';
 import { glob, hasWildcards, parseIgnoreRules } from '../files/patterns.ts';
 import {
@@ -15,10 +15,10 @@ import {
   fileCacheIdentity,
   newDirectory,
   nodeAt,
-  put,
-  resolve,
+  putInTree,
+  resolveInTree,
   toLatin1,
-  walk,
+  walkTree,
 } from '../files/tree.ts';
 import { readAccounts, loadStageFiles, stageVariables } from '../stage/stage.ts';
 import { downloadFile, openArchive } from './add.ts';
@@ -39,7 +39,7 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
   const text = instruction.heredocs.reduce((rest, { marker }) => rest.replace(marker, '<<'), instruction.text);
   const words = instructionWords({ ...instruction, text });
   if (words.length < 2 || words.at(-1) === '<<')
-    throw invalid(`${instruction.keyword} needs a source and a destination`);
+    throw instructionError(`${instruction.keyword} needs a source and a destination`);
   const written = expand(words.at(-1) ?? '');
   const destination = posix.resolve('/', stage.config.WorkingDir ?? '', written);
   const [[chown], [modeOf]] = [flags('chown'), flags('chmod').map(parseModeChange)];
@@ -62,16 +62,16 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
     yield ['COPY', destination, isDirectory, chown, flags('chmod'), flags('exclude'), secretIds];
     for (const { name, node, unpacks } of sources) {
       yield [name, unpacks, fileCacheIdentity(unlessSecret(name, node))];
-      for (const [path, below] of walk(node, ignores)) yield [path, fileCacheIdentity(unlessSecret(path, below))];
+      for (const [path, below] of walkTree(node, ignores)) yield [path, fileCacheIdentity(unlessSecret(path, below))];
     }
   }
 
   async function* make(): AsyncGenerator<Buffer> {
     const layer = await openLayer(scope, chown);
     const target = toLatin1(destination);
-    const isInto = isDirectory || resolve(layer.root, target).node?.children !== undefined;
+    const isInto = isDirectory || resolveInTree(layer.root, target).node?.children !== undefined;
     if (!isInto && sources.filter(({ node }) => !node.children).length > 1)
-      throw invalid('with more than one source, the destination must be a directory and end with a /');
+      throw instructionError('with more than one source, the destination must be a directory and end with a /');
     const adapt = (node: FileNode): FileNode => ({
       ...node,
       ...(chown !== undefined && layer.owner),
@@ -86,7 +86,7 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
       const directory = archive ? target : posix.join(target, name);
       if (archive || name === '') layer.makeDirectory(directory, adapt);
       else layer.place(directory, adapt(node));
-      for (const [path, below] of walk(archive ?? node, ignores))
+      for (const [path, below] of walkTree(archive ?? node, ignores))
         layer.place(posix.join(directory, path), adapt(unlessSecret(path, below)));
     }
     yield* layer.write();
@@ -104,7 +104,7 @@ export function planWorkdir(scope: Scope): LayerStep {
   return {
     inputs: [['WORKDIR', path, user]],
     async *make() {
-      if (resolve(await loadStageFiles(stage, scope.build.cache), toLatin1(path)).node?.children) return;
+      if (resolveInTree(await loadStageFiles(stage, scope.build.cache), toLatin1(path)).node?.children) return;
       const layer = await openLayer(scope, user);
       layer.makeDirectory(toLatin1(path));
       yield* layer.write();
@@ -118,7 +118,9 @@ function secretGuard({ build }: Scope): (path: string, node: FileNode) => FileNo
   return (path, node) => {
     const id = node.content?.size ? ids.get(node.content.digest()) : undefined;
     if (id === undefined) return node;
-    throw invalid(`${fromLatin1(path)} would bring the secret "${id}" into a layer: add its file to .dockerignore`);
+    throw instructionError(
+      `${fromLatin1(path)} would bring the secret "${id}" into a layer: add its file to .dockerignore`,
+    );
   };
 }
 
@@ -140,19 +142,19 @@ async function findSources(pattern: string, scope: Scope): Promise<readonly Sour
   const isAdd = instruction.keyword === 'ADD';
   const [unpacks, [checksum], [from]] = [booleanFlag(scope, 'unpack'), flags('checksum'), flags('from')];
   if (/^(?:git@|(?:git|ssh):\/\/|https?:\/\/.*\.git(?:#.*)?$)/.test(pattern))
-    throw invalid('Git repositories are not supported as sources: use RUN git clone');
+    throw instructionError('Git repositories are not supported as sources: use RUN git clone');
   if (/^https?:\/\//.test(pattern)) {
-    if (!isAdd) throw invalid('the source of COPY cannot be a URL: use ADD');
+    if (!isAdd) throw instructionError('the source of COPY cannot be a URL: use ADD');
     return [{ ...(await downloadFile(pattern, checksum, build)), unpacks: unpacks ?? false }];
   }
-  if (checksum !== undefined) throw invalid('--checksum needs a URL as the source');
+  if (checksum !== undefined) throw instructionError('--checksum needs a URL as the source');
   const root = await sourceTree(from, scope);
   const paths = glob(root, pattern);
   if (paths.length === 0 && !hasWildcards(pattern)) throw notFound(pattern, from);
   // With `--parents`, the part of a path before `/./` is dropped.
   const dropped = splitEntryPath(pattern.slice(0, Math.max(0, pattern.indexOf('/./')))).length;
   return paths.flatMap((path) => {
-    const { node } = resolve(root, path);
+    const { node } = resolveInTree(root, path);
     const ownName = node?.children ? '' : posix.basename(path);
     const name = booleanFlag(scope, 'parents') === true ? splitEntryPath(path).slice(dropped).join('/') : ownName;
     return node ? [{ name, node, unpacks: unpacks ?? isAdd }] : [];
@@ -166,7 +168,7 @@ export async function sourceTree(from: string | undefined, { build, stageNamed }
 
 export function notFound(path: string, from: string | undefined): Error {
   const where = from ?? 'the build context, or excluded by .dockerignore';
-  return invalid(`"${path}" not found in ${where}`);
+  return instructionError(`"${path}" not found in ${where}`);
 }
 
 /** Collects a layer's entries. They go into the stage's tree at once, so that later ones are resolved through earlier ones. */
@@ -178,7 +180,7 @@ async function openLayer({ stage, build }: Scope, chown: string | undefined) {
 
   const add = (path: string, node: FileNode): void => {
     checkName(path);
-    put(root, path, node);
+    putInTree(root, path, node);
     entries.set(path, node);
   };
 
@@ -187,14 +189,14 @@ async function openLayer({ stage, build }: Scope, chown: string | undefined) {
    * @param adapt changes the last one, if it is new
    */
   const makeDirectory = (given: string, adapt = (node: FileNode) => node): string => {
-    const { path: resolved } = resolve(root, given);
+    const { path: resolved } = resolveInTree(root, given);
     if (entries.get(resolved)?.children) return resolved;
     let path = '';
     for (const name of splitEntryPath(resolved)) {
       path = posix.join(path, name);
       const fresh = newDirectory({ ...owner, mtime });
       const node = nodeAt(root, path) ?? (path === resolved ? adapt(fresh) : fresh);
-      if (!node.children) throw invalid(`/${fromLatin1(path)} is not a directory`);
+      if (!node.children) throw instructionError(`/${fromLatin1(path)} is not a directory`);
       add(path, node);
     }
     return resolved;
@@ -203,7 +205,8 @@ async function openLayer({ stage, build }: Scope, chown: string | undefined) {
   const place = (given: string, node: FileNode): void => {
     const path = posix.join(makeDirectory(posix.dirname(given)), posix.basename(given));
     const old = nodeAt(root, path);
-    if (old?.children && !node.children) throw invalid(`cannot replace the directory /${fromLatin1(path)} with a file`);
+    if (old?.children && !node.children)
+      throw instructionError(`cannot replace the directory /${fromLatin1(path)} with a file`);
     // A symlink to a directory stays, such as /lib.
     if (node.children && old && !old.children) makeDirectory(path);
     else add(path, node);

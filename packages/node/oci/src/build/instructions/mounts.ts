@@ -5,9 +5,9 @@ import { type EndStep, errorCodeOf, sleep } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { type UserNamespace, lockDirectory, toolEnvironment } from '@flotilla/linux';
 import { untar } from '../../layers/unpacking.ts';
-import { invalid } from '../dockerfile/words.ts';
+import { instructionError } from '../dockerfile/words.ts';
 import { writeEntries } from '../files/archives.ts';
-import { fileCacheIdentity, resolve, toLatin1, walk } from '../files/tree.ts';
+import { fileCacheIdentity, resolveInTree, toLatin1, walkTree } from '../files/tree.ts';
 import { hashCacheKey } from '../stage/cache.ts';
 import { splitAssignment } from '../stage/stage.ts';
 import { notFound, sourceTree } from './copy.ts';
@@ -48,16 +48,16 @@ export async function planMount(text: string, scope: Scope): Promise<PlannedMoun
   const options = new Map(fields.map(([key, value = 'true']) => [aliases.get(key) ?? key, value]));
   const name = options.get('type') ?? 'bind';
   const type = mountTypes.get(name);
-  if (!type) throw invalid(`--mount=type=${name} is not supported`);
+  if (!type) throw instructionError(`--mount=type=${name} is not supported`);
   const unknown = [...options.keys()].find((key) => !['type', 'target', ...type.options].includes(key));
-  if (unknown !== undefined) throw invalid(`the option "${unknown}" of --mount=type=${name} is not supported`);
+  if (unknown !== undefined) throw instructionError(`the option "${unknown}" of --mount=type=${name} is not supported`);
   return type.plan(options, scope);
 }
 
 function targetOf(options: Options, { stage }: Scope): string {
   const given = options.get('target') ?? '';
   const target = posix.resolve('/', stage.config.WorkingDir ?? '', given);
-  if (given === '' || target === '/') throw invalid('--mount needs a target other than /');
+  if (given === '' || target === '/') throw instructionError('--mount needs a target other than /');
   return target;
 }
 
@@ -76,15 +76,15 @@ function permissionsOf(options: Options, defaultMode: string) {
 async function planBind(options: Options, scope: Scope): Promise<PlannedMount> {
   const [target, isReadOnly] = [targetOf(options, scope), readOnlyOf(options) ?? true];
   const [from, source = '/'] = [options.get('from'), options.get('source')];
-  const { node } = resolve(await sourceTree(from, scope), toLatin1(source));
+  const { node } = resolveInTree(await sourceTree(from, scope), toLatin1(source));
   if (!node) throw notFound(source, from);
-  const entries = [['source', node] as const, ...walk(node, undefined, 'source')].filter(([, one]) => !one.device);
+  const entries = [['source', node] as const, ...walkTree(node, undefined, 'source')].filter(([, one]) => !one.device);
   return {
     input: hashCacheKey(entries.map(([path, one]) => [path, fileCacheIdentity(one)])),
     async open(users) {
       const directory = scope.build.cache.newScratch();
       const { failure } = await untar(writeEntries(entries), { target: directory, users });
-      if (failure !== undefined) throw invalid(`failed to copy ${source}: ${failure}`);
+      if (failure !== undefined) throw instructionError(`failed to copy ${source}: ${failure}`);
       return [{ type: 'bind', source: join(directory, 'source'), target, isReadOnly }];
     },
   };
@@ -94,7 +94,8 @@ function planCache(options: Options, scope: Scope): PlannedMount {
   const [target, isReadOnly] = [targetOf(options, scope), readOnlyOf(options) ?? false];
   const { mode, uid, gid } = permissionsOf(options, '755');
   const sharing = options.get('sharing') ?? 'shared';
-  if (!['shared', 'private', 'locked'].includes(sharing)) throw invalid('sharing must be shared, private or locked');
+  if (!['shared', 'private', 'locked'].includes(sharing))
+    throw instructionError('sharing must be shared, private or locked');
   const directory = scope.build.cache.mountDirectory([options.get('id') ?? target, mode, uid, gid]);
   return {
     lock: sharing === 'shared' ? undefined : directory,
@@ -105,7 +106,7 @@ function planCache(options: Options, scope: Scope): PlannedMount {
         const owner = users.hasOtherUsers ? [`--owner=+${uid}`, `--group=+${gid}`] : [];
         const argv = users.command(['install', '--directory', `--mode=${mode.toString(8)}`, ...owner, source]);
         const { code, stderr } = await runProgram(argv, { env: toolEnvironment() });
-        if (code !== 0) throw invalid(`failed to create the cache for ${target}: ${stderr.trim()}`);
+        if (code !== 0) throw instructionError(`failed to create the cache for ${target}: ${stderr.trim()}`);
       }
       return [{ type: 'bind', source, target, isReadOnly }];
     },
@@ -114,11 +115,11 @@ function planCache(options: Options, scope: Scope): PlannedMount {
 
 function planSecret(options: Options, scope: Scope): PlannedMount {
   const id = options.get('id') ?? options.get('source') ?? posix.basename(options.get('target') ?? '');
-  if (id === '') throw invalid('--mount=type=secret needs an id');
+  if (id === '') throw instructionError('--mount=type=secret needs an id');
   const permissions = permissionsOf(options, '400');
   const bytes = scope.build.secrets.get(id);
   if (!bytes && parseBoolean('required', options.get('required') ?? 'false'))
-    throw invalid(`secret ${id}: not found; give it with --secret id=${id},src=FILE`);
+    throw instructionError(`secret ${id}: not found; give it with --secret id=${id},src=FILE`);
   if (!bytes) return { input: 'absent', open: () => [] };
   const variable = options.get('env');
   const target = options.has('target') ? targetOf(options, scope) : `/run/secrets/${posix.basename(id)}`;
@@ -132,7 +133,8 @@ function planSecret(options: Options, scope: Scope): PlannedMount {
 function planTmpfs(options: Options, scope: Scope): PlannedMount {
   const [target, given] = [targetOf(options, scope), options.get('size')];
   const size = given === undefined ? undefined : /^(\d+[kmg]?)i?b?$/i.exec(given)?.[1];
-  if (given !== undefined && size === undefined) throw invalid(`size must be a size such as 64m, not "${given}"`);
+  if (given !== undefined && size === undefined)
+    throw instructionError(`size must be a size such as 64m, not "${given}"`);
   return { open: () => [{ type: 'tmpfs', target, size }] };
 }
 

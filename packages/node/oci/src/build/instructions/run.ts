@@ -4,9 +4,9 @@ import { newUserNamespaceArgs, removeTree } from '@flotilla/linux';
 import { resolveUser } from '../../format/image-user.ts';
 import { readImageFile } from '../../layers/image-files.ts';
 import { withHeredocs } from '../dockerfile/parser.ts';
-import { invalid } from '../dockerfile/words.ts';
+import { instructionError } from '../dockerfile/words.ts';
 import { readChanges } from '../files/changes.ts';
-import { resolve, toLatin1 } from '../files/tree.ts';
+import { resolveInTree, toLatin1 } from '../files/tree.ts';
 import { describeStage, loadStageFiles, stageVariables } from '../stage/stage.ts';
 import { toCommandArguments, configuredShell } from './config.ts';
 import { type PlannedMount, lockMount, planMount } from './mounts.ts';
@@ -27,7 +27,7 @@ interface Command {
 export async function planRun(scope: Scope): Promise<LayerStep> {
   const { stage, instruction, build, flags } = scope;
   const [network = 'default'] = flags('network');
-  if (network !== 'default' && network !== 'none') throw invalid(`--network=${network} is not supported`);
+  if (network !== 'default' && network !== 'none') throw instructionError(`--network=${network} is not supported`);
   const { argv, script } = parseCommand(scope);
   const mounts: PlannedMount[] = script ? [{ open: () => [script] }] : [];
   for (const text of flags('mount')) mounts.push(await planMount(text, scope));
@@ -69,13 +69,14 @@ async function execute(
   place: { readonly directory: string; readonly log: (line: string) => void },
 ): Promise<AsyncIterable<Buffer>> {
   const { cache, signal } = build;
-  if (argv.length === 0) throw invalid('RUN needs a command');
+  if (argv.length === 0) throw instructionError('RUN needs a command');
   const { runner, unpacker } = await build.sandbox();
   const { users } = runner;
   const { image } = describeStage(stage, build.platform);
   cache.hold({ layers: image.chains });
   const [{ layers, canOverlay }, lower] = await Promise.all([unpacker.unpack(image), loadStageFiles(stage, cache)]);
-  if (!canOverlay) throw invalid('RUN needs overlayfs, which the file system of the image store does not support');
+  if (!canOverlay)
+    throw instructionError('RUN needs overlayfs, which the file system of the image store does not support');
   const accounts = { passwd: readImageFile(layers, '/etc/passwd'), group: readImageFile(layers, '/etc/group') };
   const user = resolveUser({ image: image.config.user, uid: undefined, gid: undefined }, accounts);
   const environment = new Map([
@@ -95,9 +96,9 @@ async function execute(
     const workingDirectory = image.config.workingDirectory || '/';
     const step = { ...place, layers, argv, environment, user, workingDirectory, mounts, hasNetwork, signal };
     const { exitCode, upper } = await runner.run(step);
-    if (exitCode !== 0) throw invalid(`the command did not complete successfully: exit code ${exitCode}`);
+    if (exitCode !== 0) throw instructionError(`the command did not complete successfully: exit code ${exitCode}`);
     const targets = [...runnerMountPoints, ...mounts.map(({ target }) => target)];
-    const mountPoints = targets.map((target) => resolve(lower, toLatin1(target)).path);
+    const mountPoints = targets.map((target) => resolveInTree(lower, toLatin1(target)).path);
     return readChanges(upper, { lower, mountPoints, users, owner: user });
   } finally {
     await endAll(unlocks);

@@ -3,7 +3,7 @@ import type { Clock } from '@flotilla/base';
 import type { Platform } from '../../format/manifest.ts';
 import type { Unpacker } from '../../layers/unpacking.ts';
 import type { Instruction } from '../dockerfile/parser.ts';
-import { invalid } from '../dockerfile/words.ts';
+import { instructionError } from '../dockerfile/words.ts';
 import type { FileNode } from '../files/tree.ts';
 import type { BuildCache } from '../stage/cache.ts';
 import type { Stage } from '../stage/stage.ts';
@@ -48,12 +48,12 @@ export interface LayerStep {
 }
 
 export function parseBoolean(name: string, text: string): boolean {
-  if (!/^(?:true|false)$/i.test(text)) throw invalid(`${name} must be true or false, not "${text}"`);
+  if (!/^(?:true|false)$/i.test(text)) throw instructionError(`${name} must be true or false, not "${text}"`);
   return text.toLowerCase() === 'true';
 }
 
 export function parseMode(name: string, text: string): number {
-  if (!/^0?[0-7]{1,4}$/.test(text)) throw invalid(`${name} must be a mode such as 755, not "${text}"`);
+  if (!/^0?[0-7]{1,4}$/.test(text)) throw instructionError(`${name} must be a mode such as 755, not "${text}"`);
   return Number.parseInt(text, 8);
 }
 
@@ -78,6 +78,6 @@ export function parseModeChange(text: string): (node: FileNode) => number {
 }
 
 export function parseCount(name: string, text: string): number {
-  if (!/^\d{1,10}$/.test(text)) throw invalid(`${name} must be a number, not "${text}"`);
+  if (!/^\d{1,10}$/.test(text)) throw instructionError(`${name} must be a number, not "${text}"`);
   return Number(text);
 }

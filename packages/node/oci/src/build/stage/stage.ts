@@ -16,9 +16,9 @@ import {
 import { detectLayerMediaType } from '../../layers/streams.ts';
 import { type ImageStore, type StoredImage, storedImage } from '../../store/image-store.ts';
 import type { BuildCache, Layer } from './cache.ts';
-import { invalid } from '../dockerfile/words.ts';
+import { instructionError } from '../dockerfile/words.ts';
 import { applyListing, readContent } from '../files/archives.ts';
-import { type FileNode, newDirectory, resolve } from '../files/tree.ts';
+import { type FileNode, newDirectory, resolveInTree } from '../files/tree.ts';
 
 /** The field `config` of an image's config, with Docker's extensions. Other fields pass through. */
 export interface RunConfig {
@@ -75,7 +75,7 @@ export function stageOfImage(store: ImageStore, { manifest, config: parsed }: St
   const { config, history, author, created, architecture } = document;
   const runnable = [platform.architecture, ...(platform.architecture === 'amd64' ? ['386'] : [])];
   if (typeof architecture === 'string' && architecture !== '' && !runnable.includes(architecture))
-    throw invalid(`the image is for ${architecture}, but this machine builds for ${platform.architecture}`);
+    throw instructionError(`the image is for ${architecture}, but this machine builds for ${platform.architecture}`);
   const layers = manifest.layers.map(({ digest, size }, index) => {
     return {
       mediaType: detectLayerMediaType(store.blobPath(digest)),
@@ -120,7 +120,7 @@ const accountsMaxBytes = 16 << 20;
 
 export async function readAccounts(root: FileNode): Promise<Accounts> {
   const read = async (path: string): Promise<string> => {
-    const content = resolve(root, path).node?.content;
+    const content = resolveInTree(root, path).node?.content;
     return content && content.size <= accountsMaxBytes ? text(readContent(content)) : '';
   };
   return { passwd: await read('etc/passwd'), group: await read('etc/group') };

@@ -27,7 +27,7 @@ export function diskFull(where: string, cause: unknown): OperatingError {
 }
 
 /** The error for a database that accepts no more batches until it is opened again. Reads still work. */
-export function spent(where: string, cause: unknown): OperatingError {
+export function stateSpentError(where: string, cause: unknown): OperatingError {
   return new OperatingError('STATE_SPENT', `no space left on the disk for ${where}: free some space, then restart`, {
     cause,
   });

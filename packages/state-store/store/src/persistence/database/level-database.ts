@@ -2,7 +2,7 @@
 import { Level } from 'level';
 import { OperatingError, assert, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
 import { checkTables } from '../leveldb-files/check-tables.ts';
-import { diskFull, spent, isDiskFullMessage } from './disk-full.ts';
+import { diskFull, stateSpentError, isDiskFullMessage } from './disk-full.ts';
 import { stateDamaged, stateLocked } from '../format/rows.ts';
 import type {
   OpenDatabaseOptions,
@@ -74,7 +74,7 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
       try {
         await level.batch(changes.map(operationOf), { sync: sync && syncs });
       } catch (error) {
-        throw (failure = isDiskFullMessage(errorMessageOf(error)) ? spent(directory, error) : error) as Error;
+        throw (failure = isDiskFullMessage(errorMessageOf(error)) ? stateSpentError(directory, error) : error) as Error;
       }
     },
     snapshot: () => snapshotOf(level, directory),

@@ -15,7 +15,7 @@ import { stateDamaged, stateLocked } from '../format/rows.ts';
 import { type LevelFile, loadCodecs } from './level-file.ts';
 import { liveTables } from './manifest.ts';
 import { checkBlocks } from './table-blocks.ts';
-import { readTables, unreadable } from './table-reader.ts';
+import { readTables, unreadableFileError } from './table-reader.ts';
 
 /** Bytes of blocks that are checked in one turn, unless a single block is longer: some two milliseconds. */
 const turnBytes = 1024 * 1024;
@@ -58,7 +58,7 @@ function readCurrent(directory: string): string | undefined {
     return readFileSync(path, 'latin1');
   } catch (error) {
     if (errorCodeOf(error) === 'ENOENT') return undefined;
-    throw unreadable(path, error);
+    throw unreadableFileError(path, error);
   }
 }
 
@@ -72,7 +72,7 @@ async function readWhole(path: string): Promise<Buffer> {
   try {
     return await readFile(path);
   } catch (error) {
-    throw unreadable(path, error);
+    throw unreadableFileError(path, error);
   }
 }
 

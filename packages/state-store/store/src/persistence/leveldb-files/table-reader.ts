@@ -61,7 +61,7 @@ async function readInto(bytes: Buffer, path: string): Promise<TableFile> {
     }
     return { path, bytes };
   } catch (error) {
-    throw unreadable(path, error);
+    throw unreadableFileError(path, error);
   }
 }
 
@@ -74,7 +74,7 @@ async function fill(bytes: Buffer, file: FileHandle, path: string): Promise<void
 }
 
 /** Returns the error to throw when a file cannot be read. */
-export function unreadable(path: string, error: unknown): unknown {
+export function unreadableFileError(path: string, error: unknown): unknown {
   if (errorCodeOf(error) === 'STATE_DAMAGED') return error;
   if (errorCodeOf(error) === 'ENOENT') return stateDamaged(`${path} is missing`, error);
   return stateDamaged(`${path} cannot be read (${errorMessageOf(error)})`, error);

@@ -20,7 +20,7 @@ import {
   type ClusterReader,
   existingNamespace,
   qualifiedName,
-  rejection,
+  admissionRejection,
 } from '../../plugin.ts';
 import { type AnyContainer, type PodLike, allContainers } from './check.ts';
 import {
@@ -30,7 +30,7 @@ import {
   labelPrefix,
   readPolicyLabels,
   standardText,
-  violations,
+  findPodSecurityViolations,
 } from './policy.ts';
 import type { Exemptions, PodSecuritySettings } from './settings.ts';
 
@@ -106,13 +106,13 @@ function judge(attributes: AdmissionAttributes, policy: Policy, pod: PodLike, is
   const told = (standard: Standard, details: string): string =>
     `violate PodSecurity ${standardText(standard)}: ${details}`;
   if (isEnforced) annotate(`${labelPrefix}enforce-policy`, `${policy.enforce.level}:${policy.enforce.version}`);
-  const noted = violations(policy.audit, pod);
+  const noted = findPodSecurityViolations(policy.audit, pod);
   if (noted) annotate(`${labelPrefix}audit-violations`, `would ${told(policy.audit, noted.details)}`);
-  const enforced = isEnforced ? violations(policy.enforce, pod) : undefined;
+  const enforced = isEnforced ? findPodSecurityViolations(policy.enforce, pod) : undefined;
   if (enforced) {
-    throw rejection(attributes, `violates PodSecurity ${standardText(policy.enforce)}: ${enforced.details}`);
+    throw admissionRejection(attributes, `violates PodSecurity ${standardText(policy.enforce)}: ${enforced.details}`);
   }
-  const warned = violations(policy.warn, pod);
+  const warned = findPodSecurityViolations(policy.warn, pod);
   if (warned) warn(`would ${told(policy.warn, warned.details)}`);
 }
 
@@ -155,7 +155,7 @@ async function checkNamespace(
   const checked = present.slice(0, checkedPodsMax);
   const byReasons = new Map<string, string[]>();
   for (const pod of checked) {
-    const reasons = violations(enforce, pod)?.reasons;
+    const reasons = findPodSecurityViolations(enforce, pod)?.reasons;
     if (reasons !== undefined) byReasons.set(reasons, [...(byReasons.get(reasons) ?? []), pod.metadata.name]);
   }
   if (checked.length < present.length) {

@@ -82,7 +82,7 @@ export interface Findings {
 }
 
 /** The rules of a standard that a pod breaks; undefined when it breaks none. */
-export function violations(standard: Standard, pod: PodLike): Findings | undefined {
+export function findPodSecurityViolations(standard: Standard, pod: PodLike): Findings | undefined {
   const found = findersOf(standard).flatMap((find) => find(pod) ?? []);
   if (found.length === 0) return undefined;
   return {

@@ -17,7 +17,7 @@ import {
   type AdmissionPlugin,
   type ClusterReader,
   type Reservation,
-  rejection,
+  admissionRejection,
 } from '../../plugin.ts';
 import { type ObjectChange, chargeQuota, computeQuotaCharge, whyQuotaCannotCount } from './charge.ts';
 import { type LimitedResource, missingQuota } from './limited-resources.ts';
@@ -60,7 +60,7 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
       const charge = computeQuotaCharge(quota, change);
       if (charge.size === 0) return [];
       const result = chargeQuota(quota, charge);
-      if (typeof result === 'string') throw rejection(attributes, result);
+      if (typeof result === 'string') throw admissionRejection(attributes, result);
       return [{ quota: result, revision }];
     });
     if (next.length === 0) return undefined;
@@ -85,13 +85,13 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
       if (limited.length > 0 && after && !current) {
         const present = quotas.map(({ quota }) => quota);
         const missing = missingQuota(limited, present, { resource: kind.resource, object: after });
-        if (missing !== undefined) throw rejection(attributes, missing);
+        if (missing !== undefined) throw admissionRejection(attributes, missing);
       }
       if (quotas.length === 0) return undefined;
       const change = { resource: kind.resource, before: current, after, nowMs: clock.wallMs() };
       for (const { quota } of quotas) {
         const problem = whyQuotaCannotCount(quota, change);
-        if (problem !== undefined) throw rejection(attributes, problem);
+        if (problem !== undefined) throw admissionRejection(attributes, problem);
       }
       const isConcerned = ({ quota }: Stored): boolean => computeQuotaCharge(quota, change).size > 0;
       if (!quotas.some(isConcerned)) return undefined;
