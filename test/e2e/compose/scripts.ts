@@ -224,6 +224,9 @@ export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
   t.match((await readState(site)).get('web')?.object.metadata.annotations, {
     'compose.flotilla.dev/pulled-image-id': /^sha256:/,
   });
-  await t.rejects(pullOnNodes(site, { ...pull, image: `${image}0` }), { code: 'IMAGE_PULL_FAILED', message: /web:10/ });
+  await t.rejects(pullOnNodes(site, { ...pull, image: `${image}0` }), {
+    code: 'IMAGE_PULL_FAILED',
+    message: /^on node .* not found/,
+  });
   t.equal(await output(user, `${version}; $compose down -v`), 'c');
 }
