@@ -119,7 +119,7 @@ t.test('with `loadBalancers: none`, the addresses are withdrawn and those of ano
     'other-1': '192.0.2.241',
     'other-2': '192.0.2.1',
   });
-  const reasons = (await client.resource(events).list()).items.map(({ reason }) => reason);
+  const reasons = (await client.resource(events).list()).items.map(({ reason = '' }) => reason);
   t.same(reasons.toSorted(), ['DeletedLoadBalancer', 'EnsuredLoadBalancer']);
 
   await client.resource(configMaps).delete(addressSettings);
