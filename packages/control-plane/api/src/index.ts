@@ -392,4 +392,18 @@ export {
   secondsToBecomeHealthy,
   withoutExpansion,
 } from './pod/docker-annotations.ts';
+export { type NetworkMember, dockerNetworkLabels, findNetworkMembers, listDockerNetworks } from './docker/networks.ts';
+export {
+  type DockerOptions,
+  type HostEntry,
+  type Ulimit,
+  hostGateway,
+  isHostsName,
+  isKernelHostname,
+  isUlimit,
+  parseDockerOptions,
+  readDockerOptions,
+  ulimitNames,
+} from './docker/options.ts';
+export { sharedVolumeLabel } from './volume/local-provisioner.ts';
 export { isExtended } from './validation/resource-names.ts';

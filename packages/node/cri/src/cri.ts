@@ -219,9 +219,31 @@ export interface ContainerConfig {
     };
     readonly resources?: LinuxContainerResources;
   };
-  /** The stop signal, e.g. `SIGQUIT`. Default: `SIGTERM`. */
+  /** The stop signal, e.g. `SIGQUIT`. Default: the image's, or else `SIGTERM`. */
   readonly stop_signal?: string;
+  /** Not in CRI: the program is not PID 1, but runs below a process that reaps orphans. */
+  readonly has_init?: boolean;
+  /** Not in CRI: resource limits, also for the commands that are executed in the container. Default: the runtime's own. */
+  readonly rlimits?: readonly Rlimit[];
+  /** Not in CRI: takes the place of the sandbox's network namespace. */
+  readonly network?: ContainerNetwork;
 }
+
+/** -1 means unlimited. */
+export interface Rlimit {
+  /** E.g. `RLIMIT_NOFILE`. */
+  readonly type: string;
+  /** The number of `type` in Linux. */
+  readonly resource: number;
+  readonly soft: number;
+  readonly hard: number;
+}
+
+export type ContainerNetwork =
+  /** A new network namespace, which has only a loopback interface. */
+  | { readonly type: 'loopback' }
+  /** The network namespace and the /etc/resolv.conf of a running container, whose sandbox has a network namespace of its own. */
+  | { readonly type: 'container'; readonly container_id: string };
 
 export type ContainerState = 'CONTAINER_CREATED' | 'CONTAINER_RUNNING' | 'CONTAINER_EXITED' | 'CONTAINER_UNKNOWN';
 

@@ -18,6 +18,8 @@ export type {
   ContainerEventResponse,
   ContainerEventType,
   ContainerFilter,
+  ContainerNetwork,
+  Rlimit,
   ContainerState,
   ContainerStatus,
   Device,

@@ -10,6 +10,7 @@ import type { PodAdmission } from './admission/admission.ts';
 import { portClashes } from './admission/port-clash.ts';
 import { createFieldChecks } from './admission/unsupported-fields.ts';
 import type { NodeDns } from './container/config/dns-config.ts';
+import { followHosts } from './container/config/follow-hosts.ts';
 import { createRuntimeConfigs } from './container/config/runtime-configs.ts';
 import { createServiceCache } from './container/config/service-variables.ts';
 import { containerStarter, sandboxStarter } from './container/container-starter.ts';
@@ -101,29 +102,27 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const statuses = createStatusManager({ client, logger });
   const services = createServiceCache({ client, clock, logger });
   const configWatches = createConfigWatches({ client, clock, logger });
+  const listPods = (): readonly Pod[] => dispatcher.list();
+  const isTenantPod = async (pod: Pod, signal: AbortSignal): Promise<boolean> =>
+    (await readEnforcedLevel(client, pod, signal)) !== undefined;
   const keptLayers = createKeptLayers({
     directory: options.layersDirectory,
     clock,
-    listPods: (): readonly Pod[] => dispatcher.list(),
+    listPods,
     listServices: () => services.listIfSynced(),
-    isTenantPod: async (pod, signal) => (await readEnforcedLevel(client, pod, signal)) !== undefined,
+    isTenantPod,
     recordEvent,
   });
   const cleanup = createPodCleanup({ runtime, directories, csi, devices, keptLayers, logs });
-  const targets = createTargetChecks({ ...options, services, pods: (): readonly Pod[] => dispatcher.list() });
+  const targets = createTargetChecks({ ...options, services, pods: listPods });
   const runHook = hookRunner({ runtime, dial, targets, clock });
   const createStops = (signal: AbortSignal): ContainerStops =>
     createContainerStops({ runtime, runHook, recordEvent, clock, logger }, signal);
 
-  const createParts = podPartsFactory(options, {
-    directories,
-    services,
-    configWatches,
-    keptLayers,
-    targets,
-    runHook,
-    createStops,
-  });
+  const forConfigs = { ...options, runtime, services, plainProcesses, listPods, isTenantPod };
+  const configs = createRuntimeConfigs({ ...forConfigs, keptLayers: nodeRuntime.keepsLayers ? keptLayers : undefined });
+  const shared = { directories, services, configWatches, configs, targets, runHook, createStops };
+  const createParts = podPartsFactory(options, shared);
   const pullsImages = images !== undefined;
   const createWorker = (pod: Pod): PodWorker =>
     new PodWorker(pod, {
@@ -167,6 +166,8 @@ export function createPodManager(options: PodManagerOptions): PodManager {
       if (directory === undefined) changed([]);
       else
         group.run('static pods', (signal) => followStaticPods({ directory, nodeName, clock, logger, changed }, signal));
+      const { waitForPods } = dispatcher;
+      group.run('hosts files', (signal) => followHosts({ services, configs, waitForPods, clock, logger }, signal));
       group.run('mirror pods', mirrorPods.run);
       group.run('runtime notices', (signal) => recordRuntimeNotices(options, signal));
     },
@@ -193,7 +194,7 @@ interface SharedParts {
   readonly directories: ReturnType<typeof openPodDirectories>;
   readonly services: ReturnType<typeof createServiceCache>;
   readonly configWatches: ReturnType<typeof createConfigWatches>;
-  readonly keptLayers: ReturnType<typeof createKeptLayers>;
+  readonly configs: ReturnType<typeof createRuntimeConfigs>;
   readonly targets: ReturnType<typeof createTargetChecks>;
   readonly runHook: ReturnType<typeof hookRunner>;
   readonly createStops: (signal: AbortSignal) => ContainerStops;
@@ -202,25 +203,9 @@ interface SharedParts {
 /** Returns the function that assembles the parts of one pod's worker. */
 function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
   const { nodeRuntime, client, node, podsDirectory, admission, csi, recordEvent, clock, logger } = options;
-  const {
-    containers: runtime,
-    dial,
-    images,
-    stats,
-    fileOwners,
-    plainProcesses,
-    ignores,
-    rejects,
-    podLimits,
-  } = nodeRuntime;
-  const { directories, services, configWatches, keptLayers, targets, runHook, createStops } = shared;
+  const { containers: runtime, dial, images, stats, fileOwners, ignores, rejects, podLimits } = nodeRuntime;
+  const { directories, services, configWatches, configs, targets, runHook, createStops } = shared;
   const ignoredAnnotations = images ? [] : imageAnnotations;
-  const configs = createRuntimeConfigs({
-    ...options,
-    services,
-    plainProcesses,
-    keptLayers: nodeRuntime.keepsLayers === true ? keptLayers : undefined,
-  });
   const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
   const startSandbox = sandboxStarter({ ...options, runtime, configs, awaitPolicies });
   const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };

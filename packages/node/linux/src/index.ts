@@ -91,3 +91,4 @@ export {
   userNamespaceOf,
 } from './user-namespace.ts';
 export { wildcardListeners } from './wildcard-listeners.ts';
+export { readGrantableLimits, readHardLimits } from './resource-limits.ts';

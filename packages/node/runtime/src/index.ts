@@ -40,6 +40,7 @@ export {
   toEgressGateway,
   joinClusterNamespaces,
   nodeNetwork,
+  nodeNetworkName,
   openClusterNamespaces,
   type OwnedNamespaces,
 } from './namespaces/cluster-namespaces.ts';

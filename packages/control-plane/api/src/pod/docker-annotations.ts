@@ -24,9 +24,15 @@ export const dockerAnnotations = {
   stopTimeout: 'flotilla.dev/stop-timeout',
   /** On a Service: `KEY=COUNT`, with commas. Each node keeps up to COUNT writable layers of `SERVICE/KEY` while no pod uses them. */
   keptLayers: 'flotilla.dev/kept-layers',
+  /** On a pod: `DockerOptions` as JSON. */
+  options: 'flotilla.dev/docker-options',
+  /** On a pod with the restart policy `Never`: how often its first container is started again, whatever its exit code. */
+  maxRestarts: 'flotilla.dev/max-restarts',
+  /** On a Service: lines of /etc/hosts, for the pods that name it in `DockerOptions.hostsFrom`. */
+  hosts: 'flotilla.dev/hosts',
   /** On a pod: names of networks, with commas. The pod resolves an alias on the first of them that has it. */
   networks: 'flotilla.dev/networks',
-  /** On a Service: `ALIAS.NETWORK`, with commas. */
+  /** On a Service: `ALIAS.NETWORK`, with commas. An alias `NAME-#` stands for `NAME-1`, `NAME-2` and so on, one for each endpoint. */
   aliases: 'flotilla.dev/aliases',
   /** On a Service, with the value `true`: its cluster IP forwards every port and protocol to the endpoints of its first port. */
   allPorts: 'flotilla.dev/all-ports',
@@ -77,6 +83,8 @@ export interface DockerHealthcheck {
   readonly retries?: number | undefined;
   /** Default: 0. */
   readonly startPeriodSeconds?: number | undefined;
+  /** The interval until the first check has succeeded. Default: 5 with `restarts`, and otherwise `intervalSeconds`. */
+  readonly startIntervalSeconds?: number | undefined;
 }
 
 export interface HealthcheckRequest extends DockerHealthcheck {
@@ -86,8 +94,9 @@ export interface HealthcheckRequest extends DockerHealthcheck {
 
 export type Probes = Pick<Container, 'startupProbe' | 'livenessProbe' | 'readinessProbe'>;
 
-/** Docker's `start_interval`. */
-const startIntervalSeconds = 5;
+const defaultStartIntervalSeconds = 5;
+/** A startup probe with this threshold never restarts its container. */
+const endlessThreshold = 2 ** 31 - 1;
 
 export function healthcheckProbes(check: HealthcheckRequest): Probes {
   const [type, ...words] = check.test ?? [];
@@ -99,8 +108,11 @@ export function healthcheckProbes(check: HealthcheckRequest): Probes {
     timeoutSeconds: check.timeoutSeconds || 30,
     failureThreshold: check.retries || 3,
   };
-  if (check.restarts !== true) return { readinessProbe: probe };
-  const periodSeconds = Math.min(probe.periodSeconds, startIntervalSeconds);
+  const periodSeconds = check.startIntervalSeconds || Math.min(probe.periodSeconds, defaultStartIntervalSeconds);
+  if (check.restarts !== true) {
+    const startupProbe = { ...probe, periodSeconds, failureThreshold: endlessThreshold };
+    return { readinessProbe: probe, ...(check.startIntervalSeconds && { startupProbe }) };
+  }
   const failureThreshold = Math.ceil(secondsToBecomeHealthy(check) / periodSeconds);
   return { startupProbe: { ...probe, periodSeconds, failureThreshold }, livenessProbe: probe };
 }

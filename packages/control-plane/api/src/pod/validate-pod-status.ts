@@ -31,10 +31,10 @@ function revivedErrors(status: PodStatus, old: Pod): readonly FieldError[] {
   return lists.flatMap(([list, restartable]) => {
     const next = new Map(status[list]?.map((one) => [one.name, one]));
     const containers = new Map(restartable.map((one) => [one.name, one]));
-    return each(old.status?.[list], `status.${list}`, ({ name, state }, at) => {
+    return each(old.status?.[list], `status.${list}`, ({ name, state, restartCount }, at) => {
       const [now, container] = [next.get(name), containers.get(name)];
       if (!state?.terminated || !now || now.state?.terminated) return [];
-      if (container && restartsAfter(old, container, state.terminated.exitCode)) return [];
+      if (container && restartsAfter(old, container, state.terminated.exitCode, restartCount)) return [];
       return [forbidden(`${at}.state`, 'may not be transitioned to non-terminated state')];
     });
   });

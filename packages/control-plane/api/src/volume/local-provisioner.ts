@@ -13,6 +13,8 @@ export const volumeNodeLabel = 'flotilla.dev/volume-node';
 export const everyNode = 'Every_Node';
 /** A claim asks for such a volume with the value `true`. Its pods may then move, and find other files there, as in Swarm. */
 export const volumePerNodeAnnotation = 'flotilla.dev/volume-per-node';
+/** On a PersistentVolume that gives a second namespace the directory of another one. Its value is the name of that other volume. */
+export const sharedVolumeLabel = 'flotilla.dev/shares-volume';
 /**
  * A node that keeps volumes has this annotation. It lists, separated by commas, the PersistentVolumes whose directories the node has
  * removed: a node may not write PersistentVolumes.

@@ -10,6 +10,7 @@ export const imageAnnotations: readonly string[] = [
   dockerAnnotations.fillVolumes,
   dockerAnnotations.keptLayer,
   dockerAnnotations.startGate,
+  dockerAnnotations.options,
 ];
 
 function listOf({ metadata }: Pod, annotation: string): readonly string[] {
@@ -99,6 +100,7 @@ export function probesFromImageHealthcheck(
   if (text === undefined || !check || (container.startupProbe ?? container.livenessProbe ?? container.readinessProbe))
     return undefined;
   const asked = parseAnnotation(text, isRecord, `${dockerAnnotations.healthcheck} must be a JSON object`);
+  const startInterval = asked['startIntervalSeconds'];
   const setting = (name: Exclude<keyof typeof check, 'test'>): number => {
     const value = asked[name];
     return typeof value === 'number' && value > 0 ? Math.ceil(value) : check[name];
@@ -109,6 +111,7 @@ export function probesFromImageHealthcheck(
     timeoutSeconds: setting('timeoutSeconds'),
     startPeriodSeconds: setting('startPeriodSeconds'),
     retries: setting('retries'),
+    startIntervalSeconds: Number.isSafeInteger(startInterval) ? Math.max(0, Number(startInterval)) : 0,
     restarts: asked['restarts'] === true,
   });
 }

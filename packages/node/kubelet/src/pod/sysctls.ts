@@ -1,5 +1,5 @@
 /** The sysctls that a pod may set: Kubernetes' safe ones, and those that the kubelet's allow list names. */
-import type { Pod } from '@flotilla/api';
+import { type Pod, parseDockerOptions } from '@flotilla/api';
 import { sysctlNamespaceOf } from '@flotilla/cri';
 
 /** They affect no other pod, and give the pod no resources beyond its limits. */
@@ -33,8 +33,12 @@ export function allowedSysctlsProblem(patterns: readonly string[]): string | und
 }
 
 /** Why the node does not set the pod's sysctls, beginning with Kubernetes' wording; undefined if it does. */
-export function findForbiddenSysctl({ spec }: Pod, allowedUnsafe: readonly string[]): string | undefined {
-  const patterns = [...safeSysctls, ...allowedUnsafe.map(normalizeSysctl)];
+export function findForbiddenSysctl(pod: Pod, allowedUnsafe: readonly string[]): string | undefined {
+  const { spec } = pod;
+  const options = parseDockerOptions(pod);
+  // Where Pod Security admits a pod with an unsafe sysctl, it also admits a privileged one, which could set the sysctl itself.
+  const allowsAll = typeof options !== 'string' && options.anySysctl === true;
+  const patterns = allowsAll ? ['*'] : [...safeSysctls, ...allowedUnsafe.map(normalizeSysctl)];
   for (const name of (spec.securityContext?.sysctls ?? []).map((sysctl) => normalizeSysctl(sysctl.name))) {
     const forbidden = `forbidden sysctl: "${name}"`;
     const namespace = sysctlNamespaceOf(name);

@@ -15,12 +15,12 @@ export interface PhaseInput {
 }
 
 export function computePodPhase({ pod, init, main, terminating, awaitsReplacement = false }: PhaseInput): PodPhase {
-  const restarts = ({ name, state }: ContainerStatus): boolean => {
+  const restarts = ({ name, state, restartCount }: ContainerStatus): boolean => {
     const container = findContainer(pod, name);
     return (
       container !== undefined &&
       state?.terminated !== undefined &&
-      restartsAfter(pod, container, state.terminated.exitCode)
+      restartsAfter(pod, container, state.terminated.exitCode, restartCount)
     );
   };
   const sidecars = new Set((pod.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name));

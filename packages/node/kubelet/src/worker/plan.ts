@@ -83,7 +83,7 @@ function isPodFinished(input: PlanInput): boolean {
 function isDone(container: Container, { pod, view, isReplaced }: PlanInput): boolean {
   const [latest] = containerAttempts(view, container.name);
   if (latest?.state !== 'CONTAINER_EXITED' || isReplaced?.(latest.id) === true) return false;
-  return !restartsAfter(pod, container, latest.exitCode);
+  return !restartsAfter(pod, container, latest.exitCode, latest.attempt);
 }
 
 /** Ephemeral containers start only once, even after a restart of the kubelet or in a new sandbox. */

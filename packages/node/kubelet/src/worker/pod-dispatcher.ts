@@ -30,6 +30,8 @@ export interface PodDispatcher {
   probeCounts(): readonly PodProbeCount[];
   /** Stops all workers, not their pods. */
   close(): Promise<void>;
+  /** Resolves when `list` has the pods that are bound to the node. */
+  waitForPods(signal: AbortSignal): Promise<void>;
 }
 
 export interface PodDispatcherOptions {
@@ -150,6 +152,7 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
       }
       mirrorChanged();
     },
+    waitForPods: (signal) => informer.waitForSync(signal),
     kill: async (pod, request) => workers.get(podIdentityOf(pod).uid)?.worker.kill(request),
     probeCounts: () =>
       [...workers.values()].flatMap(({ worker }) =>

@@ -11,6 +11,7 @@ import {
   pods,
   secrets,
   type Container,
+  type DockerOptions,
   type Pod,
   type PodSpec,
 } from '@flotilla/api';
@@ -243,6 +244,36 @@ t.test(
     test.same(reported, ['/data'], "a pod that lacks a volume for its image's VOLUME reports it");
   },
 );
+
+t.test("a pod gets Docker's limits, init process, stop signal and networks", withContainerd, async (test) => {
+  const bench = await openContainerdKubelet(test);
+  const start = (name: string, options: DockerOptions, script: string, more: Partial<PodSpec> = {}) => {
+    const metadata = { labels: { app: name }, annotations: { [dockerAnnotations.options]: JSON.stringify(options) } };
+    const containers = [container(testImage, { command: sh(`${script}; while :; do sleep 1000 & wait; done`) })];
+    return bench.createPod(name, { containers, terminationGracePeriodSeconds: 3600, ...more }, metadata);
+  };
+  const logOf = (name: string): Promise<string> =>
+    until(async () => /^seen (.*)\n/m.exec((await bench.get(`/containerLogs/default/${name}/main`)).text)?.[1]);
+  const network = '$(busybox readlink /proc/self/ns/net) $(busybox grep mine /etc/resolv.conf)';
+  const ulimits = [
+    { name: 'nofile', soft: 100, hard: 200 },
+    { name: 'fsize', soft: -1, hard: -1 },
+  ];
+  const settings = '$(ulimit -Sn) $(ulimit -Hn) $(ulimit -f) $(($$ > 1))';
+  const prepare = 'trap exit USR1; echo "# mine" >> /etc/resolv.conf';
+  await start('vpn', { init: true, stopSignal: 'SIGUSR1', ulimits }, `${prepare}; echo seen ${settings} / ${network}`);
+  const [own, shared] = (await logOf('vpn')).split(' / ');
+  test.equal(own, '100 200 unlimited 1');
+
+  const atOnce = { terminationGracePeriodSeconds: 0 };
+  await start('side', { network: { app: 'vpn' } }, `echo seen ${network}`, atOnce);
+  await start('offline', { network: 'loopback' }, 'echo seen $(cat /sys/class/net/*/flags)', atOnce);
+  test.equal(await logOf('side'), shared, 'it has the network and resolv.conf of the other pod');
+  test.equal(await logOf('offline'), '0x9', 'it has only a loopback interface, which is up');
+
+  await bench.client.resource(pods).delete({ namespace: 'default', name: 'vpn' });
+  await until(async () => (await bench.pod('vpn')) === undefined || undefined);
+});
 
 t.test('a link in the place of a subPath does not lead its mount elsewhere', withContainerd, async (test) => {
   const runtime = await compliance.open();

@@ -101,7 +101,7 @@ export function applyImage(config: ContainerConfig, image: ImageConfig, accounts
     args,
     working_dir: config.working_dir || image.workingDirectory,
     envs: [{ key: 'HOME', value: user.home }, ...variables, ...config.envs],
-    ...(image.stopSignal !== '' && { stop_signal: image.stopSignal }),
+    ...(image.stopSignal !== '' && { stop_signal: config.stop_signal ?? image.stopSignal }),
     linux: {
       ...config.linux,
       security_context: {

@@ -78,8 +78,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     );
   }
   const cgroups = timedDriver(driver, cgroupTimer(options.metrics, clock));
-  const { tell } = notices;
-  const { service, watch } = createCriContainers({ ...options, podMaxPids, client, images, cgroups, pins, tell });
+  const { service, watch } = createCriContainers({ ...options, podMaxPids, client, images, cgroups, pins });
   await watch.look().catch(unavailable);
   const group = createTaskGroup();
   group.run('container events', (signal) => watch.listen(signal));

@@ -5,11 +5,13 @@
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Channel, type ServiceClient, StatusCode, connectService, isRpcError, openChannel } from '@flotilla/wire';
 import { containerdEventsService, imageService, runtimeService } from '@flotilla/wire/cri';
+import { type NativeApi, connectNativeApi } from './native-api.ts';
 
 export interface CriClient {
   readonly runtime: ServiceClient<typeof runtimeService>;
   readonly images: ServiceClient<typeof imageService>;
   readonly events: ServiceClient<typeof containerdEventsService>;
+  readonly native: NativeApi;
   close(): void;
 }
 
@@ -32,6 +34,7 @@ export function openCriClient(endpoint: string): CriClient {
     },
     images: connectService(channel, imageService),
     events: connectService(channel, containerdEventsService),
+    native: connectNativeApi(channel),
     close() {
       channel.close();
       execChannel.close();

@@ -2,9 +2,10 @@
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError, type Clock, type Logger, endAfter, unlessAborted } from '@flotilla/base';
-import type { ContainerConfig, Image, ImageService, RuntimeNotice, RuntimeService } from '@flotilla/cri';
+import type { ContainerConfig, Image, ImageService, RuntimeService } from '@flotilla/cri';
 import { StatusCode, isRpcError } from '@flotilla/wire';
 import { fittedLimits, podLimits } from '../pod-cgroup.ts';
+import { completeSpec, stopWithSignal } from './beyond-cri.ts';
 import { ContainerWatch } from './container-watch.ts';
 import { type CriClient, failed, failure, isNotFound, unlessGone } from './cri-client.ts';
 import { fillVolumes } from './ctr.ts';
@@ -26,7 +27,6 @@ export interface CriContainersOptions {
   readonly podMaxPids: number;
   /** The IP of `hostNetwork` pods. */
   readonly nodeAddress: string;
-  tell(notice: RuntimeNotice): void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -158,7 +158,7 @@ function createContainerLifecycle(context: Context): ContainerLifecycle {
     if (pod) await cgroups.limit(pod.metadata, fittedLimits(locatePodCgroup(cgroups, pod.metadata), pod));
   };
 
-  return {
+  const lifecycle: ContainerLifecycle = {
     async createContainer({ pod_sandbox_id, config, sandbox_config }) {
       const { status } = await queries.podSandboxStatus({ pod_sandbox_id });
       if (status.state !== 'SANDBOX_READY') {
@@ -177,7 +177,9 @@ function createContainerLifecycle(context: Context): ContainerLifecycle {
         return (await failed(runtime.CreateContainer(request), 'INVALID_CONTAINER')).container_id;
       });
       watch.created(id, status);
-      if (config.stop_signal !== undefined) await checkStopSignal(context, id, config.stop_signal);
+      await completeSpec(client, id, config).catch((error: unknown) =>
+        endAfter(error, [() => lifecycle.removeContainer({ container_id: id })]),
+      );
       return { container_id: id };
     },
     async startContainer({ container_id: id }) {
@@ -192,9 +194,8 @@ function createContainerLifecycle(context: Context): ContainerLifecycle {
       }
       await fitPodOf(id);
     },
-    async stopContainer({ container_id, timeout }, { signal } = {}) {
-      const stop = unlessGone(runtime.StopContainer({ container_id, timeout: Math.ceil(timeout) }));
-      await unlessAborted(failed(stop, 'CONTAINER_STOP_FAILED'), signal);
+    async stopContainer(request, { signal } = {}) {
+      await unlessAborted(failed(stopWithSignal(context, request), 'CONTAINER_STOP_FAILED'), signal);
       watch.announce();
     },
     async updateContainerResources({ container_id, linux }) {
@@ -208,23 +209,7 @@ function createContainerLifecycle(context: Context): ContainerLifecycle {
       await pins.release(container_id);
     },
   };
-}
-
-/** Older runtimes ignore the field and use the image's stop signal. */
-async function checkStopSignal(
-  { client: { runtime }, watch, tell }: Context,
-  id: string,
-  wanted: string,
-): Promise<void> {
-  const { status } = await failed(
-    runtime.ContainerStatus({ container_id: id }),
-    'RUNTIME_FAILED',
-    'CONTAINER_NOT_FOUND',
-  );
-  const pod = watch.podOf(id)?.metadata;
-  if (!pod || !status || status.stop_signal !== 0) return;
-  const message = `this version of containerd does not support the stop signal ${wanted}: the image's own signal is used`;
-  tell({ pod, type: 'Warning', reason: 'StopSignalNotSupported', message });
+  return lifecycle;
 }
 
 function createContainerAccess({

@@ -73,6 +73,9 @@ export interface ContainerContext {
 /** Marks containers that have a terminal: CRI's status does not say so. */
 export const terminalAnnotation = 'flotilla.terminal';
 
+/** Records a container's own stop signal, so that a later runtime finds it. */
+export const stopSignalAnnotation = 'flotilla.stop-signal';
+
 export function containerConfigToWire(config: ContainerConfig, place: ContainerContext): WireContainerConfig {
   const { sandbox, seccompDirectory, userFrom } = place;
   const { metadata, image, working_dir, labels, annotations, log_path, linux } = config;
@@ -85,13 +88,20 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
     ...security
   } = linux?.security_context ?? {};
   const { privileged = false, readonly_rootfs = false, no_new_privs = false, unmasked_proc = false } = security;
-  const options = security.namespace_options ?? sandbox.linux?.security_context?.namespace_options;
+  const asked = security.namespace_options ?? sandbox.linux?.security_context?.namespace_options;
+  // The sandbox's pause process is the init process.
+  const isBelowPause = config.has_init === true && (asked?.pid ?? 'CONTAINER') === 'CONTAINER';
+  const options = isBelowPause ? { ...asked, pid: 'POD' as const } : asked;
   return {
     metadata,
     image,
     working_dir,
     labels,
-    annotations: { ...annotations, ...(config.tty === true && { [terminalAnnotation]: 'true' }) },
+    annotations: {
+      ...annotations,
+      ...(config.tty === true && { [terminalAnnotation]: 'true' }),
+      ...(config.stop_signal !== undefined && { [stopSignalAnnotation]: config.stop_signal }),
+    },
     log_path,
     stdin: config.stdin ?? false,
     stdin_once: config.stdin_once ?? false,

@@ -53,6 +53,8 @@ export interface ContainerDependencies extends ServiceOptions {
   readonly pod: SandboxRecord;
   /** @throws OperatingError `CONTAINER_NOT_RUNNING` */
   leaderOf(containerId: string): ProcessIdentity;
+  /** @throws OperatingError `CONTAINER_NOT_FOUND` */
+  locate(containerId: string): Pick<ContainerContext, 'directory' | 'pod'>;
   save(record: ContainerRecord): void;
   changed(container: ContainerProcess, change: 'started' | 'stopped'): void;
 }
@@ -284,6 +286,11 @@ export class ContainerProcess {
     return pid === 'TARGET' && id !== undefined ? { target: this.#dependencies.leaderOf(id) } : {};
   }
 
+  get #networkOwner(): Pick<ContainerContext, 'networkOwner'> {
+    const { network } = this.#record.config;
+    return network?.type === 'container' ? { networkOwner: this.#dependencies.locate(network.container_id) } : {};
+  }
+
   /** Makes a program leave the kubelet's service, and then join the container's cgroup. */
   #place(program: Program): Program {
     const placed = { ...program, launch: { ...program.launch, ...outsideService(this.#dependencies) } };
@@ -292,7 +299,7 @@ export class ContainerProcess {
 
   async #spawn(descriptors: ChildDescriptors, startedAtMs: number): Promise<void> {
     const { isolation, cgroup, directory } = this.#dependencies;
-    const program = isolation.firstProgram({ ...this.#context, ...this.#target }, cgroup);
+    const program = isolation.firstProgram({ ...this.#context, ...this.#target, ...this.#networkOwner }, cgroup);
     cgroup?.limit(this.#record.config.linux?.resources ?? {});
     const { child, started } = spawnWaiter(this.#place(program), descriptors, directory);
     const { pid } = child;

@@ -84,6 +84,8 @@ export interface ContainerContext {
   readonly pod: SandboxRecord;
   /** The container whose PID namespace this one joins (`TARGET`). */
   readonly target?: ProcessIdentity;
+  /** The container whose network this one has, instead of its pod's. */
+  readonly networkOwner?: Pick<ContainerContext, 'directory' | 'pod'>;
 }
 
 /** A command to exec in a container. */

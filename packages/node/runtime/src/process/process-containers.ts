@@ -423,6 +423,7 @@ export class ProcessContainers implements RuntimeService {
       cgroup: isolation.cgroupOf?.(record, sandbox.record),
       pod: sandbox.record,
       leaderOf: (id) => this.#container(id).leader,
+      locate: (id) => ({ directory: this.directoryOf(id), pod: this.#container(id).pod }),
       save: (changed) => this.#containerStore.write(changed),
       changed: (source, change) =>
         this.#announce(source, change === 'started' ? 'CONTAINER_STARTED_EVENT' : 'CONTAINER_STOPPED_EVENT'),

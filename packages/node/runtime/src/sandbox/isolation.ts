@@ -155,7 +155,8 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
   };
   return {
     firstProgram(context, cgroup) {
-      const network = context.pod.ownAddress ? podNetwork(namespaces, context.pod.id) : namespaces.network;
+      const { ownAddress, id } = (context.networkOwner ?? context).pod;
+      const network = ownAddress ? podNetwork(namespaces, id) : namespaces.network;
       const ipc = sharesIpc(context.pod.config) ? [enterPodIpc(namespaces, context.pod.id)] : [];
       const enter = [...enterNamespaces({ ...namespaces, network }), ...ipc];
       const hostPid = hasHostPid(context.pod.config) ? [enterNodeProcesses(namespaces)] : [];

@@ -167,7 +167,7 @@ const exec = { ...container, cmd: ['true'], timeout: 0, tty: false, stdin: false
 const create: Call = ({ containers }, logs) =>
   containers.createContainer({
     ...pod,
-    config: containerConfig([], { stop_signal: 'SIGINT' }),
+    config: containerConfig([]),
     sandbox_config: podConfig({ log_directory: logs }),
   });
 
@@ -185,7 +185,6 @@ const failures: readonly (readonly [keyof CriServer['answers'], Call, string, st
   ['PodSandboxStatus', (node) => node.containers.podSandboxStatus(pod), 'RUNTIME_FAILED', 'SANDBOX_NOT_FOUND'],
   ['ListPodSandbox', (node) => node.containers.listPodSandbox({}), 'RUNTIME_FAILED'],
   ['CreateContainer', create, 'INVALID_CONTAINER'],
-  ['ContainerStatus', create, 'RUNTIME_FAILED', 'CONTAINER_NOT_FOUND'],
   [
     'StartContainer',
     (node) => node.containers.startContainer(container),

@@ -6,6 +6,7 @@ import { createAsyncQueue } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import type { ContainerConfig, NodeRuntime } from '@flotilla/cri';
 import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
+import { editSpec } from '../../dist/containerd/beyond-cri.js';
 import { openCriClient } from '../../dist/containerd/cri-client.js';
 import { stopSandbox } from '../../dist/containerd/stop-sandbox.js';
 import { type CriServer, podMetadata, refusal, startCriServer } from '../support/cri-server.ts';
@@ -167,24 +168,26 @@ t.test("a stop, a failed start and an event of containerd's each cause a relist 
   }
 });
 
-t.test('a pod gets a warning if containerd has ignored its stop signal', async (t) => {
-  const server = await startCriServer(t);
-  const node = await server.open();
-  const stop = new AbortController();
-  const { items, ended } = collect(node.notices({ signal: stop.signal }));
-  for (const [signal, answer] of [
-    ['SIGINT', { status: { stop_signal: 11 } }],
-    ['SIGHUP', {}],
-    ['SIGQUIT', { status: {} }],
-  ] as const) {
-    server.answers.ContainerStatus = () => answer;
-    await create(node, server, { stop_signal: signal });
-  }
-  stop.abort();
-  await ended;
-  const message = "this version of containerd does not support the stop signal SIGQUIT: the image's own signal is used";
-  t.strictSame(items, [{ pod: podMetadata, type: 'Warning', reason: 'StopSignalNotSupported', message }]);
-  t.strictSame(server.requests('ContainerStatus').at(-1), container);
+t.test('limits and networks are written into the OCI spec, whose other settings stay', async (t) => {
+  const specOf = (owner: string, rlimits = '') =>
+    `{"process":{"rlimits":[${rlimits}]},"mounts":[{"destination":"/etc/resolv.conf","source":"${owner}"}],` +
+    `"linux":{"namespaces":[{"type":"pid"},{"type":"network","path":"${owner}"}]}}`;
+  const limit = (type: string, amount: string) => `{"type":"${type}","soft":${amount},"hard":${amount}}`;
+  const unlimited = '18446744073709551615';
+  const rlimits = [{ type: 'RLIMIT_NOFILE', resource: 7, soft: -1, hard: -1 }];
+  t.equal(
+    editSpec(
+      specOf('own', `${limit('RLIMIT_NOFILE', '1')},${limit('RLIMIT_CPU', unlimited)}`),
+      containerConfig([], { rlimits }),
+    ),
+    specOf('own', `${limit('RLIMIT_CPU', unlimited)},${limit('RLIMIT_NOFILE', unlimited)}`),
+  );
+  const joining = containerConfig([], { network: { type: 'container', container_id: 'c2' } });
+  t.hasStrict(JSON.parse(editSpec(specOf('own'), joining, specOf('vpn'))), {
+    mounts: [{ source: 'vpn', options: ['rbind', 'rprivate', 'ro'] }],
+    linux: { namespaces: [{ type: 'pid' }, { type: 'network', path: 'vpn' }] },
+  });
+  t.throws(() => editSpec(specOf('own'), joining, specOf('')), /has no network to share/);
 });
 
 t.test('the log of a running container is rotated at 10 MiB, and containerd reopens it', async (t) => {

@@ -261,6 +261,7 @@ await t.test('calls name their container, and timeouts are rounded up to whole s
     ['StartContainer', container],
     ['UpdateContainerResources', { ...container, linux }],
     ['ExecSync', { ...container, cmd: ['cat', '/ready'], timeout: 1 }],
+    ['ContainerStatus', container],
     ['StopContainer', { ...container, timeout: 3 }],
     ['RemoveContainer', container],
     ['StopPodSandbox', { pod_sandbox_id: 'p1' }],

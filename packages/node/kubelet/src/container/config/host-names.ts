@@ -1,7 +1,15 @@
 /** A pod's hostname, and its /etc/hosts, which the kubelet manages as in Kubernetes. */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Container, HostAlias, Pod } from '@flotilla/api';
+import {
+  type Container,
+  type HostAlias,
+  type Pod,
+  type Service,
+  dockerAnnotations,
+  hostGateway,
+  readDockerOptions,
+} from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Mount } from '@flotilla/cri';
 import { podIdentityOf } from '../../pod/pod-identity.ts';
@@ -25,8 +33,17 @@ export interface NodeNames {
   readonly clusterDomain: string;
 }
 
-/** @throws OperatingError `SANDBOX_CONFIG` if the FQDN is too long for a hostname */
-export function podNames(pod: Pod, { nodeHostname, clusterDomain }: NodeNames): PodNames {
+/** @throws OperatingError `SANDBOX_CONFIG` if the FQDN is too long for a hostname; `CONTAINER_CONFIG` */
+export function podNames(pod: Pod, node: NodeNames): PodNames {
+  const usual = namesFromSpec(pod, node);
+  const { hostname, domainName } = readDockerOptions(pod);
+  if (pod.spec.hostNetwork === true || (hostname ?? domainName) === undefined) return usual;
+  const own = hostname ?? usual.hostname;
+  const full = domainName === undefined ? own : `${own}.${domainName}`;
+  return { hostname: own, aliases: [...new Set([full, own, own.replace(/\..*/, '')])] };
+}
+
+function namesFromSpec(pod: Pod, { nodeHostname, clusterDomain }: NodeNames): PodNames {
   const { hostNetwork, hostname, hostnameOverride, subdomain = '', setHostnameAsFQDN } = pod.spec;
   const { name, namespace } = podIdentityOf(pod);
   if (hostNetwork === true) return { hostname: nodeHostname, aliases: [] };
@@ -47,18 +64,42 @@ export interface HostsFile {
   /** The pod's IP addresses, one per family. */
   readonly addresses: readonly string[];
   readonly aliases: readonly string[];
+  /** The address for `host-gateway`. */
+  readonly nodeAddress?: string | undefined;
+  /** The Services among which is the one that `DockerOptions.hostsFrom` names. Default: none. */
+  readonly services?: readonly Service[];
+}
+
+function hostsFilePath({ podsDirectory, pod }: Pick<HostsFile, 'podsDirectory' | 'pod'>): string {
+  return join(podsDirectory, podIdentityOf(pod).uid, 'etc-hosts');
+}
+
+/** Mounts the file of another pod, whose network the container has. Empty if that pod has none, or the container mounts its own. */
+export function sharedHostsMount(container: Container, owner: Pick<HostsFile, 'podsDirectory' | 'pod'>): Mount[] {
+  const path = hostsFilePath(owner);
+  const isWanted = existsSync(path) && !container.volumeMounts?.some(({ mountPath }) => mountPath === hostsPath);
+  return isWanted ? [{ container_path: hostsPath, host_path: path, readonly: true }] : [];
+}
+
+/** Rewrites the file if the pod has one. It is mounted, so it can't be replaced, and it is never empty in between. */
+export function updateHostsFile(file: HostsFile): void {
+  const [path, text] = [hostsFilePath(file), hostsText(file)];
+  if (!existsSync(path)) return;
+  writeFileSync(path, text, { flag: 'r+' });
+  truncateSync(path, Buffer.byteLength(text));
 }
 
 /** Writes the file that all containers of the pod share. Skipped if the container mounts its own. */
 export function hostsMount({ volumeMounts = [] }: Container, file: HostsFile): readonly Mount[] {
   if (volumeMounts.some(({ mountPath }) => mountPath === hostsPath)) return [];
-  const path = join(file.podsDirectory, podIdentityOf(file.pod).uid, 'etc-hosts');
+  const path = hostsFilePath(file);
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, hostsText(file), { mode: 0o644 });
   return [{ container_path: hostsPath, host_path: path, readonly: false }];
 }
 
-function hostsText({ pod, addresses, aliases }: HostsFile): string {
+function hostsText(file: HostsFile): string {
+  const { pod, addresses, aliases } = file;
   const { hostNetwork, hostAliases = [] } = pod.spec;
   const own = [
     '127.0.0.1\tlocalhost',
@@ -68,7 +109,19 @@ function hostsText({ pod, addresses, aliases }: HostsFile): string {
   const ofHost = existsSync(hostsPath) ? readFileSync(hostsPath, 'utf8').trimEnd().split('\n') : [];
   const lines = ['# Kubernetes-managed hosts file.', ...(hostNetwork === true ? ofHost : own)];
   const added = hostAliases.length > 0 ? ['', '# Entries added by HostAliases.', ...hostAliases.map(aliasLine)] : [];
-  return `${[...lines, ...added].join('\n')}\n`;
+  return `${[...lines, ...added, ...dockerLines(file)].join('\n')}\n`;
+}
+
+function dockerLines({ pod, addresses, nodeAddress, services = [] }: HostsFile): readonly string[] {
+  const { hosts = [], ownNames = [], hostsFrom } = readDockerOptions(pod);
+  const source = hostsFrom
+    ? services.find(({ metadata }) => metadata.name === hostsFrom && metadata.namespace === pod.metadata.namespace)
+    : undefined;
+  return [
+    ...hosts.map(({ name, address }) => `${address === hostGateway ? nodeAddress : address}\t${name}`),
+    ...ownNames.flatMap((name) => addresses.map((address) => `${address}\t${name}`)),
+    ...(source?.metadata.annotations?.[dockerAnnotations.hosts]?.split('\n') ?? []),
+  ];
 }
 
 function aliasLine({ ip, hostnames = [] }: HostAlias): string {

@@ -4,24 +4,26 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Container, Pod } from '@flotilla/api';
+import { type Container, type Pod, parseDockerOptions } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import type { ContainerConfig, Image, NodeRuntime, PodSandboxConfig } from '@flotilla/cri';
+import { OperatingError } from '@flotilla/base';
+import type { ContainerConfig, Image, NodeRuntime, PodSandboxConfig, RuntimeService } from '@flotilla/cri';
 import { applyEdits } from '../../devices/container-edits.ts';
 import type { DeviceManager } from '../../devices/device-manager.ts';
 import type { NodeDescription } from '../../node/node-description.ts';
 import { readConfigObject } from '../../pod/config-objects.ts';
 import { probesFromImageHealthcheck, isFirst, withoutStaleImageVolumes } from '../../pod/docker-annotations.ts';
-import { podIdentityOf, podLogDirectory } from '../../pod/pod-identity.ts';
-import type { SandboxView } from '../../pod/pod-view.ts';
+import { podIdentityOf, podLogDirectory, podUidLabel } from '../../pod/pod-identity.ts';
+import { type SandboxView, sandboxView } from '../../pod/pod-view.ts';
 import { terminationMount } from '../../pod/termination-message.ts';
 import { prepareMountPoints } from '../../volume/mounts.ts';
 import type { VolumePaths } from '../../volume/pod-volumes.ts';
 import type { KeptLayers } from '../../volume/kept-layers.ts';
 import { type ContainerInput, containerConfig, sandboxConfig } from './container-config.ts';
 import type { NodeDns } from './dns-config.ts';
+import { type DockerOptionsContext, findOtherNetwork, withProcessOptions } from './docker-options.ts';
 import { containerEnvironment } from './environment.ts';
-import { hostsMount, podNames, type PodNames } from './host-names.ts';
+import { hostsMount, podNames, type PodNames, sharedHostsMount, updateHostsFile } from './host-names.ts';
 import { withoutSecrets } from '../../pod/secret-references.ts';
 import { checkNonRoot } from './security-context.ts';
 import type { ServiceCache } from './service-variables.ts';
@@ -29,12 +31,15 @@ import type { ServiceCache } from './service-variables.ts';
 export interface RuntimeConfigs {
   /** @throws OperatingError `SANDBOX_CONFIG` */
   forSandbox(pod: Pod, attempt: number): PodSandboxConfig;
-  /** @throws OperatingError `CONTAINER_CONFIG` */
+  /** @throws OperatingError `CONTAINER_CONFIG`, `NETWORK_OWNER_ABSENT` */
   forContainer(request: ContainerConfigRequest, signal: AbortSignal): Promise<ContainerConfig>;
+  /** Brings /etc/hosts up to date in the pods that have names from this Service (`DockerOptions.hostsFrom`). */
+  updateHosts(service: { readonly namespace: string; readonly name: string }): Promise<void>;
 }
 
-export interface RuntimeConfigsOptions {
+export interface RuntimeConfigsOptions extends DockerOptionsContext {
   readonly client: ApiClient;
+  readonly runtime: RuntimeService;
   readonly services: ServiceCache;
   readonly node: NodeDescription;
   readonly dns: NodeDns | undefined;
@@ -66,10 +71,17 @@ interface ContainerConfigRequest extends ContainerStart {
   readonly image?: Image | undefined;
 }
 
+/** The address of the hostname of a container that has only a loopback interface. */
+const loopbackHostAddress = '127.0.1.1';
+
 export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeConfigs {
   const { client, services, node, dns, podsDirectory, logsDirectory, seccompDefault, plainProcesses } = options;
   const namesOf = (pod: Pod): PodNames =>
     podNames(pod, { nodeHostname: node.hostname, clusterDomain: dns?.clusterDomain ?? 'cluster.local' });
+  const hostsFileOf = (pod: Pod, addresses: readonly string[]) => {
+    const { aliases } = namesOf(pod);
+    return { podsDirectory, pod, addresses, aliases, nodeAddress: node.hostAddresses[0], services: services.list() };
+  };
 
   /** Expands the variables, and creates the directories that the mounts need. */
   const prepare = (input: ContainerInput, image: Image | undefined): ContainerConfig => {
@@ -102,8 +114,13 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       });
       const edits = await options.devices.prepare(pod, container, signal);
       const variables = new Map([...Object.entries(edits.variables), ...ownVariables]);
-      const hosts = { podsDirectory, pod, addresses: sandbox.addresses, aliases: namesOf(pod).aliases };
-      const ownMounts = [terminationMount(podsDirectory, container, { pod, attempt }), ...hostsMount(container, hosts)];
+      const { network, owner } = (await findOtherNetwork(pod, options)) ?? {};
+      if (network && plainProcesses)
+        throw new OperatingError('CONTAINER_CONFIG', "plain processes can only have the machine's network");
+      const hosts = owner
+        ? sharedHostsMount(container, { podsDirectory, pod: owner })
+        : hostsMount(container, hostsFileOf(pod, network ? [loopbackHostAddress] : sandbox.addresses));
+      const ownMounts = [terminationMount(podsDirectory, container, { pod, attempt }), ...hosts];
       const ofPod = request.sandboxConfig.linux?.security_context?.namespace_options;
       const namespaces = targetId === undefined ? undefined : { ...ofPod, pid: 'TARGET' as const, target_id: targetId };
       const input = { pod, container, attempt, imageRef, variables, volumes, volumeImages, ownMounts, namespaces };
@@ -111,7 +128,26 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       const config = prepare({ ...input, imageProbes, machineMemoryBytes: node.memoryBytes, seccompDefault }, image);
       const keptLayer =
         image && isFirst(pod, container) ? await options.keptLayers?.acquire(pod, image.id, signal) : undefined;
-      return { ...applyEdits(config, edits), ...(keptLayer !== undefined && { kept_layer: keptLayer }) };
+      return {
+        ...(await withProcessOptions(applyEdits(config, edits), { pod, container, signal }, options)),
+        ...(network && { network }),
+        ...(keptLayer !== undefined && { kept_layer: keptLayer }),
+      };
+    },
+    async updateHosts({ namespace, name }) {
+      for (const pod of options.listPods().filter(({ metadata }) => metadata.namespace === namespace)) {
+        const asked = parseDockerOptions(pod);
+        if (typeof asked === 'string' || asked.hostsFrom !== name) continue;
+        const addresses = await readAddresses(options.runtime, pod);
+        if (addresses) updateHostsFile(hostsFileOf(pod, addresses));
+      }
     },
   };
+}
+
+/** Returns the addresses of the pod's sandbox, which its status may not have yet; undefined if it has no sandbox. */
+async function readAddresses(runtime: RuntimeService, pod: Pod): Promise<readonly string[] | undefined> {
+  const filter = { state: 'SANDBOX_READY', label_selector: { [podUidLabel]: podIdentityOf(pod).uid } } as const;
+  const [sandbox] = (await runtime.listPodSandbox({ filter })).items;
+  return sandbox && sandboxView((await runtime.podSandboxStatus({ pod_sandbox_id: sandbox.id })).status).addresses;
 }

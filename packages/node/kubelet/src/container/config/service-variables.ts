@@ -12,6 +12,8 @@ export interface ServiceCache {
   listSynced(): Promise<readonly Service[]>;
   /** Undefined until the Services have been listed. */
   listIfSynced(): readonly Service[] | undefined;
+  /** Calls the listener for each Service that is added or changed. */
+  onChange(listener: (service: Service) => void): void;
 }
 
 const syncTimeoutMs = 10_000;
@@ -26,6 +28,7 @@ export function createServiceCache(options: {
   return {
     start: (group) => informer.start(group),
     list: () => informer.list(),
+    onChange: (listener) => void informer.onChange({ added: listener, updated: (_, service) => listener(service) }),
     listIfSynced: () => (informer.hasSynced() ? informer.list() : undefined),
     async listSynced() {
       const timeout = timeoutSignal(syncTimeoutMs);

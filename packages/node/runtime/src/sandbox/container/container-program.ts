@@ -7,7 +7,14 @@ import type { Command, ContainerContext, Program } from '../../process/isolation
 import { terminalType } from '../../process/terminal.ts';
 import { waiter } from '../../process/waiter.ts';
 import { type Step, initArguments } from '../init/init.ts';
-import { type Users, dropPrivileges, firstSteps, pretendOtherUsers, containerUserOf } from '../init/process-steps.ts';
+import {
+  type Users,
+  dropPrivileges,
+  firstSteps,
+  limitSteps,
+  pretendOtherUsers,
+  containerUserOf,
+} from '../init/process-steps.ts';
 import { hasHostIpc, sharesIpc } from '../pod/pod-ipc.ts';
 import { hasHostPid } from '../pod/pod-processes.ts';
 import { sharesCgroups } from './cgroup-files.ts';
@@ -53,6 +60,7 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ...(sharesMounts ? [['hold_machine_mounts', 4] as const] : []),
     ...firstSteps(config),
     ['set_hostname', pod.config.hostname],
+    ...(config.network?.type === 'loopback' ? [['isolate_network'] as const] : []),
     ...root.begin,
     // The process that relays the terminal stays outside a new PID namespace, so that the program is its init.
     ...(tty && !sharesProcesses ? ([['unshare_pids'], ['continue_on_terminal']] as const) : []),
@@ -60,10 +68,12 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ...root.finish,
     ...(tty && sharesProcesses ? [['continue_on_terminal'] as const] : []),
     ...(tty ? [] : [[joinsPids ? 'continue_in_child' : 'start_session'] as const]),
+    ...limitSteps(config),
     ...(hasOwnUserNamespace(config, options) ? [['map_user', uid, gid] as const] : []),
     ...(options.isBuildStep === true && !options.hasOtherUsers ? pretendOtherUsers() : []),
     ...dropPrivileges(config, options),
     ...(config.start_gate === true ? [['use_start_gate'] as const] : []),
+    ...(config.has_init === true ? [['continue_below_init'] as const] : []),
     execute(context, [...config.command, ...config.args]),
   ];
   // Only the init process of a new PID namespace needs a parent that waits for it.
@@ -118,6 +128,7 @@ export function programForExec(context: ContainerContext, { argv, tty }: Command
   ];
   const steps: Step[] = [
     ...firstSteps(config),
+    ...limitSteps(config),
     ['join_namespaces', ...userNamespaceToEnter(cluster.pid), ...kinds.map((kind) => `/proc/${first}/ns/${kind}`)],
     ...(tty ? [openTerminal('', config, options)] : []),
     [tty ? 'continue_on_terminal' : 'continue_in_child'],

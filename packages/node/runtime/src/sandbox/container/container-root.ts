@@ -78,6 +78,10 @@ function mountSettings(directory: string, context: ContainerContext): Step[] {
   const { hostname, dns_config: dns } = context.pod.config;
   const files = { hostname: `${hostname}\n`, ...(dns && { 'resolv.conf': formatResolverFile(dns) }) };
   return Object.entries(files).map(([name, text]) => {
+    if (name === 'resolv.conf' && context.networkOwner) {
+      const shared = join(realpathSync(context.networkOwner.directory), 'sandbox', name);
+      return ['mount_bind', shared, `/etc/${name}`, 'ro,nodev'];
+    }
     const source = join(directory, name);
     writeFileSync(source, text);
     chmodSync(source, 0o644);

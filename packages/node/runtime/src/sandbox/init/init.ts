@@ -13,6 +13,7 @@ const scripts = {
   mounts: readScript(new URL('./init-mounts.pl', import.meta.url)),
   fill: readScript(new URL('./init-fill.pl', import.meta.url)),
   terminal: readScript(new URL('./init-terminal.pl', import.meta.url)),
+  docker: readScript(new URL('./init-docker.pl', import.meta.url)),
   process: readScript(new URL('./init-process.pl', import.meta.url)),
 };
 
@@ -31,6 +32,7 @@ const syscalls: readonly Syscall[] = [
   'openat2',
   'pivot_root',
   'prctl',
+  'prlimit64',
   'seccomp',
   'setgroups',
   'sethostname',
@@ -51,6 +53,8 @@ export function initArguments(steps: readonly Step[]): string[] {
     uses('fill_volume') ? scripts.fill : '',
     uses('continue_on_terminal') ? scripts.terminal : '',
     scripts.process,
+    // It uses a variable of the script before it. Perl compiles all subroutines before it runs the first step.
+    ['set_limit', 'isolate_network', 'continue_below_init'].some(uses) ? scripts.docker : '',
   ].join('');
   const numbers = syscalls.flatMap((name) => [name, syscallNumber(name, nativeAbi()) ?? -1]);
   const all: readonly Step[] = [['define_constants', 'O_NOFOLLOW', constants.O_NOFOLLOW, ...numbers], ...steps];

@@ -27,6 +27,11 @@ export function firstSteps({ linux }: ContainerConfig): Step[] {
   return [...(score === undefined ? [] : [['adjust_oom_score', score] as const]), ['forbid_tracing']];
 }
 
+/** Raising a hard limit takes the node's privileges, so these steps come before any other user namespace is entered. */
+export function limitSteps({ rlimits = [] }: ContainerConfig): Step[] {
+  return rlimits.map(({ type, resource, soft, hard }) => ['set_limit', type, resource, soft, hard]);
+}
+
 /** @throws OperatingError `INVALID_CONTAINER` */
 export function dropPrivileges(config: ContainerConfig, { hasOtherUsers }: Users): Step[] {
   const { privileged = false, seccomp, no_new_privs: noNewPrivileges = false } = config.linux?.security_context ?? {};

@@ -92,6 +92,7 @@ const numbers = {
   pidfd_getfd: [438, 438, 438, 438],
   pivot_root: [155, 217, 41, 218],
   prctl: [157, 172, 167, 172],
+  prlimit64: [302, 340, 261, 369],
   process_madvise: [440, 440, 440, 440],
   quotactl: [179, 131, 60, 131],
   quotactl_fd: [443, 443, 443, 443],

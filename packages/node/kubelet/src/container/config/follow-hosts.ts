@@ -1,0 +1,32 @@
+/** Keeps /etc/hosts up to date in the pods that have names from a Service (`DockerOptions.hostsFrom`). */
+import { type Service, dockerAnnotations } from '@flotilla/api';
+import { createWorkQueue, keyOf, runWorkers } from '@flotilla/api-client';
+import type { Clock, Logger } from '@flotilla/base';
+import type { RuntimeConfigs } from './runtime-configs.ts';
+import type { ServiceCache } from './service-variables.ts';
+
+interface FollowHostsOptions {
+  readonly services: ServiceCache;
+  readonly configs: Pick<RuntimeConfigs, 'updateHosts'>;
+  /** Resolves when the node's pods are known. */
+  waitForPods(signal: AbortSignal): Promise<void>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Runs until the signal is aborted. It begins with the changes that happened while no kubelet ran. */
+export async function followHosts(options: FollowHostsOptions, signal: AbortSignal): Promise<void> {
+  const { services, configs, clock, logger } = options;
+  await options.waitForPods(signal);
+  const queue = createWorkQueue({ clock });
+  const enqueue = (service: Service): void => {
+    if (service.metadata.annotations?.[dockerAnnotations.hosts] !== undefined) queue.add(keyOf(service));
+  };
+  services.onChange(enqueue);
+  services.list().forEach(enqueue);
+  const reconcile = (key: string): Promise<void> => {
+    const [namespace = '', name = ''] = key.split('/');
+    return configs.updateHosts({ namespace, name });
+  };
+  await runWorkers(queue, { workers: 1, reconcile, signal, logger }).finally(() => queue.close());
+}

@@ -1,0 +1,105 @@
+/** The Docker options of a pod give a tenant nothing that Pod Security forbids. */
+import { type Pod, type PodSpec, dockerAnnotations, parseDockerOptions, restartsAfter } from '@flotilla/api';
+import type { ContainerConfig } from '@flotilla/cri';
+import { readHardLimits } from '@flotilla/linux';
+import t from 'tap';
+import { fitLimits, mayShareNetwork, withDevices } from '../../dist/container/config/docker-options.js';
+import { podNames } from '../../dist/container/config/host-names.js';
+import { findForbiddenSysctl } from '../../dist/pod/sysctls.js';
+
+function podWith(options: unknown, spec: Partial<PodSpec> = {}, metadata: Partial<Pod['metadata']> = {}): Pod {
+  const annotations = { [dockerAnnotations.options]: typeof options === 'string' ? options : JSON.stringify(options) };
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'p', namespace: 'shop', uid: 'u', labels: { app: 'vpn' }, annotations, ...metadata },
+    spec: { containers: [{ name: 'main' }], ...spec },
+  };
+}
+
+await t.test('options that are malformed or unknown are refused', async (t) => {
+  const cases = [
+    ['{', /is not JSON/],
+    [[], /must be a JSON object/],
+    [{ future: true }, /"future"/],
+    [{ toString: true }, /"toString"/],
+    [{ ulimits: [{ name: 'nofile', soft: 2, hard: 1 }] }, /"ulimits"/],
+    [{ ulimits: [{ name: 'nofile', soft: -1, hard: 1 }] }, /"ulimits"/],
+    [{ ulimits: [{ name: 'files', soft: 1, hard: 1 }] }, /"ulimits"/],
+    [{ hosts: [{ name: 'a\nb', address: '192.0.2.1' }] }, /"hosts"/],
+    [{ hostname: 'a'.repeat(65) }, /"hostname"/],
+    [{ network: {} }, /"network"/],
+  ] as const;
+  for (const [options, problem] of cases)
+    t.match(parseDockerOptions(podWith(options)), problem, JSON.stringify(options));
+});
+
+await t.test('a limit is lowered to its ceiling, and that is reported', async (t) => {
+  const ceilings = [Infinity, Infinity, 0, 0, 0, 0, 0, 1000, 64];
+  const cases = [
+    [{ name: 'nofile', soft: 10, hard: 1000 }, [7, 10, 1000], []],
+    [{ name: 'nofile', soft: 10, hard: 1001 }, [7, 10, 1000], ['nofile=1000']],
+    [{ name: 'memlock', soft: -1, hard: -1 }, [8, 64, 64], ['memlock=64']],
+    [{ name: 'cpu', soft: 0, hard: -1 }, [0, 0, -1], []],
+    [{ name: 'fsize', soft: 1e30, hard: 1e30 }, [1, -1, -1], []],
+  ] as const;
+  for (const [ulimit, granted, reported] of cases) {
+    const { rlimits, lowered } = fitLimits([ulimit], ceilings);
+    t.strictSame([rlimits.flatMap(({ resource, soft, hard }) => [resource, soft, hard]), lowered], [granted, reported]);
+  }
+});
+
+await t.test(
+  'the kernel lists all sixteen limits',
+  { skip: process.platform !== 'linux' && 'needs Linux' },
+  async (t) => {
+    t.equal(readHardLimits().length, 16);
+  },
+);
+
+await t.test('a pod shares only the own network of a pod of its namespace', async (t) => {
+  const shares = (owner: Pod): boolean => mayShareNetwork(owner, podWith({}), { app: 'vpn' });
+  t.ok(shares(podWith({})));
+  t.notOk(shares(podWith({}, {}, { namespace: 'other' })), 'another namespace');
+  t.notOk(shares(podWith({}, {}, { labels: { app: 'web' } })), 'other labels');
+  t.notOk(shares(podWith({}, { hostNetwork: true })), "the node's network");
+  t.notOk(shares(podWith({ network: 'loopback' })), 'a network that the pod itself does not use');
+  t.notOk(shares(podWith({}, {}, { deletionTimestamp: '2026-01-01T00:00:00Z' })), 'a pod that is being deleted');
+});
+
+await t.test('only a whole hostPath volume becomes a device', async (t) => {
+  const config = { mounts: [{ container_path: '/d', host_path: '/dev/net/tun' }] } as unknown as ContainerConfig;
+  const convert = (source: object, mount: object = {}) => {
+    const container = { name: 'main', volumeMounts: [{ name: 'v', mountPath: '/d', ...mount }] };
+    return withDevices(config, { pod: podWith({}, { volumes: [{ name: 'v', ...source }] }), container }, ['/d']);
+  };
+  t.strictSame(convert({ hostPath: { path: '/dev/net/tun' } }), {
+    mounts: [],
+    devices: [{ host_path: '/dev/net/tun', container_path: '/d', permissions: 'rwm' }],
+  });
+  t.throws(() => convert({ emptyDir: {} }), /not the mount of a hostPath volume/);
+  t.throws(() => convert({ hostPath: { path: '/tmp' } }, { subPath: 'disk' }), /not the mount of a hostPath volume/);
+});
+
+await t.test("anySysctl allows the sysctls of the pod's own namespaces, and no other", async (t) => {
+  const check = (name: string, spec: Partial<PodSpec> = {}) =>
+    findForbiddenSysctl(
+      podWith({ anySysctl: true }, { securityContext: { sysctls: [{ name, value: '1' }] }, ...spec }),
+      [],
+    );
+  t.equal(check('net.core.somaxconn'), undefined);
+  t.match(check('vm.max_map_count'), /not known to be namespaced/);
+  t.match(check('net.core.somaxconn', { hostNetwork: true }), /not allowed with host net/);
+});
+
+await t.test('a hostname and a domain name become the names in /etc/hosts', async (t) => {
+  const namesOf = (options: object) => podNames(podWith(options), { nodeHostname: 'node', clusterDomain: 'local' });
+  t.strictSame(namesOf({ hostname: 'mail.test' }), { hostname: 'mail.test', aliases: ['mail.test', 'mail'] });
+  t.strictSame(namesOf({ domainName: 'test' }), { hostname: 'p', aliases: ['p.test', 'p'] });
+});
+
+await t.test('a container is restarted after any exit until it has used up its restarts', async (t) => {
+  const pod = podWith({}, { restartPolicy: 'Never' }, { annotations: { [dockerAnnotations.maxRestarts]: '2' } });
+  const restarts = [0, 1, 2].map((count) => restartsAfter(pod, { name: 'main' }, count % 2, count));
+  t.strictSame(restarts, [true, true, false]);
+});

@@ -1,0 +1,21 @@
+/** The resource limits of setrlimit(2) that this process can give to its children. */
+import { readFileSync } from 'node:fs';
+import { isRootOfMachine } from './user-namespace.ts';
+
+const openFilesResource = 7;
+const sysResourceCapability = 24n;
+
+/** Returns this process's hard limits, indexed by their numbers in Linux. `Infinity` means unlimited. */
+export function readHardLimits(): readonly number[] {
+  const rows = readFileSync('/proc/self/limits', 'utf8').matchAll(/^Max .*? (?:\d+|unlimited) +(\d+|unlimited) /gm);
+  return [...rows].map(([, hard]) => (hard === 'unlimited' ? Infinity : Number(hard)));
+}
+
+/** Like `readHardLimits`, but with the limits that this process could raise them to. That takes CAP_SYS_RESOURCE on the machine. */
+export function readGrantableLimits(): readonly number[] {
+  const [, effective = '0'] = /^CapEff:\s*(\w+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [];
+  const mayRaise = isRootOfMachine() && ((BigInt(`0x${effective}`) >> sysResourceCapability) & 1n) === 1n;
+  if (!mayRaise) return readHardLimits();
+  const maxOpenFiles = Number(readFileSync('/proc/sys/fs/nr_open', 'utf8'));
+  return readHardLimits().map((_, resource) => (resource === openFilesResource ? maxOpenFiles : Infinity));
+}

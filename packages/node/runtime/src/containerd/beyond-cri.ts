@@ -1,0 +1,87 @@
+/**
+ * The settings of `ContainerConfig` that containerd's CRI lacks. Limits and networks are written into a container's OCI spec between its
+ * creation and its start. A stop signal is sent from here, because containerd before 2.1 knows only the image's.
+ */
+import { constants } from 'node:os';
+import { type Clock, OperatingError, sleep } from '@flotilla/base';
+import type { ContainerConfig } from '@flotilla/cri';
+import { parseSignal } from '@flotilla/linux';
+import { runtime } from '@flotilla/wire/cri';
+import { type CriClient, failed, isNotFound, unlessGone } from './cri-client.ts';
+import { stopSignalAnnotation } from './to-wire.ts';
+
+/** The parts of an OCI runtime spec that are read or changed. */
+interface OciSpec {
+  process: { rlimits?: { type: string; soft: number; hard: number }[] };
+  mounts: { destination: string; options?: string[] }[];
+  linux: { namespaces: { type: string; path?: string }[]; sysctl?: Record<string, string> };
+}
+
+/** RLIM_INFINITY is 2^64 - 1, which JavaScript rounds to this. */
+const unlimited = 2 ** 64;
+const resolverPath = '/etc/resolv.conf';
+const exitPollMs = 100;
+
+/** @throws OperatingError `INVALID_CONTAINER` */
+export async function completeSpec({ native }: CriClient, id: string, config: ContainerConfig): Promise<void> {
+  const { rlimits = [], network } = config;
+  if (rlimits.length === 0 && !network) return;
+  const read = (containerId: string): Promise<string> => failed(native.readSpec(containerId), 'INVALID_CONTAINER');
+  const ownerSpec = network?.type === 'container' ? await read(network.container_id) : undefined;
+  await failed(native.writeSpec(id, editSpec(await read(id), config, ownerSpec)), 'INVALID_CONTAINER');
+}
+
+/**
+ * Returns the spec with the config's limits and network. All specs are JSON.
+ * @param ownerText the spec of the container whose network is shared
+ * @throws OperatingError `INVALID_CONTAINER`
+ */
+export function editSpec(text: string, { rlimits = [], network }: ContainerConfig, ownerText?: string): string {
+  const spec = JSON.parse(text) as OciSpec;
+  const amount = (limit: number): number => (limit === -1 ? unlimited : limit);
+  spec.process.rlimits = [
+    ...(spec.process.rlimits ?? []).filter(({ type }) => rlimits.every((wanted) => wanted.type !== type)),
+    ...rlimits.map(({ type, soft, hard }) => ({ type, soft: amount(soft), hard: amount(hard) })),
+  ];
+  const others = spec.linux.namespaces.filter(({ type }) => type !== 'network');
+  if (network?.type === 'loopback') {
+    spec.linux.namespaces = [...others, { type: 'network' }];
+    spec.linux.sysctl = { ...spec.linux.sysctl, 'net.ipv4.ip_unprivileged_port_start': '0' };
+  }
+  if (ownerText !== undefined) {
+    const owner = JSON.parse(ownerText) as OciSpec;
+    const namespace = owner.linux.namespaces.find(({ type }) => type === 'network');
+    if (!namespace?.path) throw new OperatingError('INVALID_CONTAINER', 'the other container has no network to share');
+    spec.linux.namespaces = [...others, namespace];
+    const resolver = owner.mounts.filter(({ destination }) => destination === resolverPath);
+    spec.mounts = [
+      ...spec.mounts.filter(({ destination }) => destination !== resolverPath),
+      ...resolver.map((mount) => ({ ...mount, options: ['rbind', 'rprivate', 'ro'] })),
+    ];
+  }
+  return JSON.stringify(spec).replaceAll(/(?<="(?:soft|hard)":)18446744073709552000/g, String(2n ** 64n - 1n));
+}
+
+/** Stops a container with its own stop signal if it has one, and otherwise with its image's. Rejects with an RpcError. */
+export async function stopWithSignal(
+  { client, clock }: { readonly client: CriClient; readonly clock: Clock },
+  { container_id, timeout }: { readonly container_id: string; readonly timeout: number },
+): Promise<void> {
+  const statusIfRunning = async () => {
+    const answer = await client.runtime.ContainerStatus({ container_id }).catch((error: unknown) => {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    });
+    return answer?.status?.state === runtime.v1.ContainerState.CONTAINER_RUNNING ? answer.status : undefined;
+  };
+  const deadlineMs = clock.monotonicMs() + timeout * 1000;
+  const name = timeout > 0 ? (await statusIfRunning())?.annotations?.[stopSignalAnnotation] : undefined;
+  if (name !== undefined) {
+    const signal = parseSignal(name);
+    await unlessGone(client.native.kill(container_id, typeof signal === 'number' ? signal : constants.signals[signal]));
+    while (clock.monotonicMs() < deadlineMs && (await statusIfRunning())) await sleep(clock, exitPollMs);
+  }
+  await unlessGone(
+    client.runtime.StopContainer({ container_id, timeout: name === undefined ? Math.ceil(timeout) : 0 }),
+  );
+}
