@@ -306,3 +306,36 @@ t.test("configured hosts and zones go before the machine's, and the most specifi
   const asked = { corp: 'wide', 'a.corp': 'wide', 'a.lab.corp': 'narrow', 'slab.corp': 'wide', megacorp: '10.0.0.53' };
   for (const [name, wanted] of Object.entries(asked)) t.strictSame(servers(name), [wanted], name);
 });
+
+void t.test(
+  "an alias resolves across the labeled namespaces of a network, and a replica's by its number",
+  async (t) => {
+    const { client, resolver } = await open(t);
+    const addNamespace = (name: string, labels: Record<string, string>) =>
+      client.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels } });
+    await addNamespace('proxy', { 'network.flotilla.dev/outer': 'blog-default' });
+    await addNamespace('blog', { 'network.flotilla.dev/default': 'blog-default' });
+    for (const [namespace, addresses] of [
+      ['shop', ['10.244.0.9']],
+      ['blog', ['10.244.0.2', '10.244.0.1']],
+    ] as const) {
+      const annotations = { 'flotilla.dev/aliases': 'web.default,web.outer,web-#.default' };
+      const metadata = { namespace, name: 'web', labels: { 'kubernetes.io/service-name': 'web' }, annotations };
+      await client
+        .resource(services)
+        .create({ apiVersion: 'v1', kind: 'Service', metadata, spec: { clusterIP: 'None' } });
+      await client.resource(endpointSlices).create({
+        apiVersion: 'discovery.k8s.io/v1',
+        kind: 'EndpointSlice',
+        metadata,
+        addressType: 'IPv4',
+        endpoints: addresses.map((address) => ({ addresses: [address] })),
+      });
+    }
+    const resolve = (alias: string) => resolver.resolve4(`${alias}.outer.1.proxy.net.cluster.local`);
+    await untilFound(() => resolve('web'));
+    t.same((await resolve('web')).sort(), ['10.244.0.1', '10.244.0.2'], 'the namespace without the label is left out');
+    t.same([await resolve('web-1'), await resolve('web-2')], [['10.244.0.1'], ['10.244.0.2']]);
+    await t.rejects(resolve('web-3'), { code: 'ENOTFOUND' });
+  },
+);

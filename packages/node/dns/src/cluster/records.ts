@@ -4,6 +4,8 @@ import {
   type Service,
   dockerAnnotations,
   endpointSlices,
+  findNetworkMembers,
+  listDockerNetworks,
   namespaces,
   services,
 } from '@flotilla/api';
@@ -16,8 +18,8 @@ export interface ClusterRecords {
   hasNamespace(name: string): boolean;
   service(namespace: string, name: string): Service | undefined;
   slicesOf(namespace: string, name: string): readonly EndpointSlice[];
-  /** The Services with an alias on a network, given as `ALIAS.NETWORK`. */
-  aliased(namespace: string, name: string): readonly Service[];
+  /** The Services with an alias on a network of the namespace, also those of the other namespaces on that network. */
+  aliased(namespace: string, name: { readonly alias: string; readonly network: string }): readonly Service[];
   /** The Services that own this address. */
   servicesAt(address: string): readonly Service[];
   /** The EndpointSlices that have an endpoint with this address. */
@@ -34,6 +36,7 @@ const serviceNameLabel = 'kubernetes.io/service-name';
 const byService = 'service';
 const byAddress = 'address';
 const byAlias = 'alias';
+const byNetwork = 'network';
 
 export interface FollowOptions {
   readonly client: ApiClient;
@@ -42,7 +45,7 @@ export interface FollowOptions {
 }
 
 export function followCluster(group: TaskGroup, { client, ...options }: FollowOptions): FollowedRecords {
-  const spaces = createInformer(client, namespaces, options);
+  const spaces = createInformer(client, namespaces, { ...options, indexers: { [byNetwork]: listDockerNetworks } });
   const known = createInformer(client, services, {
     ...options,
     indexers: { [byAddress]: ({ spec }) => spec.clusterIPs ?? [], [byAlias]: aliasesOf },
@@ -73,7 +76,12 @@ export function followCluster(group: TaskGroup, { client, ...options }: FollowOp
     hasNamespace: (name) => spaces.get(name) !== undefined,
     service: (namespace, name) => known.get(nameKey({ namespace, name })),
     slicesOf: (namespace, name) => slices.byIndex(byService, `${namespace}/${name}`),
-    aliased: (namespace, name) => known.byIndex(byAlias, `${namespace}/${name}`),
+    aliased(namespace, { alias, network }) {
+      const others = findNetworkMembers(spaces.get(namespace), network, (name) => spaces.byIndex(byNetwork, name));
+      return [{ namespace, network }, ...others].flatMap((member) =>
+        known.byIndex(byAlias, `${member.namespace}/${alias}.${member.network}`),
+      );
+    },
     servicesAt: (address) => known.byIndex(byAddress, address),
     slicesAt: (address) => slices.byIndex(byAddress, address),
   };

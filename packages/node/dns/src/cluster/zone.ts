@@ -110,14 +110,27 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
   /** @param labels below the namespace: `2`, `b`, `a`, `my_db` */
   function aliased(namespace: string, [count, ...labels]: readonly string[], question: NameQuestion): Found {
     const alias = labels.slice(Number(count)).reverse().join('.');
-    const services = labels
+    const found = labels
       .slice(0, Number(count))
-      .map((network) => records.aliased(namespace, `${alias}.${network}`))
-      .findLast((some) => some.length > 0);
-    const all = new Set(
-      services?.flatMap((one) => (isHeadless(one) ? placesOf(one).map(({ address }) => address) : addressesOf(one))),
-    );
-    return all.size === 0 ? unknown : addresses(question, [...all]);
+      .map((network) => findAlias(namespace, { alias, network }))
+      .findLast((some) => some !== undefined);
+    return found?.length ? addresses(question, [...new Set(found)]) : unknown;
+  }
+
+  /** Returns the addresses of an alias, or undefined if no Service has it. `web-2` is also the second endpoint of the alias `web-#`. */
+  function findAlias(namespace: string, name: { alias: string; network: string }): readonly string[] | undefined {
+    const addressesFor = (one: Service): readonly string[] =>
+      isHeadless(one) ? placesOf(one).map(({ address }) => address) : addressesOf(one);
+    const services = records.aliased(namespace, name);
+    if (services.length > 0) return services.flatMap(addressesFor);
+    const [, stem, number] = /^(.+-)([1-9]\d*)$/u.exec(name.alias) ?? [];
+    const [replicated] = stem === undefined ? [] : records.aliased(namespace, { ...name, alias: `${stem}#` });
+    if (!replicated) return undefined;
+    // A dual-stack Service has each endpoint once in each family.
+    return [4, 6].flatMap((family) => {
+      const ofFamily = addressesFor(replicated).filter((address) => isIP(address) === family);
+      return ofFamily.sort()[Number(number) - 1] ?? [];
+    });
   }
 
   function nameServerAddress(label: string | undefined, question: NameQuestion): Found {
