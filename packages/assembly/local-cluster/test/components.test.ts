@@ -23,6 +23,7 @@ import {
 } from '@flotilla/cluster/test/support/bench';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
+import { chooseMachineAddress } from '../dist/sandbox/machine-address.js';
 import { csrApprover } from '../dist/components/csr-approver.js';
 import { defaultObjects } from '../dist/components/default-objects.js';
 import { serviceRoutes } from '../dist/components/host-access.js';
@@ -283,4 +284,13 @@ void t.test("another election counts only if a component's usual one was never u
   t.equal(await find('scheduler', other, election('kube-scheduler', '', 'vacant', [{}])), undefined);
   t.equal(await find('scheduler', election('kube-scheduler', 's1', 'overdue')), undefined);
   t.strictSame(await find('controllers', other, election('y', 'c1')), { name: 'c1', term: 1 });
+});
+
+void t.test("host-gateway leads to one of the machine's addresses, never to loopback, and stays there", async (t) => {
+  const ipv4 = (address: string, internal = false) => ({ address, family: 'IPv4', internal }) as const;
+  const offline = [ipv4('127.0.0.1', true), { address: '2001:db8::1', family: 'IPv6', internal: false } as const];
+  const online = [...offline, ipv4('192.0.2.1'), ipv4('192.0.2.2')];
+  t.equal(chooseMachineAddress(offline, '192.0.2.1'), undefined);
+  t.equal(chooseMachineAddress(online, '192.0.2.2'), '192.0.2.2');
+  t.equal(chooseMachineAddress(online, '192.0.2.9'), '192.0.2.1');
 });

@@ -159,6 +159,30 @@ t.test('a pod has the ports of its node that it asks for', async (t) => {
   t.same(routes.get('TCP 10.243.0.11:38080')?.endpoints, [{ address: '10.244.0.3', port: 80 }]);
 });
 
+t.test(
+  "outside the cluster's network, a pod in its node's network gets the ports that it asks for at 127.0.0.1",
+  async (t) => {
+    const ports = [80, 9100].map((port) => ({
+      containerPort: port,
+      hostPort: port,
+      hostIP: port === 80 ? '127.0.0.1' : '',
+    }));
+    const pod = {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: 'a', namespace: 'default' },
+      spec: { hostNetwork: true, containers: [{ name: 'a', image: 'none', ports }] },
+      status: { phase: 'Running', podIP: '10.243.0.11' },
+    };
+    const input = { services: [], slices: [], nodePortAddresses: ['127.0.0.1'], pods: [pod] };
+    t.match(
+      [...serviceTable({ ...input, clusterAddresses: false }).values()],
+      [{ host: '127.0.0.1', port: 80, substitutePort: 8080, endpoints: [{ address: '10.243.0.11', port: 80 }] }],
+    );
+    t.same([serviceTable({ ...input, clusterAddresses: false }).size, serviceTable(input).size], [1, 0]);
+  },
+);
+
 t.test('a host port that several pods hold leads to those that are ready, or to all', async (t) => {
   const pod = (podIP: string, ready: string) => ({
     apiVersion: 'v1',

@@ -28,6 +28,7 @@ import {
   keepNamespaces,
   nodeNetwork,
   routeIngress,
+  nodeNetworkName,
   routeLoadBalancers,
   serviceRangeRoutes,
   tryClusterNamespaces,
@@ -35,6 +36,7 @@ import {
 import { findUnreachableZone } from '../config/dns-names.ts';
 import { relayHostDns } from '../sandbox/host-dns.ts';
 import { forwardHostPort } from '../sandbox/host-ports.ts';
+import { followMachineAddress } from '../sandbox/machine-address.ts';
 import { type LocalhostSpec, type SandboxSpec, SandboxUnavailableError, gatewayApiPort } from '../spec.ts';
 
 /** The addresses inside the cluster namespaces. Kept namespaces are recognized by its JSON, so the order of its fields matters. */
@@ -93,11 +95,12 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
         enterGateway: enterNetwork({ identity, network: namespaces.network }),
         enterNode,
       };
-      const changes = networkChanges(
+      const { listNetworks, ...changes } = networkChanges(
         namespaces,
         nodeNetworksOf(options),
         hasNftables ? options.loadBalancerCidr : undefined,
       );
+      if (hasNftables) endings.unshift(followMachineAddress(namespaces, { hostAccess, listNetworks, clock, logger }));
       return {
         outputs: { namespaces: output },
         shared: {
@@ -133,6 +136,7 @@ function networkChanges(
   let last = Promise.resolve();
   const inOrder = (change: () => Promise<void>): Promise<void> => (last = last.then(change, change));
   return {
+    listNetworks: () => layout.nodes.map(({ name }) => nodeNetworkName(name)),
     routeServiceCidrs: (cidrs: readonly string[]) => inOrder(() => route((serviceCidrs = cidrs))),
     routeIngress: (routes: IngressRoutes) =>
       loadBalancerCidr === undefined ? Promise.resolve() : inOrder(() => routeIngress(namespaces, routes)),

@@ -134,5 +134,9 @@ export const planServiceRoutes = withAdminClient<object>(({ spec }) => spec.sand
 /** The controller publishes ports on the user's machine. */
 export function extendCompose({ spec, outputs }: LocalInput): Addition<ComposeOptions> {
   const hasNftables = outputs.namespaces?.hasNftables ?? false;
-  return { options: { host: { address: loopback, gateway: spec.sandbox?.gateway.address, hasNftables } } };
+  const fromPods = spec.sandbox && {
+    gateway: spec.sandbox.gateway.address,
+    machine: spec.localhost.hostAccess.address,
+  };
+  return { options: { host: { address: loopback, ...fromPods, hasNftables } } };
 }

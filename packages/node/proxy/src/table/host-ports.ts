@@ -2,6 +2,7 @@
 import { type Pod, isFinished, isReady, isTerminating } from '@flotilla/api';
 import { ipFamilyOf } from '@flotilla/base';
 import { type Endpoint, type Protocol, type Route, endpointKey, routeKey } from './route.ts';
+import { chooseSubstitutePort } from './substitute-port.ts';
 
 /**
  * Pods of different nodes may hold the same port, and the machine around the nodes has one address for all of them. Its route leads to the
@@ -12,6 +13,25 @@ export function hostPortRoutes(pods: readonly Pod[], addresses: readonly string[
   const all = joined(routesOf(pods, addresses));
   const ready = joined(routesOf(pods.filter(isServing), addresses));
   return [...all].map(([key, route]) => ({ ...route, endpoints: (ready.get(key) ?? route).endpoints }));
+}
+
+/**
+ * The routes of a proxy outside the cluster's network to pods in the network of their node, for the ports that they ask for at 127.0.0.1.
+ * A Service could not publish those ports: the node's own proxy would hold them, and the pod could not listen.
+ */
+export function nodeNetworkRoutes(pods: readonly Pod[]): readonly Route[] {
+  const asking = pods.flatMap((pod) => {
+    if (pod.spec.hostNetwork !== true) return [];
+    const containers = pod.spec.containers.map((container) => ({
+      ...container,
+      ports: (container.ports ?? []).filter(({ hostIP }) => hostIP === '127.0.0.1'),
+    }));
+    return { ...pod, spec: { ...pod.spec, hostNetwork: false, containers, initContainers: [] } };
+  });
+  return hostPortRoutes(asking, []).map((route) => {
+    const substitutePort = chooseSubstitutePort({ spec: {} }, route);
+    return { ...route, ...(substitutePort !== undefined && { substitutePort }) };
+  });
 }
 
 function isServing(pod: Pod): boolean {

@@ -20,7 +20,7 @@ import {
 } from '@flotilla/api';
 import { type IpFamily, ipFamilyOf, memoizedWeakly, shortIpv6 } from '@flotilla/base';
 import { servedExternalIps, subsetSlices } from './endpoint-subset.ts';
-import { hostPortRoutes } from './host-ports.ts';
+import { hostPortRoutes, nodeNetworkRoutes } from './host-ports.ts';
 import { type Endpoint, type Protocol, type Route, type RouteTable, endpointKey, routeKey } from './route.ts';
 import { chooseSubstitutePort } from './substitute-port.ts';
 
@@ -81,7 +81,8 @@ export function serviceTable(input: ServiceTableInput): RouteTable {
       else decide(key, rival, route);
     }
   }
-  for (const route of hostPortRoutes(pods, nodePortAddresses)) {
+  const fromNodes = input.clusterAddresses === false ? nodeNetworkRoutes(pods) : [];
+  for (const route of [...hostPortRoutes(pods, nodePortAddresses), ...fromNodes]) {
     const rival = routes.get(routeKey(route));
     if (!rival || isYielding(rival)) decide(routeKey(route), route, rival);
   }
