@@ -59,7 +59,8 @@ void t.test('each family has its documented commands, with their arguments and a
     node: 'add [name], stop <name>, start <name>, remove|delete <name>',
     snapshot: 'list, save, schedule',
     token: 'create, list, revoke|delete <token>',
-    volume: 'list|ls, export <claim>, import <claim> <file>, move <claim>, restore <claim>, reset <claim>',
+    volume:
+      'list|ls, create <name>, export <claim>, import <claim> <file>, move <claim>, restore <claim>, reset <claim>',
   };
   for (const [name, expected] of Object.entries(families)) {
     const family = commands.get(name) as Command;

@@ -1,7 +1,7 @@
 /** Each command of `flotilla compose`, on projects of busybox. */
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { type LayerEntry, busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
@@ -45,7 +45,7 @@ services:
     build: {context: web, args: {GREETING: hello}}
     stop_grace_period: 0s
     restart: always
-    ulimits: {nofile: 1024}
+    oom_score_adj: 100
     ports: ["127.0.0.1:\${PORT}:80"]
     secrets: [{source: token, target: /srv/token}]
     depends_on: {migrate: {condition: service_completed_successfully}}
@@ -79,7 +79,7 @@ export async function testShop(t: Test, cluster: Cluster): Promise<void> {
   await t.test('up builds, warns, and starts the services in order', async (t) => {
     const { code, stderr } = await project.run('up --wait');
     t.equal(code, 0, 'it succeeds', { stderr });
-    t.match(stderr, /^warning: \S+compose.yaml:19: services.web.ulimits: ignored/, 'the warning comes first');
+    t.match(stderr, /^warning: \S+compose.yaml:19: services.web.oom_score_adj: ignored/, 'the warning comes first');
     await untilServed('', 'hello');
     t.equal(await runs(), 'image\nmigrated\n', 'the volume was filled from the image, and then migrated');
     t.equal(readFileSync(join(project.directory, 'out/log'), 'utf8'), 'done\n', 'a missing bind source is created');
@@ -137,10 +137,10 @@ async function testDown(t: Test, cluster: Cluster, project: TestProject): Promis
 
 export async function testAttached(t: Test, cluster: Cluster): Promise<void> {
   const project = openProject(cluster, 'attached');
-  const holder = createServer().listen(0, '127.0.0.1');
+  const port = await reservePort();
+  const holder = createServer().listen(port, '127.0.0.1');
   t.teardown(() => void holder.close());
   await once(holder, 'listening');
-  const { port } = holder.address() as AddressInfo;
   project.write({
     'compose.yaml': `
 services:
@@ -151,11 +151,9 @@ services:
   await up.untilPrinted(/^server-1 +\| serving$/m);
   t.equal(await up.interrupt(), 130);
   t.equal(await kubectlOutput(cluster, 'get', 'pods', '-n', 'attached', '-o', 'name'), '', 'Ctrl-C stops the services');
-  t.match(await project.run('up --exit-code-from tests tests'), {
-    code: 7,
-    stdout: 'tests-1  | failing\n',
-    stderr: `warning: port ${port} of service tests is in use`,
-  });
+  t.match(await project.run('up tests'), { code: 1, stderr: `port ${port} of service tests is in use` });
+  await once(holder.close(), 'close');
+  t.match(await project.run('up --exit-code-from tests tests'), { code: 7, stdout: 'tests-1  | failing\n' });
 }
 
 export async function testFailures(t: Test, cluster: Cluster): Promise<void> {

@@ -19,6 +19,7 @@ import {
 } from './commands.ts';
 import { dataToolsMissing, testData } from './data.ts';
 import { testGuestbook } from './guestbook.ts';
+import { testKeys } from './keys.ts';
 import { testMaintenance, testMissingVolume, testRegistry, testRun, testScript } from './scripts.ts';
 
 await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kubectl', 'busybox') }, async (t) => {
@@ -27,6 +28,9 @@ await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kube
   await t.test('a project in the background', (t) => testShop(t, cluster));
   await t.test("a project's data is kept as Docker Compose keeps it", { skip: dataToolsMissing }, (t) =>
     testData(t, cluster),
+  );
+  await t.test('containers observe their keys, also across projects', { skip: missingTools('nft') }, (t) =>
+    testKeys(t, cluster),
   );
   await t.test('up in the foreground', (t) => testAttached(t, cluster));
   await t.test('up fails when a service cannot start', (t) => testFailures(t, cluster));

@@ -8,6 +8,7 @@ import {
   inDependencyOrder,
   selectServices,
   buildWarnings,
+  checkBuild,
 } from '@flotilla/compose/project';
 import type { BuildRequest } from '@flotilla/oci/build';
 import { type Invocation, loadInvokedProject } from './load.ts';
@@ -50,6 +51,7 @@ export async function ensureImages(project: Project, options: EnsureOptions): Pr
     if (!service.build || when === 'never') continue;
     const image = resolveServiceImage(project, name);
     if (when === 'always' || service.pull_policy === 'build' || (await images.idOf(image)) === undefined) {
+      checkBuild(project, name);
       report(` Image ${image}  Building`);
       const request = requestOf(project, name, options);
       await (options.quiet ? buildQuietly(request, options) : images.build(request, report));
@@ -112,7 +114,9 @@ function requestOf(project: Project, name: string, flags: BuildFlags): BuildRequ
     secrets: Object.fromEntries(
       secrets.map(({ source, target = source }) => [target, readSecretOrConfig(project, 'secrets', source)]),
     ),
-    noCache: flags.cache === false || rest.no_cache,
+    // The builder can't leave the cache out for single stages.
+    noCache: flags.cache === false || Boolean(rest.no_cache_filter?.length) || rest.no_cache,
+    ...(rest.network === 'none' && { network: 'none' }),
     pull: flags.pull ?? rest.pull,
   };
 }

@@ -11,6 +11,7 @@ import {
   oneOffNameOf,
   pruneFiles,
   readState,
+  releaseSharedResources,
   removeServices,
   selectServices,
   withoutUnusedResources,
@@ -47,6 +48,7 @@ export async function down(session: Session, flags: DownFlags): Promise<void> {
   }
   if (kept.length > 0)
     report(`warning: containers of \`run\` are left (${describe(kept)}): --remove-orphans removes them`);
+  await releaseSharedResources(session);
   if (flags.volumes) {
     // As in Docker Compose, the anonymous volumes of orphans and those that were already dangling stay.
     const anonymous = anonymousClaimsOf(state, [...chosen, ...oneOffsIn(state, chosen)]);

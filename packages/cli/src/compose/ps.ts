@@ -1,11 +1,9 @@
 /** `flotilla compose ps`: a row for each replica, and one for a service that has none yet or is stopped. */
-import { createServer } from 'node:net';
 import type { Pod } from '@flotilla/api';
-import { errorCodeOf } from '@flotilla/base';
 import type { PublishedPort, StackService } from '@flotilla/compose';
 import { type ProjectState, readState } from '@flotilla/compose/project';
-import { isPortRefused, chooseSubstitutePort } from '@flotilla/proxy';
 import { textTable } from '../terminal/text-table.ts';
+import { localPortOf } from './local-machine.ts';
 import { type Session, reportService } from './session.ts';
 
 export interface PsFlags {
@@ -79,37 +77,6 @@ function conditionOf({ metadata, spec, status }: Pod, service: StackService): Co
     State: 'running',
     Status: service.status?.phase === 'Unhealthy' ? 'Up (unhealthy)' : 'Up (health: starting)',
   };
-}
-
-/** A local cluster moves the ports that its user can't bind. */
-async function localPortOf(port: number): Promise<number> {
-  return ((await isPortRefused(port)) ? chooseSubstitutePort({ spec: {} }, { port }) : undefined) ?? port;
-}
-
-function isInUse(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer((socket) => socket.destroy());
-    server.once('error', (error) => resolve(errorCodeOf(error) === 'EADDRINUSE'));
-    server.listen({ host: '127.0.0.1', port }, () => server.close(() => resolve(false)));
-  });
-}
-
-/** Warns of each TCP port that the services will publish and something else holds: its answers would be taken for theirs. */
-export async function warnOfTakenPorts(
-  { report }: Session,
-  services: ReadonlyMap<string, StackService>,
-  before: ProjectState,
-): Promise<void> {
-  const fixedPortsOf = ({ spec }: StackService): number[] =>
-    (spec.ports ?? []).flatMap(({ published, protocol = 'TCP' }) => (protocol === 'TCP' && published) || []);
-  const own = new Set([...before.values()].flatMap(({ object }) => (object.spec.stopped ? [] : fixedPortsOf(object))));
-  for (const [name, service] of services) {
-    for (const wanted of fixedPortsOf(service).filter((one) => !own.has(one))) {
-      const port = await localPortOf(wanted);
-      if (await isInUse(port))
-        report(`warning: port ${port} of service ${name} is in use on this machine: free it, or publish another one`);
-    }
-  }
 }
 
 /** Returns each service's ports as text. A local cluster serves them on loopback. */

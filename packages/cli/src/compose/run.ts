@@ -28,7 +28,8 @@ import { printable } from '../terminal/text-table.ts';
 import { type Images, ensureImages } from './build.ts';
 import { remove } from './down.ts';
 import { runKubeletCommand, runningPods, signalPod, wantsTerminal } from './exec.ts';
-import { reportPorts, warnOfTakenPorts } from './ps.ts';
+import { checkLocalPorts, withBindablePorts } from './local-machine.ts';
+import { reportPorts } from './ps.ts';
 import { awaitsRemoval, findOrphanServices } from './selection.ts';
 import { type Session, awaitServices, enableAddon, reportService } from './session.ts';
 import { start } from './up.ts';
@@ -107,7 +108,8 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
     home: env['HOME'] ?? homedir(),
     warn,
   });
-  const translation = translate(changed, { sharesFiles: session.isLocal, node: session.node });
+  const fitted = session.isLocal ? await withBindablePorts(changed, warn) : changed;
+  const translation = translate(fitted, { sharesFiles: session.isLocal, node: session.node });
   translation.warnings.forEach(warn);
   const options = {
     name,
@@ -134,7 +136,7 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
       'COMPOSE_BUSY',
       `the name ${name} is in use: \`compose rm ${service}\` removes that container once it has ended`,
     );
-  if (session.isLocal) await warnOfTakenPorts(session, services, new Map());
+  if (session.isLocal) await checkLocalPorts(services, followed.current());
 
   // The dependencies come from the unchanged project: a flag of this command must not recreate them.
   const dependencies = Object.keys(project.services).filter((other) => other !== service);
@@ -147,7 +149,7 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
   }
   session.signal.throwIfAborted();
   const unforced = { imageIds: new Map(), recreates: true, forced: [], renewsVolumes: false };
-  const stored = await applyProject(session, { ...translation, services }, { ...unforced, project: changed });
+  const stored = await applyProject(session, { ...translation, services }, { ...unforced, project: changed, warn });
   await followed.until((state) => state.has(key));
   return { key, followed, written: stored.get(key) as StackService };
 }

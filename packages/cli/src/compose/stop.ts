@@ -11,7 +11,8 @@ import {
   selectServices,
   stopServices,
 } from '@flotilla/compose/project';
-import { reportPorts, warnOfTakenPorts } from './ps.ts';
+import { checkLocalPorts } from './local-machine.ts';
+import { reportPorts } from './ps.ts';
 import { chosenServices } from './selection.ts';
 import { type Session, awaitServices, reportService } from './session.ts';
 
@@ -51,7 +52,7 @@ export async function start(session: Session): Promise<void> {
   }
   const ended = new Map(existing.filter(([, service]) => service.object.spec.stopped === true || hasExited(service)));
   const objects = new Map([...ended].map(([name, { object }]) => [name, object]));
-  if (session.isLocal) await warnOfTakenPorts(session, objects, state);
+  if (session.isLocal) await checkLocalPorts(objects, state);
   const followed = await followState(session, session.group);
   await restartAndWait(session, ended, followed);
   await reportPorts(session, followed.current());

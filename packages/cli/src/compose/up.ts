@@ -17,8 +17,9 @@ import {
 } from '@flotilla/compose/project';
 import { type Images, ensureImages } from './build.ts';
 import { remove } from './down.ts';
+import { checkLocalPorts, findLoweredLimits, withBindablePorts } from './local-machine.ts';
 import { type LogFormatFlags, followLogs } from './logs.ts';
-import { reportPorts, warnOfTakenPorts } from './ps.ts';
+import { reportPorts } from './ps.ts';
 import { findNewerImages } from './registry.ts';
 import { findOrphanServices } from './selection.ts';
 import { type Session, awaitServices, enableAddon, reportService } from './session.ts';
@@ -73,6 +74,8 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   const logs = followLogs(session, { ...flags, services: named, followed, before });
   const stops = ({ code }: Exit): boolean =>
     Boolean(flags.abortOnContainerExit ?? flags.exitCodeFrom) || (flags.abortOnContainerFailure === true && code !== 0);
+  // As in Docker Compose, `up setup` returns when that service has exited, and leaves its dependencies running.
+  const awaited = session.services.length > 0 ? session.services : names;
   const reported = new Set<string>();
   const exitsIn = (state: ProjectState): Exit[] =>
     [...goals].flatMap(([name, goal]) => {
@@ -84,8 +87,9 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
     for (const { name, code } of exits.filter((exit) => exit.hasRun && !reported.has(exit.name)))
       reportService(session, name, `exited with code ${code}`);
     for (const { name } of exits) reported.add(name);
-    const stopped = names.filter((name) => isStoppedSince(state.get(name), goals.get(name)));
-    return !flags.watch && (exits.length + stopped.length === names.length || exits.some(stops));
+    const hasEnded = (name: string): boolean =>
+      exits.some((exit) => exit.name === name) || isStoppedSince(state.get(name), goals.get(name));
+    return !flags.watch && (awaited.every(hasEnded) || exits.some(stops));
   });
   // A service that has exited is no reason to leave the others; one that can't start is.
   const started = awaitServices(session, goals, { followed, toleratesExits: true }).then(async () => {
@@ -98,7 +102,8 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   });
 
   const exits = exitsIn(followed.current());
-  if (exits.length < names.length) {
+  const hasRunOut = !session.signal.aborted && !exits.some(stops) && awaited.length < names.length;
+  if (exits.length < names.length && !hasRunOut) {
     if (session.signal.aborted) session.report('Stopping; press Ctrl-C again to leave at once');
     await stopAndReport(session, names, followed);
   }
@@ -174,8 +179,10 @@ export async function start(
   { flags, images, followed: given, prunes = true }: Start & { readonly prunes?: boolean },
 ) {
   const { report } = session;
-  const translation = translate(project, { sharesFiles: session.isLocal, node: session.node });
-  if (!given) for (const warning of translation.warnings) report(`warning: ${warning}`);
+  const warn = (warning: string): void => (given ? undefined : report(`warning: ${warning}`));
+  const fitted = session.isLocal ? await withBindablePorts(project, warn) : project;
+  const translation = translate(fitted, { sharesFiles: session.isLocal, node: session.node });
+  [...translation.warnings, ...(session.isLocal ? findLoweredLimits(translation.services) : [])].forEach(warn);
   const when = flags.build === false ? 'never' : flags.build || flags.watch ? 'always' : 'missing';
   const imageIds = await ensureImages(project, {
     when,
@@ -199,9 +206,16 @@ export async function start(
   const forced = flags.forceRecreate || renewsVolumes ? named : [];
   const recreates = flags.recreate !== false;
   const before = followed.current();
-  if (session.isLocal) await warnOfTakenPorts(session, translation.services, before);
+  if (session.isLocal) await checkLocalPorts(translation.services, before);
   const ids = new Map([...(await findNewerImages(session, { project, state: before, images })), ...imageIds]);
-  const stored = await applyProject(session, translation, { project, imageIds: ids, recreates, forced, renewsVolumes });
+  const stored = await applyProject(session, translation, {
+    project,
+    imageIds: ids,
+    recreates,
+    forced,
+    renewsVolumes,
+    warn,
+  });
   if (prunes) await pruneFiles(session);
   const until = flags.wait ? 'healthy' : 'started';
   return {

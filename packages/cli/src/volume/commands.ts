@@ -13,7 +13,7 @@ export function addVolumeCommands(program: Command, context: ProgramContext): vo
   const load = () => import('./volume.ts');
   const group = program
     .command('volume')
-    .description('list, export, import, move and restore the data of PersistentVolumeClaims');
+    .description('create, list, export, import, move and restore the data of PersistentVolumeClaims');
   withKube(group.command('list'))
     .alias('ls')
     .description('show each claim with its node, its state, its used size and its last backup')
@@ -22,6 +22,9 @@ export function addVolumeCommands(program: Command, context: ProgramContext): vo
     .action(async (flags: KubeFlags & { allNamespaces?: boolean; output?: 'json' }) =>
       screen.write(`${await (await load()).listText({ ...flags, env, signal, waits })}\n`),
     );
+  withKube(group.command('create <name>'))
+    .description('create an empty volume that Compose projects can use as external, unless it exists')
+    .action(async (name: string, flags: KubeFlags) => (await load()).runCreate({ ...flags, name, env, signal, waits }));
   withKube(group.command('export <claim>'))
     .description("write a claim's files to a tar archive, with the owners that pods see")
     .option('-o, --output <file>', 'the archive; .gz, .bz2, .xz and .zst are compressed (default: standard output)')

@@ -9,6 +9,7 @@ import {
   moveClaim,
   resetClaim,
 } from '@flotilla/cluster/volumes';
+import { createNamedVolume } from '@flotilla/compose/project';
 import { printable, textTable } from '../terminal/text-table.ts';
 import { sizeText, timeText } from '../terminal/units.ts';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
@@ -79,6 +80,13 @@ export function formatClaims(
 
 function claimJson({ lastBackupMs, ...claim }: ClaimInfo): object {
   return { ...claim, lastBackup: lastBackupMs === undefined ? undefined : new Date(lastBackupMs).toISOString() };
+}
+
+export async function runCreate(options: ClaimOptions): Promise<void> {
+  const { name, namespace } = options;
+  const { claim, isNew } = await withVolumes(options, ({ api }) => createNamedVolume({ api, namespace }, name));
+  const place = `the claim ${claim.metadata.name} in namespace ${claim.metadata.namespace}`;
+  writeReport(isNew ? `created volume ${name} as ${place}` : `volume ${name} exists already, as ${place}`);
 }
 
 export async function runExport(options: ArchiveOptions): Promise<void> {

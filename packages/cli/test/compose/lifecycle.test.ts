@@ -1,7 +1,10 @@
 /** `flotilla compose up`, `stop`, `start`, `restart`, `down` and `volumes`. */
 import { failure, flotilla, output, rows, start } from '../support/flotilla.ts';
 import { copyFileSync } from 'node:fs';
+import { loadProject } from '@flotilla/compose/project';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t from 'tap';
+import { withBindablePorts } from '../../dist/compose/local-machine.js';
 import { addMachine } from '../support/clusters.ts';
 import { serveProject } from '../support/compose.ts';
 import { emptyHome, write } from '../support/home.ts';
@@ -60,22 +63,27 @@ void t.test('up refuses what it cannot do before it changes anything', async (t)
   t.strictSame(await api.keys('StackService'), []);
 });
 
-void t.test('up reports ports, taken ports and orphans, and removes orphans only when told', async (t) => {
+void t.test('up refuses taken ports, reports ports and orphans, and removes orphans only when told', async (t) => {
   const { api, writeFile } = await serveProject(t, { old: {}, older: {}, debug: {} });
   await reports('up -d');
-  const ports = [`${api.port}:80`, `127.0.0.1:${api.port}:53/udp`];
-  writeFile({ web: { ports }, debug: { profiles: ['debug'] } });
-  const lines = [` Service web  127.0.0.1:${api.port}->80/tcp, 127.0.0.1:${api.port}->53/udp`, ' Service web  Started'];
-  const taken = `warning: port ${api.port} of service web is in use on this machine: free it, or publish another one`;
+  writeFile({ web: { ports: [`${api.port}:80`] }, debug: { profiles: ['debug'] } });
+  t.match(
+    await failure('compose up -d'),
+    `port ${api.port} of service web is in use on this machine: free it, or publish another one`,
+  );
+  const port = await reservePort();
+  writeFile({ web: { ports: [`${port}:80`] }, admin: { ports: [`127.0.0.1:${port}:81`] } });
+  t.match(await failure('compose up -d'), `port ${port} of service web is also published by service admin`);
+  writeFile({ web: { ports: [`${port}:80`, `127.0.0.1:${port}:53/udp`] }, debug: { profiles: ['debug'] } });
+  const lines = [` Service web  127.0.0.1:${port}->80/tcp, 127.0.0.1:${port}->53/udp`, ' Service web  Started'];
   t.strictSame(await reports('up -d'), [
     ...lines,
     'warning: found orphan services (old, older): --remove-orphans removes them',
-    taken,
   ]);
   t.strictSame(await reports('up -d --remove-orphans'), [' Service old  Removed', ' Service older  Removed', ...lines]);
   t.strictSame(await api.keys('StackService'), ['shop/debug', 'shop/web']);
   await reports('stop');
-  t.strictSame(await reports('start'), [...lines, taken]);
+  t.strictSame(await reports('start'), lines);
 
   const server = addMachine('server');
   copyFileSync(api.kubeconfig, server.kubeconfig);
@@ -165,6 +173,14 @@ void t.test('an attached up ends when another command stops its services, and fa
   for (const line of [/never {2}Failed/, /a-1 /, /a {2}Started/]) await both.printed(line);
   await exit('a', 0);
   t.match(await both.ended, { code: 1, stderr: /^(?![^]*never {2}exited)(?![^]*flotilla:)/ });
+});
+
+void t.test('an attached up returns when the named services have exited, and leaves their dependencies', async (t) => {
+  const { exit } = await serveProject(t, { db: {}, setup: { depends_on: ['db'] } });
+  const up = start('compose up setup');
+  for (const line of [/setup-1 /, /setup {2}Started/]) await up.printed(line);
+  await exit('setup', 0);
+  t.match(await up.ended, { code: 0, stderr: /^(?![^]*Stopping)/ });
 });
 
 void t.test('stop, start and restart act on the services that exist', async (t) => {
@@ -269,4 +285,22 @@ void t.test('dangling volumes are pointed out and listed, and only --prune delet
   t.strictSame(await reports('volumes --prune'), [' Volume a  Removed', ' Volume b  Removed']);
   t.strictSame((await table()).slice(1), ['data | unused | TIME']);
   t.match(await output('compose volumes -q'), /^\S*data\n$/);
+});
+
+void t.test('a port that needs root never takes the place of another port of the project', async (t) => {
+  const cases = [
+    [['80:1', '443:2'], ['80', '443'], 0],
+    [['80:1', '8080:2'], ['18080', '8080'], 1],
+    [['80:1', '8080:2', '18080:3'], ['28080', '8080', '18080'], 1],
+    [['127.0.0.1:80:1'], ['8080'], 0],
+  ] as const;
+  for (const [ports, published, warningCount] of cases) {
+    const cwd = t.testdir({ 'compose.yaml': JSON.stringify({ services: { web: { image: 'i', ports } } }) });
+    const warnings: string[] = [];
+    const warn = (line: string): void => void warnings.push(line);
+    const project = loadProject({ cwd, env: {}, name: 'shop', warn });
+    const { services } = await withBindablePorts(project, warn, async (port) => (port < 1024 ? port + 8000 : port));
+    const numbers = services['web']?.ports?.map((port) => port.published);
+    t.strictSame([numbers, warnings.length], [published, warningCount], ports.join());
+  }
 });

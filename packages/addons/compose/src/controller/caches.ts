@@ -5,8 +5,11 @@ import {
   daemonSets,
   deployments,
   events,
+  findNetworkMembers,
   isControlledBy,
   jobs,
+  listDockerNetworks,
+  namespaces,
   networkPolicies,
   nodes,
   pods,
@@ -22,6 +25,7 @@ import {
 } from '@flotilla/api-client';
 import type { ControllerTerm } from '@flotilla/api-client/controller';
 import { memoizedWeakly } from '@flotilla/base';
+import { hasNamesInHosts } from '../plan/name-resolution.ts';
 import { managerLabel } from '../plan/placement.ts';
 import type { PlanInput } from '../plan/plan.ts';
 import type { LocalHost } from '../plan/subject.ts';
@@ -34,6 +38,10 @@ const byService = 'service';
 export const byDependency = 'dependency';
 export const byPort = 'port';
 const byObject = 'object';
+const byNamespace = 'namespace';
+const byNetwork = 'network';
+/** The namespace of a StackService that has the other services' names in /etc/hosts. */
+const byHostsNamespace = 'hosts namespace';
 
 /** The key of the StackService that an object is part of. */
 export function stackServiceKeyOf({ metadata }: KubeObject): string {
@@ -61,8 +69,13 @@ export function createCaches(term: ControllerTerm) {
     });
   const dependenciesOf = ({ metadata: { namespace }, spec }: StackService): readonly string[] =>
     (spec.dependsOn ?? []).map(({ service }) => nameKey({ namespace, name: service }));
+  const hostsNamespaceOf = ({ metadata, spec, status }: StackService): readonly string[] =>
+    hasNamesInHosts((status?.currentSpec ?? spec).task) ? [metadata.namespace ?? ''] : [];
   return {
-    stackServices: term.informer(stackServices, { indexers: { [byDependency]: dependenciesOf } }),
+    stackServices: term.informer(stackServices, {
+      indexers: { [byDependency]: dependenciesOf, [byHostsNamespace]: hostsNamespaceOf },
+    }),
+    namespaces: term.informer(namespaces, { indexers: { [byNetwork]: listDockerNetworks } }),
     nodes: term.informer(nodes, { transform: (node) => ({ ...withoutManagedFields(node), status: undefined }) }),
     events: term.informer(events, {
       fieldSelector: 'reason=FailedCreate',
@@ -72,7 +85,10 @@ export function createCaches(term: ControllerTerm) {
     /** The kinds that the controller writes, by name. */
     owned: {
       NetworkPolicy: parts(networkPolicies),
-      Service: parts(services, { [byPort]: balancedPorts }),
+      Service: parts(services, {
+        [byPort]: balancedPorts,
+        [byNamespace]: ({ metadata }) => [metadata.namespace ?? ''],
+      }),
       Deployment: parts(deployments),
       DaemonSet: parts(daemonSets),
       Job: parts(jobs),
@@ -82,6 +98,18 @@ export function createCaches(term: ControllerTerm) {
 
 export function ownedBy<T extends KubeObject>(informer: Informer<T>, service: StackService): readonly T[] {
   return informer.byIndex(byService, keyOf(service)).filter((object) => isControlledBy(object, service));
+}
+
+/** Returns the StackServices whose /etc/hosts may have the address of this Service or pod. */
+export function findHostsReaders(
+  caches: Caches,
+  { metadata: { namespace = '' } }: KubeObject,
+): readonly StackService[] {
+  const own = caches.namespaces.get(namespace);
+  const neighbors = (own ? listDockerNetworks(own) : []).flatMap((name) => caches.namespaces.byIndex(byNetwork, name));
+  return [...new Set([namespace, ...neighbors.map(({ metadata }) => metadata.name)])].flatMap((name) =>
+    caches.stackServices.byIndex(byHostsNamespace, name),
+  );
 }
 
 export function observe(
@@ -104,8 +132,14 @@ export function observe(
       nodes: all,
       hasManagers: all.some(({ metadata }) => metadata.labels?.[managerLabel] !== undefined),
       hasVirtualIps: host?.hasNftables ?? true,
+      membersOf: (network) =>
+        findNetworkMembers(caches.namespaces.get(service.metadata.namespace ?? ''), network, (name) =>
+          caches.namespaces.byIndex(byNetwork, name),
+        ),
       host,
     },
+    servicesIn: (namespace) => owned.Service.byIndex(byNamespace, namespace),
+    podsOf: (part) => caches.pods.byIndex(byService, stackServiceKeyOf(part)),
     sibling: (name) => caches.stackServices.get(nameKey({ namespace: service.metadata.namespace, name })),
     pods: caches.pods.byIndex(byService, keyOf(service)),
     workloads,

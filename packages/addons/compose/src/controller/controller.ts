@@ -1,10 +1,18 @@
 /** The controller of StackServices. Several may run; one leads, and its writes carry the fence of its term. */
-import { type KubeObject, type Node, type Service, deepEqual } from '@flotilla/api';
+import { type KubeObject, type Namespace, type Node, type Service, deepEqual, listDockerNetworks } from '@flotilla/api';
 import { type ApiClient, type Informer, type WorkQueue, keyOf, nameKey, type Replication } from '@flotilla/api-client';
 import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
 import { type Clock, type Logger, type Running, silentLogger } from '@flotilla/base';
 import type { LocalHost } from '../plan/subject.ts';
-import { type Caches, balancedPorts, byDependency, byPort, createCaches, stackServiceKeyOf } from './caches.ts';
+import {
+  type Caches,
+  balancedPorts,
+  byDependency,
+  byPort,
+  createCaches,
+  findHostsReaders,
+  stackServiceKeyOf,
+} from './caches.ts';
 import { electionName } from './installation.ts';
 import { reconciler } from './reconcile.ts';
 
@@ -43,11 +51,21 @@ function enqueueOnChanges(caches: Caches, queue: WorkQueue): void {
     on(informer, (part) => [stackServiceKeyOf(part)]);
   const rivalsOf = (service: Service) => balancedPorts(service).flatMap((port) => owned.Service.byIndex(byPort, port));
   on(owned.Service, (service) => rivalsOf(service).map(stackServiceKeyOf));
+  on(owned.Service, (service) => findHostsReaders(caches, service).map(keyOf));
+  on(caches.pods, (pod) => findHostsReaders(caches, pod).map(keyOf));
   on(caches.events, ({ involvedObject: { kind, namespace, name = '' } }) => {
     const workload = (kind === 'Job' ? owned.Job : owned.DaemonSet).get(nameKey({ namespace, name }));
     return workload ? [stackServiceKeyOf(workload)] : [];
   });
   const enqueueAll = (): void => stackServices.list().forEach((service) => queue.add(keyOf(service)));
+  const enqueueIfMember = (...versions: Namespace[]): void => {
+    if (versions.some((namespace) => listDockerNetworks(namespace).length > 0)) enqueueAll();
+  };
+  caches.namespaces.onChange({
+    added: (namespace) => enqueueIfMember(namespace),
+    updated: (old, now) => void (deepEqual(old.metadata.labels, now.metadata.labels) || enqueueIfMember(old, now)),
+    deleted: (namespace) => enqueueIfMember(namespace),
+  });
   const placeOf = ({ metadata, spec }: Node) => [metadata.labels, spec?.taints];
   caches.nodes.onChange({
     added: enqueueAll,

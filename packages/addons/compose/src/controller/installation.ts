@@ -26,7 +26,7 @@ const reads = ['get', 'list', 'watch'];
 export const controllerRules: readonly rbacV1.PolicyRule[] = [
   { verbs: ['list', 'watch', 'delete'], apiGroups: [group], resources: [plural] },
   { verbs: ['update'], apiGroups: [group], resources: [`${plural}/status`] },
-  { verbs: ['list', 'watch'], apiGroups: [''], resources: ['events', 'nodes', 'pods'] },
+  { verbs: ['list', 'watch'], apiGroups: [''], resources: ['events', 'namespaces', 'nodes', 'pods'] },
   { verbs: ['get', 'create'], apiGroups: [claims[0]], resources: [claims[1]] },
   ...written.map(([name, resource]) => ({
     verbs: [...reads, 'create', 'update', 'delete'],

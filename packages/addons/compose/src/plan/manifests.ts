@@ -1,10 +1,12 @@
 /** Plain manifests for any Kubernetes: the objects that the controller would make, and what is lost without it. */
 import type { KubeObject } from '@flotilla/api';
+import { OperatingError } from '@flotilla/base';
 import { toObjectName } from '../stack-service/names.ts';
 import type { StackService } from '../stack-service/stack-service.ts';
-import { headlessService, networkObjects, networkAttachmentsOf } from './network.ts';
-import { hasNamedUser, isFilled } from './pod-template.ts';
-import type { Subject } from './subject.ts';
+import { hasNamesInHosts } from './name-resolution.ts';
+import { findUnservedAddresses, headlessService, networkObjects, networkAttachmentsOf } from './network.ts';
+import { dockerOptionsOf, hasNamedUser, isFilled } from './pod-template.ts';
+import { type Subject, findRestartLimit } from './subject.ts';
 import { buildWorkloads } from './workloads.ts';
 
 export interface Manifests {
@@ -13,11 +15,16 @@ export interface Manifests {
   readonly warnings: readonly string[];
 }
 
+/** @throws OperatingError `COMPOSE_INVALID` for a service that would run outside the network which it asks for */
 export function buildManifests(services: readonly StackService[]): Manifests {
   const taken = new Set(services.map(({ metadata }) => metadata.name));
   const objects: KubeObject[] = [];
   const warnings: string[] = [];
   for (const { metadata, spec } of services) {
+    if (spec.task.networkMode === 'service') {
+      const message = `${metadata.name} uses the network of ${spec.task.networkService}, which plain manifests can't express`;
+      throw new OperatingError('COMPOSE_INVALID', `${message}: convert the other services by their names`);
+    }
     const subject: Subject = {
       namespace: metadata.namespace,
       name: metadata.name,
@@ -45,8 +52,20 @@ export function buildManifests(services: readonly StackService[]): Manifests {
   return { objects: JSON.parse(JSON.stringify(objects)) as KubeObject[], warnings };
 }
 
-function lossesOf({ spec }: Subject, unnamed: readonly string[]): readonly string[] {
+function lossesOf(subject: Subject, unnamed: readonly string[]): readonly string[] {
+  const { spec } = subject;
   const { task, dependsOn = [] } = spec;
+  const options = dockerOptionsOf(subject);
+  const keys = Object.entries({
+    init: options.init,
+    stop_signal: options.stopSignal,
+    ulimits: options.ulimits,
+    devices: options.devices,
+    hostname: options.hostname,
+    domainname: options.domainName,
+    extra_hosts: options.hosts,
+    max_attempts: findRestartLimit(spec),
+  }).flatMap(([key, value]) => (value === undefined ? [] : key));
   const filled = (task.mounts ?? []).filter(isFilled).map(({ target }) => target);
   const anonymous = (task.mounts ?? [])
     .filter(({ type, source }) => type === 'volume' && !source)
@@ -59,6 +78,11 @@ function lossesOf({ spec }: Subject, unnamed: readonly string[]): readonly strin
     unnamed.length > 0 && `only Flotilla resolves ${unnamed.join(', ')}`,
     hasNamedUser(task) && `only Flotilla looks up the user "${task.user}"; use numbers`,
     filled.length > 0 && `only Flotilla fills an empty volume from the image (${filled.join(', ')})`,
+    keys.length > 0 && `only Flotilla applies its ${keys.join(', ')}`,
+    task.sysctls !== undefined && 'other kubelets set an unsafe sysctl only if their allow list has it',
+    hasNamesInHosts(task) && 'with name servers of its own, it does not resolve the other services',
+    task.networkMode === 'loopback' && 'on other clusters only its NetworkPolicy keeps it off the network',
+    ...findUnservedAddresses(subject).map((address) => `it does not have the fixed address ${address}`),
   ];
   return losses.filter((loss) => loss !== false);
 }

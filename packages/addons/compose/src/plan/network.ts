@@ -4,6 +4,8 @@
  *
  *     web-vip   a cluster IP for all ports   `web` and its aliases, for the other services
  *     web       headless                     `tasks.web`; `web` for its own replicas, and for all if there is no virtual IP
+ *
+ * A fixed address on a network is a further Service like `web-vip`, which has the names on that network.
  */
 import {
   type NetworkPolicy,
@@ -16,7 +18,7 @@ import {
 import { isLoopbackAddress } from '@flotilla/base';
 import { networkLabel, shortHash } from '../stack-service/names.ts';
 import type { NetworkAttachment, PublishedPort, Task } from '../stack-service/stack-service.ts';
-import { type Subject, serviceObjectMetadata, serviceSelector } from './subject.ts';
+import { type Subject, isGlobal, serviceObjectMetadata, serviceSelector } from './subject.ts';
 
 export const publishedSuffix = '-published';
 const freeSuffix = '-node-ports';
@@ -24,8 +26,10 @@ const virtualIpSuffix = '-vip';
 /** Free host ports come from here: below the node ports, and below those of outgoing connections. */
 const freeHostPorts = { first: 20_000, count: 10_000 };
 
+const inNamespace = (name: string) => ({ namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': name } } });
+
 const clusterDns: NetworkPolicyPeer = {
-  namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'kube-system' } },
+  ...inNamespace('kube-system'),
   podSelector: { matchLabels: { 'k8s-app': 'kube-dns' } },
 };
 
@@ -68,7 +72,7 @@ export function networkObjects(subject: Subject, annotations: StringMap = {}): r
   return [
     ...(task.networkMode === 'host' ? [] : [policyOf(subject)]),
     // It comes first, or a client could look up a replica's address in between.
-    ...(hasVirtualIp(subject) ? [virtualIpService(subject)] : []),
+    ...virtualIpServices(subject),
     headlessService(subject, annotations),
     ...(fixed.length > 0
       ? [portService(subject, publishedSuffix, { ...balancer, ports: fixed.map(servicePort) })]
@@ -93,7 +97,7 @@ function hasVirtualIp({ spec, cluster }: Subject): boolean {
   return cluster.hasVirtualIps && spec.endpointMode !== 'dnsrr' && networkAttachmentsOf(spec.task).length > 0;
 }
 
-function aliasesOf({ name, spec: { task, oneOff } }: Subject): readonly { alias: string; network: string }[] {
+export function aliasesOf({ name, spec: { task, oneOff } }: Subject): readonly { alias: string; network: string }[] {
   // A one-off container must not answer for its service.
   const hostnames = oneOff ? [] : (task.hostname ?? []);
   return networkAttachmentsOf(task).flatMap(({ name: network, aliases = [] }) =>
@@ -102,22 +106,49 @@ function aliasesOf({ name, spec: { task, oneOff } }: Subject): readonly { alias:
 }
 
 export function headlessService(subject: Subject, annotations: StringMap = {}): Service {
+  const { replicaName, task } = subject.spec;
+  const networks = networkAttachmentsOf(task);
   const aliases = aliasesOf(subject).flatMap(({ alias, network }) => [
     ...(hasVirtualIp(subject) ? [] : [`${alias}.${network}`]),
     `tasks.${alias}.${network}`,
     `${alias}.${ownNetworkOf(subject)}`,
   ]);
-  return namedService(subject, { suffix: '', aliases, annotations, spec: { clusterIP: 'None' } });
+  const numbered = replicaName ? searchedNetworks(subject).map((name) => `${replicaName.toLowerCase()}-#.${name}`) : [];
+  const spec = { clusterIP: 'None', ...ipFamilyFields(networks) };
+  return namedService(subject, { suffix: '', aliases: [...aliases, ...numbered], annotations, spec });
 }
 
-function virtualIpService(subject: Subject): Service {
-  return namedService(subject, {
-    suffix: virtualIpSuffix,
-    aliases: aliasesOf(subject).map(({ alias, network }) => `${alias}.${network}`),
-    annotations: { [dockerAnnotations.allPorts]: 'true' },
-    // A Service with a cluster IP must have a port.
-    spec: { ports: [{ name: 'all', port: 1 }] },
+function ipFamilyFields(networks: readonly NetworkAttachment[]): Pick<Service['spec'], 'ipFamilyPolicy'> {
+  return networks.some(({ ipv6 }) => ipv6) ? { ipFamilyPolicy: 'PreferDualStack' } : {};
+}
+
+function virtualIpServices(subject: Subject): readonly Service[] {
+  if (!hasVirtualIp(subject)) return [];
+  const { replicaName, replicas = 1, task } = subject.spec;
+  // The name of a sole replica must outlive its pod, as the service's name does.
+  const soleReplica =
+    replicaName && replicas === 1 && !isGlobal(subject.spec) ? [`${replicaName.toLowerCase()}-1`] : [];
+  const [all, names] = [networkAttachmentsOf(task), aliasesOf(subject)];
+  // A cluster IP can't be changed, so a fixed one is part of its Service's name.
+  return [...new Set([undefined, ...all.map(({ address }) => address)])].map((clusterIP) => {
+    const networks = all.filter(({ address }) => address === clusterIP);
+    const aliases = networks.flatMap(({ name }) => {
+      const own = names.flatMap(({ alias, network }) => (network === name ? alias : []));
+      return [...own, ...soleReplica].map((alias) => `${alias}.${name}`);
+    });
+    return namedService(subject, {
+      suffix: clusterIP === undefined ? virtualIpSuffix : `${virtualIpSuffix}-${shortHash(clusterIP, 6)}`,
+      aliases,
+      annotations: { [dockerAnnotations.allPorts]: 'true' },
+      // A Service with a cluster IP must have a port.
+      spec: { clusterIP, ...ipFamilyFields(networks), ports: [{ name: 'all', port: 1 }] },
+    });
   });
+}
+
+/** Returns the fixed addresses that the service can't have, because it has no virtual IP. */
+export function findUnservedAddresses(subject: Subject): readonly string[] {
+  return hasVirtualIp(subject) ? [] : networkAttachmentsOf(subject.spec.task).flatMap(({ address }) => address ?? []);
 }
 
 interface NamedService extends Pick<Service, 'spec'> {
@@ -149,13 +180,22 @@ function servicePort({ target, published = target, protocol = 'TCP' }: Published
 function policyOf(subject: Subject): NetworkPolicy {
   const { task, ports = [] } = subject.spec;
   const networks = networkAttachmentsOf(task);
-  const peers = networks.map(({ name }) => ({ podSelector: { matchLabels: { [networkLabel(name)]: '' } } }));
+  const membersOf = (network: string) => subject.cluster.membersOf?.(network) ?? [];
+  const podsOn = (network: string) => ({ podSelector: { matchLabels: { [networkLabel(network)]: '' } } });
+  const peers = networks.flatMap(({ name }): readonly NetworkPolicyPeer[] => [
+    podsOn(name),
+    ...membersOf(name).map(({ namespace, network }) => ({ ...inNamespace(namespace), ...podsOn(network) })),
+  ]);
   const isPrivate = ({ hostIP }: PublishedPort): boolean => hostIP !== undefined && isLoopbackAddress(hostIP);
   const targets = (some: readonly PublishedPort[]) =>
     some.map(({ target, protocol = 'TCP' }) => ({ port: target, protocol }));
   const [open, closed] = [ports.filter((port) => !isPrivate(port)), ports.filter(isPrivate)];
   const gateway = subject.cluster.host?.gateway;
-  const isInternal = task.networkMode === 'none' || (networks.length > 0 && networks.every(({ internal }) => internal));
+  // In a network mode, the pod's own interface is unused. If a node should use it nevertheless, nothing must get out.
+  const isInternal =
+    task.networkMode !== undefined ||
+    (networks.length > 0 &&
+      networks.every(({ name, internal }) => internal === true || membersOf(name).some((one) => one.isInternal)));
   return {
     apiVersion: 'networking.k8s.io/v1',
     kind: 'NetworkPolicy',

@@ -13,10 +13,12 @@ interface PlacementContext {
   readonly selector: StringMap;
   readonly hasManagers: boolean;
   readonly preferredNodes: readonly string[];
+  /** Selects pods, one of which must be on the node. */
+  readonly beside?: StringMap | undefined;
 }
 
 export function placementFields(placement: Placement, context: PlacementContext): Partial<PodSpec> {
-  const { selector, hasManagers, preferredNodes } = context;
+  const { selector, hasManagers, preferredNodes, beside } = context;
   const term = nodeTerm(placement, hasManagers);
   const preferences = preferredNodes.map((name) => ({
     weight: 100,
@@ -27,12 +29,19 @@ export function placementFields(placement: Placement, context: PlacementContext)
   const isAlone = placement.maxReplicasPerNode === 1;
   const spreadKeys = (placement.spread ?? []).flatMap((descriptor) => labelOf(descriptor) ?? []);
   return {
-    ...((hasNodeAffinity || isAlone) && {
+    ...((hasNodeAffinity || isAlone || beside) && {
       affinity: {
         ...(hasNodeAffinity && {
           nodeAffinity: {
             requiredDuringSchedulingIgnoredDuringExecution: term && { nodeSelectorTerms: [term] },
             preferredDuringSchedulingIgnoredDuringExecution: preferences.length > 0 ? preferences : undefined,
+          },
+        }),
+        ...(beside && {
+          podAffinity: {
+            requiredDuringSchedulingIgnoredDuringExecution: [
+              { labelSelector: { matchLabels: beside }, topologyKey: hostnameLabel },
+            ],
           },
         }),
         ...(isAlone && {

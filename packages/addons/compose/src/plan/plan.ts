@@ -1,7 +1,8 @@
 /** The plan of a service: the objects that its current spec needs, and its status. */
 import { type KubeObject, type PersistentVolumeClaim, type Service, isTerminating } from '@flotilla/api';
 import type { StackServiceStatus } from '../stack-service/stack-service.ts';
-import { networkObjects, publishedPorts, publishedSuffix } from './network.ts';
+import { type Neighborhood, hostsAnnotation } from './name-resolution.ts';
+import { findUnservedAddresses, networkObjects, publishedPorts, publishedSuffix } from './network.ts';
 import { withoutPortsOfEndedOneOff } from './one-off.ts';
 import { hashReplicaRevision } from './pod-template.ts';
 import { planReplacement } from './replacement.ts';
@@ -18,7 +19,7 @@ import {
 import { type Subject, ends } from './subject.ts';
 import { replicaSlots } from './workloads.ts';
 
-export interface PlanInput extends Observed {
+export interface PlanInput extends Observed, Neighborhood {
   /** The service's own. */
   readonly services: readonly Service[];
   /** Whether the load balancer of another service has this port, such as `80/TCP`. */
@@ -85,7 +86,7 @@ export function planStackService(input: PlanInput): Plan {
     .map(({ state, atMs }) => atMs + (state === 'ready' ? (pace.policy.delaySeconds ?? 0) * 1000 : 0))
     .filter((atMs) => atMs > nowMs);
   return {
-    objects: [...networkObjects(published, keptLayers), ...wanted],
+    objects: [...networkObjects(published, { ...keptLayers, ...hostsAnnotation(subject, input) }), ...wanted],
     kept,
     claims: anonymousClaims(subject),
     status: {
@@ -112,6 +113,9 @@ function phaseOf(subject: Subject, census: Census, input: PlanInput): Pick<Stack
   const failure =
     input.writeFailure ?? census.rejection ?? (taken && `port ${taken} is already published by another service`);
   if (failure !== undefined) return { phase: 'Failed', message: failure };
+  const [unserved] = findUnservedAddresses(subject);
+  if (unserved !== undefined)
+    return { phase: 'Failed', message: `the fixed address ${unserved} needs nftables, and the endpoint mode vip` };
   if (census.hasGivenUp) return { phase: 'Failed', message: problem ?? 'a replica was deleted or has failed' };
   if (desired === undefined) return { phase: 'Starting' };
   if (ends(spec) && desired > 0 && completed >= desired) return { phase: 'Completed' };

@@ -1,6 +1,8 @@
 /** The pods of a service. */
 import {
   type Container,
+  type DockerOptions,
+  type PodSpec,
   type PodTemplateSpec,
   type SecurityContext,
   type StringMap,
@@ -14,10 +16,11 @@ import {
 import { memoizedWeakly } from '@flotilla/base';
 import { networkLabel, revisionLabel, shortHash, slotLabel } from '../stack-service/names.ts';
 import type { FileMount, Mount, Resources, Task } from '../stack-service/stack-service.ts';
+import { nameFields, nameOptions } from './name-resolution.ts';
 import { findHostPorts, isOnHost, networkAttachmentsOf, searchedNetworks } from './network.ts';
 import { placementFields } from './placement.ts';
 import { imageOnlyTargets, replicaMounts, retentionAnnotations, decideRetention } from './retention.ts';
-import { type Subject, ends, isGlobal, isJob, serviceSelector } from './subject.ts';
+import { type Subject, ends, findRestartLimit, isGlobal, isJob, serviceSelector } from './subject.ts';
 
 /** A replica that drains serves this much longer, until every proxy has stopped sending it connections. */
 const drainSeconds = 2;
@@ -52,23 +55,26 @@ function unlabeledTemplate(subject: Subject): PodTemplateSpec {
   const selector = serviceSelector(subject);
   const networks = networkAttachmentsOf(task).map(({ name }) => [networkLabel(name), ''] as const);
   const volumes = volumesOf(task);
-  const drains = task.drains === true || ports.some((port) => !isOnHost(port));
+  // A container has only one preStop hook.
+  const drains = !task.preStop && (task.drains === true || ports.some((port) => !isOnHost(port)));
+  const { hostname, ...resolution } = nameFields(subject);
   const container: Container = {
     ...containerOf(subject),
     volumeMounts: volumes.map(({ mount }) => mount),
-    ...(drains && { lifecycle: { preStop: { sleep: { seconds: drainSeconds } } } }),
+    lifecycle: lifecycleOf(task, { drains }),
   };
   return {
     metadata: { labels: { ...selector, ...Object.fromEntries(networks) }, annotations: annotationsOf(subject) },
     spec: {
       containers: [container],
       volumes: volumes.flatMap(({ volume }) => volume ?? []),
-      hostname: task.hostname,
+      hostname,
       hostNetwork: task.networkMode === 'host' || undefined,
-      hostAliases: task.extraHosts?.map(({ name, address }) => ({ ip: address, hostnames: [name] })),
-      dnsConfig: task.dnsSearch && { searches: task.dnsSearch },
+      hostPID: task.hostNamespaces?.includes('pid') || undefined,
+      hostIPC: task.hostNamespaces?.includes('ipc') || undefined,
+      ...resolution,
       imagePullSecrets: task.pullSecrets?.map((name) => ({ name })),
-      securityContext: task.groups && { supplementalGroups: task.groups },
+      securityContext: podSecurityContextOf(task),
       terminationGracePeriodSeconds: (task.stopGraceSeconds ?? 10) + (drains ? drainSeconds : 0),
       // Programs read DB_PORT as a number, and a container of Docker's has no credentials.
       enableServiceLinks: false,
@@ -77,8 +83,41 @@ function unlabeledTemplate(subject: Subject): PodTemplateSpec {
         selector,
         hasManagers: subject.cluster.hasManagers,
         preferredNodes: task.retention?.nodes ?? [],
+        beside: networkOwnerSelector(task),
       }),
     },
+  };
+}
+
+function lifecycleOf({ postStart, preStop }: Task, { drains }: { readonly drains: boolean }): Container['lifecycle'] {
+  if (!postStart && !preStop && !drains) return undefined;
+  return {
+    postStart: postStart && { exec: { command: postStart } },
+    preStop: drains ? { sleep: { seconds: drainSeconds } } : preStop && { exec: { command: preStop } },
+  };
+}
+
+function podSecurityContextOf({ groups, sysctls }: Task): PodSpec['securityContext'] {
+  const settings = sysctls && sorted(sysctls).map(([name, value]) => ({ name, value }));
+  return (groups ?? settings) && { supplementalGroups: groups, sysctls: settings };
+}
+
+function networkOwnerSelector({ networkMode, networkService: name }: Task): StringMap | undefined {
+  return networkMode === 'service' && name !== undefined ? serviceSelector({ name }) : undefined;
+}
+
+/** The settings that only Flotilla's kubelet applies. */
+export function dockerOptionsOf(subject: Subject): DockerOptions {
+  const { task } = subject.spec;
+  const devices = (task.mounts ?? []).filter(({ type }) => type === 'device').map(({ target }) => target);
+  return {
+    init: task.init || undefined,
+    stopSignal: task.stopSignal,
+    ulimits: task.ulimits,
+    devices: devices.length > 0 ? devices : undefined,
+    anySysctl: task.sysctls && true,
+    network: task.networkMode === 'loopback' ? 'loopback' : networkOwnerSelector(task),
+    ...nameOptions(subject),
   };
 }
 
@@ -128,7 +167,10 @@ function securityContextOf(task: Task): SecurityContext {
     readOnlyRootFilesystem: task.readOnly,
     allowPrivilegeEscalation: task.noNewPrivileges === true && !isPrivileged ? false : undefined,
     capabilities: (task.capAdd ?? task.capDrop) && { add: names(task.capAdd), drop: names(task.capDrop) },
-    seccompProfile: isPrivileged ? undefined : { type: 'RuntimeDefault' },
+    seccompProfile: isPrivileged
+      ? undefined
+      : { type: task.unconfined?.includes('seccomp') ? 'Unconfined' : 'RuntimeDefault' },
+    appArmorProfile: task.unconfined?.includes('apparmor') ? { type: 'Unconfined' } : undefined,
   };
 }
 
@@ -147,16 +189,19 @@ export function isFilled({ type, noCopy }: Mount): boolean {
 function annotationsOf(subject: Subject): StringMap {
   const { task } = subject.spec;
   const labels = sorted(task.labels ?? {}).filter(([key]) => labelProblems('annotations', { [key]: '' }) === undefined);
-  const { intervalSeconds, timeoutSeconds, retries, startPeriodSeconds } = task.healthcheck ?? {};
+  const { intervalSeconds, timeoutSeconds, retries, startPeriodSeconds, startIntervalSeconds } = task.healthcheck ?? {};
   const check = {
     intervalSeconds,
     timeoutSeconds,
     retries,
     startPeriodSeconds,
+    startIntervalSeconds,
     restarts: task.onUnhealthy === 'restart',
   };
   const filled = volumesOf(task).flatMap(({ mount, fills }) => (fills ? mount.name : []));
   const networks = searchedNetworks(subject);
+  const options = JSON.stringify(dockerOptionsOf(subject));
+  const restartLimit = findRestartLimit(subject.spec);
   return {
     ...Object.fromEntries(labels),
     ...(hasNamedUser(task) && { [dockerAnnotations.user]: task.user ?? '' }),
@@ -164,6 +209,8 @@ function annotationsOf(subject: Subject): StringMap {
     ...(subject.spec.oneOff?.attaches && { [dockerAnnotations.startGate]: 'true' }),
     ...(filled.length > 0 && { [dockerAnnotations.fillVolumes]: [...new Set(filled)].join() }),
     ...(networks.length > 0 && { [dockerAnnotations.networks]: networks.join() }),
+    ...(options !== '{}' && { [dockerAnnotations.options]: options }),
+    ...(restartLimit !== undefined && { [dockerAnnotations.maxRestarts]: String(restartLimit) }),
   };
 }
 
@@ -183,7 +230,13 @@ function volumesOf({ mounts = [], files = [] }: Task): readonly MountedVolume[] 
     const name = `${mount.type}-${first}`;
     return {
       volume: first === index ? { name, ...sourceOf(mount) } : undefined,
-      mount: { name, mountPath: mount.target, readOnly: mount.readOnly, subPath: mount.subPath },
+      mount: {
+        name,
+        mountPath: mount.target,
+        readOnly: mount.readOnly,
+        subPath: mount.subPath,
+        mountPropagation: mount.followsHost ? 'HostToContainer' : undefined,
+      },
       fills: isFilled(mount),
     };
   });
@@ -191,7 +244,7 @@ function volumesOf({ mounts = [], files = [] }: Task): readonly MountedVolume[] 
 }
 
 function sourceOf({ type, source, sizeBytes }: Mount): Omit<Volume, 'name'> {
-  if (type === 'bind') return { hostPath: { path: source ?? '' } };
+  if (type === 'bind' || type === 'device') return { hostPath: { path: source ?? '' } };
   if (type === 'tmpfs') return { emptyDir: { medium: 'Memory', sizeLimit: sizeBytes ? String(sizeBytes) : undefined } };
   return source ? { persistentVolumeClaim: { claimName: source } } : { emptyDir: {} };
 }

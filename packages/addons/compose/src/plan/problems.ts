@@ -1,6 +1,7 @@
 /** The rules of a spec that its schema can't state. */
 import { isIP } from 'node:net';
-import type { StackServiceSpec } from '../stack-service/stack-service.ts';
+import { hostGateway, isHostsName, isKernelHostname, isUlimit } from '@flotilla/api';
+import type { StackServiceSpec, Task } from '../stack-service/stack-service.ts';
 import { networkAttachmentsOf } from './network.ts';
 import { placementProblems } from './placement.ts';
 import { anonymousVolumesMax, countAnonymousVolumes, countedTargetLength } from './retention.ts';
@@ -28,15 +29,17 @@ export function findSpecProblems(spec: StackServiceSpec): readonly string[] {
     ...repeated(published).map((port) => `port ${port.replace(/^:/, '')} is published twice`),
     ...mounts.map(
       ({ type: kind, source, target }) =>
-        kind === 'bind' && !source?.startsWith('/') && `the bind mount at ${target} needs an absolute source`,
+        (kind === 'bind' || kind === 'device') &&
+        !source?.startsWith('/') &&
+        `the ${kind} mount at ${target} needs an absolute source`,
     ),
     ...ports.map(({ hostIP }) => hostIP !== undefined && isIP(hostIP) === 0 && `"${hostIP}" is not an IP address`),
     task.networkMode !== undefined &&
-      ports.length > 0 &&
+      ports.some(
+        (port) => task.networkMode !== 'host' || port.hostIP !== '127.0.0.1' || port.published !== port.target,
+      ) &&
       `a service in network mode ${task.networkMode} can't publish ports`,
-    task.hostname !== undefined &&
-      !/^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/.test(task.hostname) &&
-      `the hostname "${task.hostname}" is not a DNS label`,
+    ...settingProblems(task),
     task.entrypoint?.length === 0 && !task.command?.length && 'an empty entrypoint needs a command',
     type !== undefined &&
       type !== 'NONE' &&
@@ -55,6 +58,25 @@ export function findSpecProblems(spec: StackServiceSpec): readonly string[] {
       `the name of a volume may have ${claimNameMaxLength} characters at most`,
   ];
   return problems.filter((problem) => problem !== false);
+}
+
+function settingProblems(task: Task): readonly (string | false)[] {
+  const { hostname, domainName, extraHosts = [], dns = [], ulimits = [] } = task;
+  const fixed = networkAttachmentsOf(task).flatMap(({ address }) => address ?? []);
+  return [
+    hostname !== undefined &&
+      !isKernelHostname(hostname) &&
+      `the hostname "${hostname}" must have 1 to 64 letters, digits, dots, dashes and underscores`,
+    domainName !== undefined && !isHostsName(domainName) && `"${domainName}" is not a domain name`,
+    ...extraHosts.map(({ name }) => !isHostsName(name) && `"${name}" is not a host name`),
+    ...[...extraHosts.map(({ address }) => address).filter((one) => one !== hostGateway), ...dns, ...fixed].map(
+      (address) => isIP(address) === 0 && `"${address}" is not an IP address`,
+    ),
+    ...ulimits.map(
+      (limit) => !isUlimit(limit) && `the ulimit ${limit.name} is unknown, or its soft limit exceeds its hard limit`,
+    ),
+    task.networkMode === 'service' && !task.networkService && 'the network mode service needs a networkService',
+  ];
 }
 
 function repeated(values: readonly string[]): readonly string[] {

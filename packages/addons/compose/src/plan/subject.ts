@@ -1,5 +1,5 @@
 /** The input of all plans: one spec of one service, and the few facts of the cluster that shape its objects. */
-import type { KubeObject, Node, StringMap } from '@flotilla/api';
+import type { KubeObject, NetworkMember, Node, StringMap } from '@flotilla/api';
 import { serviceLabel } from '../stack-service/names.ts';
 import type { StackServiceSpec, StackServiceStatus } from '../stack-service/stack-service.ts';
 
@@ -20,6 +20,8 @@ export interface ClusterFacts {
   readonly hasManagers: boolean;
   /** Whether the proxies can forward all ports of an address. */
   readonly hasVirtualIps: boolean;
+  /** Returns the other namespaces on one of the service's networks. Default: there are none. */
+  readonly membersOf?: (network: string) => readonly NetworkMember[];
   /** Set for a cluster on the user's machine. */
   readonly host?: LocalHost | undefined;
 }
@@ -29,6 +31,8 @@ export interface LocalHost {
   readonly address: string;
   /** The address from which pods see its connections come, if they have a network of their own. */
   readonly gateway?: string | undefined;
+  /** The address at which pods reach the machine, if they have a network of their own. Default: that of their node. */
+  readonly machine?: string | undefined;
   /** Whether the nodes' proxies use nftables, as those of machines always do. */
   readonly hasNftables: boolean;
 }
@@ -50,7 +54,14 @@ export function isGlobal({ mode }: StackServiceSpec): boolean {
   return mode === 'global' || mode === 'global-job';
 }
 
-/** Whether a replica that exits with 0 stays ended. */
+/** Whether a replica can end for good. */
 export function ends(spec: StackServiceSpec): boolean {
-  return isJob(spec) || (spec.task.restart?.condition ?? 'any') !== 'any';
+  const { condition = 'any', maxAttempts = 0 } = spec.task.restart ?? {};
+  return isJob(spec) || condition !== 'any' || maxAttempts > 0;
+}
+
+/** For a service that restarts after any exit, but only so often: that number. The kubelet counts these restarts. */
+export function findRestartLimit(spec: StackServiceSpec): number | undefined {
+  const { condition = 'any', maxAttempts } = spec.task.restart ?? {};
+  return !isJob(spec) && condition === 'any' ? maxAttempts || undefined : undefined;
 }

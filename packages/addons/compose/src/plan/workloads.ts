@@ -10,7 +10,15 @@ import { findHostPorts } from './network.ts';
 import { nodeTerm } from './placement.ts';
 import { buildPodTemplate, hashReplicaRevision } from './pod-template.ts';
 import { anonymousTargets, numberedSlots } from './retention.ts';
-import { type Subject, ends, isGlobal, isJob, serviceObjectMetadata, serviceSelector } from './subject.ts';
+import {
+  type Subject,
+  ends,
+  findRestartLimit,
+  isGlobal,
+  isJob,
+  serviceObjectMetadata,
+  serviceSelector,
+} from './subject.ts';
 
 export type Workload = Deployment | DaemonSet | Job;
 
@@ -111,9 +119,10 @@ function retriesOf({ spec }: Subject, template: Job['spec']['template']): Job['s
     ...template,
     spec: template.spec && { ...template.spec, restartPolicy },
   });
-  if (condition !== 'none' && maxAttempts === 0) return { backoffLimit: unlimited, template: withPolicy('OnFailure') };
+  const retries = condition !== 'none' && findRestartLimit(spec) === undefined;
+  if (retries && maxAttempts === 0) return { backoffLimit: unlimited, template: withPolicy('OnFailure') };
   // Each attempt has a pod of its own, so that the last one's log stays.
-  if (condition !== 'none') return { backoffLimit: maxAttempts, template: withPolicy('Never') };
+  if (retries) return { backoffLimit: maxAttempts, template: withPolicy('Never') };
   if (spec.oneOff) return { backoffLimit: 0, template: withPolicy('Never') };
   // A replica that was evicted has not failed: it moves.
   const rules = [{ action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget', status: 'True' }] }];

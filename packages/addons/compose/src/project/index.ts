@@ -36,3 +36,6 @@ export type { WatchRule } from './loader/schema.ts';
 export { projectNamespace } from './translation/context.ts';
 export { type ServiceOverrides, oneOffKey, oneOffNameOf, overrideService, toOneOff } from './translation/one-off.ts';
 export { buildWarnings, translate } from './translation/translate.ts';
+export { releaseSharedResources } from './cluster/shared-resources.ts';
+export { createNamedVolume } from './cluster/shared-volumes.ts';
+export { checkBuild } from './translation/build.ts';

@@ -14,6 +14,8 @@ const portNumber = { type: 'integer', minimum: 1, maximum: 65_535 };
 const absolutePath = { type: 'string', pattern: '^/' };
 const objectName = { type: 'string', pattern: '^[a-z]([-a-z0-9]*[a-z0-9])?$', maxLength: nameMaxLength };
 const retentionId = { type: 'string', pattern: '^[a-z0-9]{1,20}$' };
+const alias = { type: 'string', pattern: '^[-\\w.]+$', maxLength: 200 };
+const limit = { type: 'integer', minimum: -1 };
 const textMap = { type: 'object', additionalProperties: text };
 const oneOf = (...values: readonly string[]): Schema => ({ type: 'string', enum: values });
 const listOf = (items: Schema): Schema => ({ type: 'array', items });
@@ -26,12 +28,13 @@ const resources = objectOf<types.Resources>({ cpus: { type: 'number', minimum: 0
 
 const mount = objectOf<types.Mount>(
   {
-    type: oneOf('volume', 'bind', 'tmpfs'),
+    type: oneOf('volume', 'bind', 'tmpfs', 'device'),
     source: text,
     target: absolutePath,
     readOnly: flag,
     noCopy: flag,
     subPath: text,
+    followsHost: flag,
     sizeBytes: bytes,
   },
   'type',
@@ -53,7 +56,7 @@ const file = objectOf<types.FileMount>(
 );
 
 const network = objectOf<types.NetworkAttachment>(
-  { name: objectName, aliases: listOf({ type: 'string', pattern: '^[-\\w.]+$', maxLength: 200 }), internal: flag },
+  { name: objectName, aliases: listOf(alias), internal: flag, address: text, ipv6: flag },
   'name',
 );
 
@@ -69,6 +72,7 @@ const task = objectOf<types.Task>(
     user: text,
     groups: listOf(count),
     hostname: text,
+    domainName: text,
     labels: textMap,
     tty: flag,
     stdin: flag,
@@ -77,6 +81,14 @@ const task = objectOf<types.Task>(
     noNewPrivileges: flag,
     capAdd: listOf(text),
     capDrop: listOf(text),
+    unconfined: listOf(oneOf('seccomp', 'apparmor')),
+    hostNamespaces: listOf(oneOf('pid', 'ipc')),
+    init: flag,
+    ulimits: listOf(objectOf({ name: text, soft: limit, hard: limit }, 'name', 'soft', 'hard')),
+    sysctls: textMap,
+    postStart: listOf(text),
+    preStop: listOf(text),
+    stopSignal: text,
     stopGraceSeconds: count,
     drains: flag,
     mounts: listOf(mount),
@@ -87,12 +99,16 @@ const task = objectOf<types.Task>(
       timeoutSeconds: count,
       retries: count,
       startPeriodSeconds: count,
+      startIntervalSeconds: count,
     }),
     onUnhealthy: oneOf('report', 'restart'),
     restart: objectOf<types.RestartPolicy>({ condition: oneOf('any', 'on-failure', 'none'), maxAttempts: count }),
     networks: { ...listOf(network), maxItems: 20 },
-    networkMode: oneOf('host', 'none'),
+    networkMode: oneOf('host', 'loopback', 'none', 'service'),
+    networkService: objectName,
     extraHosts: listOf(objectOf({ name: text, address: text }, 'name', 'address')),
+    dns: { ...listOf(text), maxItems: 3 },
+    dnsOptions: listOf(text),
     dnsSearch: listOf(text),
     limits: resources,
     reservations: resources,
@@ -148,6 +164,7 @@ const spec = objectOf<StackServiceSpec>(
     maxConcurrent: count,
     ports,
     endpointMode: oneOf('vip', 'dnsrr'),
+    replicaName: alias,
     dependsOn: listOf(dependency),
     update: updatePolicy,
     rollback: updatePolicy,

@@ -19,6 +19,9 @@ export const targetAnnotation = 'compose.flotilla.dev/target';
 /** On a claim that was created for a project, with the value `true`: the project only borrows it, so `down -v` without the file keeps it. */
 export const borrowedAnnotation = 'compose.flotilla.dev/borrowed';
 
+/** On the claim of a volume that other projects may use: its name in Docker. */
+export const volumeNameAnnotation = 'compose.flotilla.dev/volume-name';
+
 /** On the pods that are attached to the network. */
 export function networkLabel(network: string): string {
   return `network.compose.flotilla.dev/${network}`;

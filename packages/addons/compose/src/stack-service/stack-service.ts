@@ -4,7 +4,7 @@
  *
  * All names of objects mean objects in the StackService's own namespace.
  */
-import type { DockerHealthcheck, KubeObject, StringMap } from '@flotilla/api';
+import type { DockerHealthcheck, HostEntry, KubeObject, StringMap, Ulimit } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 
 export const stackServices: ResourceType<StackService> & { readonly apiVersion: string } = {
@@ -36,6 +36,8 @@ export interface StackServiceSpec {
   readonly ports?: readonly PublishedPort[] | undefined;
   /** Default: `vip`, one address that outlives the replicas. With `dnsrr` the service's names resolve to the replicas' addresses. */
   readonly endpointMode?: 'vip' | 'dnsrr' | undefined;
+  /** `NAME-1`, `NAME-2` and so on resolve to the replicas on their networks, as the names of Compose's containers do. */
+  readonly replicaName?: string | undefined;
   /** A new or changed task starts only once these hold. Write a service after those that it depends on. */
   readonly dependsOn?: readonly Dependency[] | undefined;
   readonly update?: UpdatePolicy | undefined;
@@ -72,8 +74,9 @@ export interface Task {
   readonly user?: string | undefined;
   /** Supplementary group IDs. */
   readonly groups?: readonly number[] | undefined;
-  /** A DNS label. Default: the pod's name. */
+  /** Default: the pod's name. */
   readonly hostname?: string | undefined;
+  readonly domainName?: string | undefined;
   /** Those whose keys Kubernetes allows become annotations of the pods. */
   readonly labels?: StringMap | undefined;
   readonly tty?: boolean | undefined;
@@ -84,6 +87,20 @@ export interface Task {
   /** With or without `CAP_`. */
   readonly capAdd?: readonly string[] | undefined;
   readonly capDrop?: readonly string[] | undefined;
+  /** The kinds of confinement that the container runs without. */
+  readonly unconfined?: readonly ('seccomp' | 'apparmor')[] | undefined;
+  /** The namespaces of the node that the container shares. `networkMode` says so for the network. */
+  readonly hostNamespaces?: readonly ('pid' | 'ipc')[] | undefined;
+  /** Whether the program runs below an init process. */
+  readonly init?: boolean | undefined;
+  readonly ulimits?: readonly Ulimit[] | undefined;
+  /** Only those of the container's own network and IPC namespaces. */
+  readonly sysctls?: StringMap | undefined;
+  /** Commands that run in the container, after its start and before its stop signal. */
+  readonly postStart?: readonly string[] | undefined;
+  readonly preStop?: readonly string[] | undefined;
+  /** A name such as `SIGINT`, or a number. Default: the image's. */
+  readonly stopSignal?: string | undefined;
   /** Default: 10. */
   readonly stopGraceSeconds?: number | undefined;
   /** Whether a replica serves for a moment before it is stopped, so that no request is lost. Default: only with a published port. */
@@ -97,9 +114,21 @@ export interface Task {
   readonly restart?: RestartPolicy | undefined;
   /** Only services that share a network reach each other. With none, only published ports are reachable. */
   readonly networks?: readonly NetworkAttachment[] | undefined;
-  /** Instead of `networks`: the node's network, or no traffic at all. */
-  readonly networkMode?: 'host' | 'none' | undefined;
-  readonly extraHosts?: readonly { readonly name: string; readonly address: string }[] | undefined;
+  /**
+   * Instead of `networks`:
+   * - `host`: the node's network.
+   * - `loopback`: only a loopback interface.
+   * - `none`: an interface without any traffic. Earlier versions wrote this in place of `loopback`.
+   * - `service`: the network and the name resolution of a replica of `networkService`, on whose node the replica runs.
+   */
+  readonly networkMode?: 'host' | 'loopback' | 'none' | 'service' | undefined;
+  /** The name of a StackService. */
+  readonly networkService?: string | undefined;
+  readonly extraHosts?: readonly HostEntry[] | undefined;
+  /** The name servers that replace the cluster's. The names of the other services are then in /etc/hosts. */
+  readonly dns?: readonly string[] | undefined;
+  /** As in resolv.conf, such as `ndots:2`. */
+  readonly dnsOptions?: readonly string[] | undefined;
   readonly dnsSearch?: readonly string[] | undefined;
   readonly limits?: Resources | undefined;
   readonly reservations?: Resources | undefined;
@@ -122,14 +151,16 @@ export interface Retention {
 
 export interface Mount {
   /** `shm_size` is a `tmpfs` at `/dev/shm`. */
-  readonly type: 'volume' | 'bind' | 'tmpfs';
-  /** `volume`: a PersistentVolumeClaim; without one, an anonymous volume (see `Task.retention`). `bind`: an absolute path on the node. */
+  readonly type: 'volume' | 'bind' | 'tmpfs' | 'device';
+  /** `volume`: a PersistentVolumeClaim; without one, an anonymous volume (see `Task.retention`). `bind`, `device`: an absolute path on the node. */
   readonly source?: string | undefined;
   readonly target: string;
   readonly readOnly?: boolean | undefined;
   /** `volume`: don't fill an empty one with what the image has at `target`. */
   readonly noCopy?: boolean | undefined;
   readonly subPath?: string | undefined;
+  /** `bind`: what the node mounts below `source` later appears in the container. */
+  readonly followsHost?: boolean | undefined;
   /** `tmpfs` only. */
   readonly sizeBytes?: number | undefined;
 }
@@ -152,19 +183,23 @@ export interface FileMount {
 export type Healthcheck = DockerHealthcheck;
 
 export interface RestartPolicy {
-  /** Default: `any`, and for jobs `on-failure`. With the other two each replica is a Job. */
+  /** Default: `any`, and for jobs `on-failure`. With the other two, or with `maxAttempts`, each replica is a Job. */
   readonly condition?: 'any' | 'on-failure' | 'none' | undefined;
-  /** For `on-failure`. Default: no limit. */
+  /** How often a replica is restarted at most. Default: no limit. */
   readonly maxAttempts?: number | undefined;
 }
 
 export interface NetworkAttachment {
-  /** As `toObjectName` returns it. A network is no object: it consists of the services that name it. */
+  /** As `toObjectName` returns it. A network is no object: it consists of the services that name it, and `dockerNetworkLabels` add those of other namespaces. */
   readonly name: string;
   /** Further names of the service on this network: any host names, also with `_` or `.`. List the original name if it was changed. */
   readonly aliases?: readonly string[] | undefined;
   /** A service whose networks are all internal has no egress. */
   readonly internal?: boolean | undefined;
+  /** The service's virtual IP on this network, which must lie in a ServiceCIDR. Default: any. */
+  readonly address?: string | undefined;
+  /** Whether the service's names also have IPv6 addresses, if the cluster has both families. */
+  readonly ipv6?: boolean | undefined;
 }
 
 export interface Resources {
@@ -196,7 +231,7 @@ export interface PublishedPort {
 export interface Dependency {
   /** The name of a StackService. */
   readonly service: string;
-  /** `completed` needs a service that ends: a job, or one whose restart condition is not `any`. */
+  /** `completed` needs a service that ends: a job, or one that does not restart for ever. */
   readonly condition: 'started' | 'healthy' | 'completed';
   /** Don't wait for a service that does not exist or has failed. */
   readonly optional?: boolean | undefined;

@@ -78,7 +78,7 @@ function taskOf(spec: ServiceSpec, context: SpecContext): Task {
     drains: true,
     restart: {
       condition: restart?.Condition,
-      maxAttempts: restart?.Condition === 'on-failure' ? restart.MaxAttempts : undefined,
+      maxAttempts: restart?.Condition === 'none' ? undefined : restart?.MaxAttempts,
     },
     ...(isOnHost ? { networkMode: 'host' } : { networks }),
     limits: amountsOf(resources?.Limits),
@@ -211,13 +211,8 @@ export interface Unsupported {
 }
 
 export function unsupportedIn(spec: ServiceSpec): Unsupported {
-  const {
-    ContainerSpec: { Env = [], Hostname = '', Mounts = [], Groups = [] },
-    RestartPolicy: restart,
-  } = spec.TaskTemplate;
+  const { Env = [], Hostname = '', Mounts = [], Groups = [] } = spec.TaskTemplate.ContainerSpec;
   const paths = [...new Set(pathsOf(spec, ''))].map((path) => path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, ''));
-  if (restart?.MaxAttempts && restart.Condition !== 'on-failure')
-    paths.push('RestartPolicy.MaxAttempts without on-failure');
   const templates = [...Env, Hostname, ...Mounts.map(({ Source = '' }) => Source)].flatMap(
     (text) => /\{\{\s*\.(Service|Node|Task)\.\w*/.exec(text)?.[0] ?? [],
   );

@@ -120,6 +120,7 @@ await t.test("the controller's role can't read Secrets, change a spec or delete 
     'stackservices.compose.flotilla.dev': 'list watch delete',
     'stackservices/status.compose.flotilla.dev': 'update',
     events: 'list watch',
+    namespaces: 'list watch',
     nodes: 'list watch',
     pods: 'list watch',
     persistentvolumeclaims: 'get create',

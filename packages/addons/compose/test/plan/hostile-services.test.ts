@@ -26,6 +26,8 @@ function observed(spec: StackServiceSpec, status: StackServiceStatus, imageVolum
     events: [],
     sibling: () => undefined,
     isPortTaken: () => false,
+    servicesIn: () => [],
+    podsOf: () => [],
     nowMs: 0,
   };
 }

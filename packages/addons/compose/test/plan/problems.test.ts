@@ -89,8 +89,12 @@ await t.test('each problem is named', async (t) => {
     [mounted('bind'), 'the bind mount at /a needs an absolute source'],
     [spec({}, { ports: [{ ...port, hostIP: 'localhost' }] }), '"localhost" is not an IP address'],
     [spec({ networkMode: 'none' }, { ports: [port] }), "a service in network mode none can't publish ports"],
-    ...['a.b', 'a-', '-a', 'a'.repeat(64)].map(
-      (hostname) => [spec({ hostname }), `the hostname "${hostname}" is not a DNS label`] as const,
+    ...['a b', '-a', 'a'.repeat(65)].map(
+      (hostname) =>
+        [
+          spec({ hostname }),
+          `the hostname "${hostname}" must have 1 to 64 letters, digits, dots, dashes and underscores`,
+        ] as const,
     ),
     [spec({ entrypoint: [] }), 'an empty entrypoint needs a command'],
     [spec({ entrypoint: [], command: [] }), 'an empty entrypoint needs a command'],

@@ -106,7 +106,7 @@ await t.test('only a change that starts replicas waits for dependencies', async 
   t.equal(findRolloutObstacle(observed(both, { sibling }))?.phase, 'Failed', 'a failure is told before a wait');
   t.equal(
     findRolloutObstacle(observed(stackService(spec({ entrypoint: [], hostname: '-' }))))?.message,
-    'the hostname "-" is not a DNS label; an empty entrypoint needs a command',
+    'the hostname "-" must have 1 to 64 letters, digits, dots, dashes and underscores; an empty entrypoint needs a command',
   );
 });
 

@@ -115,6 +115,8 @@ export function observed(service: StackService, fields: Partial<PlanInput> = {})
     events: [],
     sibling: () => undefined,
     isPortTaken: () => false,
+    servicesIn: () => [],
+    podsOf: () => [],
   };
   return { service, cluster: machines, nowMs, ...nothing, ...fields };
 }

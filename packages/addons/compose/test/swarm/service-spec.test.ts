@@ -116,9 +116,9 @@ const cases: readonly (readonly [title: string, ServiceSpec, task: object, field
     { restart: { condition: 'on-failure', maxAttempts: 3 } },
   ],
   [
-    'other conditions have none',
-    service({}, { RestartPolicy: { Condition: 'any', MaxAttempts: 0 } }),
-    { restart: { condition: 'any' } },
+    'the condition any has a limit of attempts too',
+    service({}, { RestartPolicy: { Condition: 'any', MaxAttempts: 2 } }),
+    { restart: { condition: 'any', maxAttempts: 2 } },
   ],
   [
     'the placement is passed on',
@@ -247,20 +247,10 @@ await t.test('a field without effect is named once', async (t) => {
     RestartPolicy: { Condition: 'any', MaxAttempts: 3, Delay: second, Window: 0 },
   };
   const spec = service({ Init: true, StopSignal: '', Ulimits: [], Secrets: files }, template, { NameSuffix: 'a' });
-  const ignored = [
-    'Init',
-    'Secrets.File.UID',
-    'LogDriver.Name',
-    'RestartPolicy.Delay',
-    'NameSuffix',
-    'RestartPolicy.MaxAttempts without on-failure',
-  ];
+  const ignored = ['Init', 'Secrets.File.UID', 'LogDriver.Name', 'RestartPolicy.Delay', 'NameSuffix'];
   t.strictSame(unsupportedIn(spec), {
     warnings: ignored.map((path) => `${path} is not supported, and is ignored`),
     errors: [],
-  });
-  t.strictSame(asJson(toStackServiceSpec(spec, { network, pullSecrets: undefined }).task.restart), {
-    condition: 'any',
   });
 });
 

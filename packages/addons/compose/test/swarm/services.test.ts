@@ -102,7 +102,7 @@ await t.test('a service that cannot run is refused, and leaves nothing behind', 
     [
       serviceSpec('web', { Groups: ['a'], Hostname: '-' }),
       400,
-      'the group "a" must be given as a number; the hostname "-" is not a DNS label',
+      'the group "a" must be given as a number; the hostname "-" must have 1 to 64 letters, digits, dots, dashes and underscores',
     ],
     [
       { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'i' }, Networks: [{ Target: 'none' }] } },

@@ -6,6 +6,7 @@ import { listClaims } from './claim-list.ts';
 import { listClaimPods, whyNotReplaceable, whyNotSchedulable } from './claim-pods.ts';
 import { type Finding, findVolume, getVolume, isDeclaredOff, surveyNodes } from './claim-state.ts';
 import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { checkNotShared } from './shared-claims.ts';
 import { acquireHold } from './hold-claim.ts';
 import { download } from './kubelet-calls.ts';
 import { emptyArchive, requireTarget } from './replace-claim.ts';
@@ -66,6 +67,7 @@ async function checkPods(context: VolumeContext, { claim, to }: Move): Promise<v
 
 async function copyAndSwitch(context: VolumeContext, move: Move): Promise<void> {
   const { claim, to } = move;
+  await checkNotShared(context, claim, (await getVolume(context, claim)).metadata.name);
   const hold = await acquireHold(context, claim, `a move to node ${to}`);
   try {
     // The command that we have waited for may have done the same.

@@ -32,6 +32,7 @@ import {
   surveyNodes,
 } from './claim-state.ts';
 import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { checkNotShared } from './shared-claims.ts';
 import { acquireHold } from './hold-claim.ts';
 import { askKubelet } from './kubelet-calls.ts';
 import { deleteReplacedCopy, switchCopy } from './switch-copy.ts';
@@ -68,7 +69,9 @@ export async function replaceClaim(
 ): Promise<Replaced> {
   await provision(context, claim, replacement.node);
   // A refusal must not stop any pod.
-  await planReplacement(context, { claim, volume: await getVolume(context, claim), replacement });
+  const before = await getVolume(context, claim);
+  await checkNotShared(context, claim, before.metadata.name);
+  await planReplacement(context, { claim, volume: before, replacement });
   const hold = await acquireHold(context, claim, 'the replacement of its data');
   const { volume } = hold;
   const home = nodeOfVolume(volume);

@@ -11,6 +11,7 @@ import type { Translation } from '../translation/translate.ts';
 import { isAtRest, releaseFiles } from './file-access.ts';
 import { type ProjectState, type Site, readState } from './project-state.ts';
 import { checkDataOutlivesPods, replacesReplicas, specAfterUp } from './recreation.ts';
+import { prepareSharedResources } from './shared-resources.ts';
 import { projectRecord } from './stored-project.ts';
 import { markBorrowedClaims } from './volumes.ts';
 
@@ -36,6 +37,8 @@ export interface ApplyOptions {
   readonly forced: readonly string[];
   /** Whether services that are recreated get new anonymous volumes. */
   readonly renewsVolumes: boolean;
+  /** Called for a volume or network that is not shared as the file says. */
+  readonly warn?: (message: string) => void;
   /** Times the wait for an object that is being deleted. Default: the system's clock. */
   readonly clock?: Clock;
 }
@@ -68,6 +71,7 @@ export async function applyProject(
     });
   };
   await createIfAbsent(namespaces, { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
+  await prepareSharedResources(site, translation, { createIfAbsent, warn: options.warn });
   for (const external of translation.externals) await checkExternal(site, external);
   for (const directory of translation.directories) mkdirSync(directory, { recursive: true });
   for (const object of translation.objects) await createIfAbsent(types[object.kind as External['kind']], object);
@@ -89,6 +93,8 @@ function nextServices(
   const { project, imageIds, recreates, forced, renewsVolumes } = options;
   const services = new Map<string, StackService>();
   const replaced = new Set<string>();
+  /** The names of the StackServices that get new pods, and so new networks. */
+  const renewed = new Set<string | undefined>();
   for (const [name, wanted] of translation.services) {
     const present = state.get(name);
     const imageId = imageIds.get(name) ?? present?.object.spec.task.labels?.[imageIdAnnotation];
@@ -100,12 +106,14 @@ function nextServices(
     const spec = specAfterUp({ ...wanted.spec, task }, present, {
       recreate: forced.includes(name) ? 'always' : recreates ? 'changed' : 'never',
       renewsVolumes,
-      followsDependency: dependencies.some(([other, { restart }]) => restart && replaced.has(other)),
+      followsDependency:
+        renewed.has(task.networkService) || dependencies.some(([other, { restart }]) => restart && replaced.has(other)),
     });
     if (present && replacesReplicas(spec, present)) {
       if (!(renewsVolumes && forced.includes(name))) checkDataOutlivesPods(name, present);
       replaced.add(name);
     }
+    if (!present || replaced.has(name)) renewed.add(wanted.metadata.name);
     const annotations = { ...wanted.metadata.annotations, ...projectRecord(project, name) };
     services.set(name, { ...wanted, metadata: { ...wanted.metadata, annotations }, spec });
   }
@@ -117,16 +125,15 @@ export function writeService({ api }: Site, object: StackService): Promise<Stack
   return api.resource(stackServices).patch(object.metadata, patch);
 }
 
-async function checkExternal({ api, namespace }: Site, { kind, name }: External): Promise<void> {
+async function checkExternal({ api, namespace }: Site, { kind, name, volume = name }: External): Promise<void> {
   const found = await unlessNotFound(api.resource(types[kind]).get({ namespace, name }));
   const { data, binaryData } = { ...found } as { data?: object; binaryData?: object };
   const isClaim = kind === 'PersistentVolumeClaim';
   if (found && (isClaim || contentKey in { ...data, ...binaryData })) return;
-  const needed = `the ${kind} ${name}${isClaim ? '' : ` with the key "${contentKey}"`}`;
-  throw new OperatingError(
-    'COMPOSE_EXTERNAL_MISSING',
-    `${needed} is external: create it in the namespace ${namespace}`,
-  );
+  const message = isClaim
+    ? `the volume ${volume} is external, and does not exist: run \`flotilla volume create ${volume} -n ${namespace}\``
+    : `the ${kind} ${name} with the key "${contentKey}" is external: create it in the namespace ${namespace}`;
+  throw new OperatingError('COMPOSE_EXTERNAL_MISSING', message);
 }
 
 /** Deletes the project's Secrets and ConfigMaps that no service uses, nor would after a rollback. */

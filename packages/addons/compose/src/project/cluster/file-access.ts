@@ -65,7 +65,8 @@ export function buildFilesPod({ object, pods: ended }: ServiceState, index: numb
         },
       ],
       volumes,
-      securityContext,
+      // The node may not allow the service's sysctls without its other settings.
+      securityContext: securityContext && { ...securityContext, sysctls: undefined },
       imagePullSecrets,
       nodeName: last?.spec.nodeName,
       affinity: affinity?.nodeAffinity && { nodeAffinity: affinity.nodeAffinity },

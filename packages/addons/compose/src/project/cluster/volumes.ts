@@ -7,13 +7,14 @@ import type { Project } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
 import { volumeClaimName } from '../translation/storage.ts';
 import { type Site, readState } from './project-state.ts';
+import { listLinkedVolumes } from './shared-volumes.ts';
 
 export interface ProjectVolume {
   /** The name of its PersistentVolumeClaim. */
   readonly claim: string;
   /** For an anonymous volume: the StackService that it was created for, and where that mounted it. */
   readonly anonymous: { readonly service: string; readonly target: string } | undefined;
-  /** Whether a service has it, also a stopped one. An anonymous volume that is not in use is dangling. */
+  /** Whether a service has it, also a stopped one or one of another project. An anonymous volume that is not in use is dangling. */
   readonly isInUse: boolean;
   /** Set if the file has called it `external`, or if `run --volume` has created it. */
   readonly isBorrowed?: true;
@@ -33,15 +34,17 @@ export async function listVolumes(site: Site): Promise<readonly ProjectVolume[]>
       ...pods.flatMap((pod) => pod.spec.volumes ?? []).map((volume) => volume.persistentVolumeClaim?.claimName),
     ]),
   );
+  const linked = await listLinkedVolumes(site.api);
   return items
     .filter((claim) => !isTerminating(claim))
-    .flatMap(({ metadata: { name, labels = {}, annotations = {}, creationTimestamp = '' } }) => {
+    .flatMap(({ metadata: { name, labels = {}, annotations = {}, creationTimestamp = '' }, spec }) => {
       const isAnonymous = anonymousVolumeLabel in labels;
       if (!isAnonymous && !(projectLabel in labels)) return [];
       const origin = { service: labels[serviceLabel] ?? '', target: annotations[targetAnnotation] ?? '' };
       const anonymous = isAnonymous ? origin : undefined;
+      const isInUse = used.has(name) || linked.has(spec.volumeName);
       const borrowing = borrowedAnnotation in annotations && ({ isBorrowed: true } as const);
-      return [{ claim: name, anonymous, isInUse: used.has(name), createdAt: creationTimestamp, ...borrowing }];
+      return [{ claim: name, anonymous, isInUse, createdAt: creationTimestamp, ...borrowing }];
     });
 }
 

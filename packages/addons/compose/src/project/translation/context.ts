@@ -12,10 +12,37 @@ export const projectNamespace = (project: Project): string => toObjectName(proje
 export interface External {
   readonly kind: 'PersistentVolumeClaim' | 'Secret' | 'ConfigMap';
   readonly name: string;
+  /** For a claim: the volume's name in Docker. */
+  readonly volume?: string;
+}
+
+/** A volume with a `name` or `external`, which another project may have already. */
+export interface SharedVolume {
+  /** Its name in Docker. */
+  readonly name: string;
+  /** The name of its claim in the project's namespace. */
+  readonly claim: string;
+  readonly isExternal: boolean;
+}
+
+/** A network that the project's services are on. */
+export interface ProjectNetwork {
+  /** Its name in Docker, by which other projects join it. */
+  readonly name: string;
+  /** Its name in the project's StackServices. */
+  readonly ownName: string;
+  /** `default`: the file gives it no name, so it is not meant to be shared. */
+  readonly naming: 'default' | 'named' | 'external';
+  readonly isInternal: boolean;
+  readonly wantsIpv6: boolean;
+  /** The CIDR of a service's fixed address. */
+  readonly subnet?: string | undefined;
 }
 
 export interface Context {
   readonly project: Project;
+  /** Whether the cluster is one of `flotilla up`. */
+  readonly isLocal: boolean;
   /** Whether the service's nodes see this machine's files. */
   readonly sharesFiles: boolean;
   /** This machine's node, for a service that must run there although the cluster has other machines. */
@@ -24,6 +51,9 @@ export interface Context {
   readonly warn: (path: readonly string[], message: string) => undefined;
   readonly addObject: (object: KubeObject) => void;
   readonly addExternal: (external: External) => void;
+  readonly addVolume: (volume: SharedVolume) => void;
+  /** Called for each service on the network. */
+  readonly addNetwork: (network: ProjectNetwork) => void;
   /** Asks for a directory on this machine. */
   readonly addDirectory: (path: string) => void;
 }

@@ -1,4 +1,4 @@
-/** The keys that take effect. Any other key that is set gets a warning, so a key that the loader learns is never silently ignored. */
+/** The keys that the translation or the build looks at. Any other key that is set gets a warning, so a key that the loader learns is never silently ignored. */
 import { isRecord } from '@flotilla/base';
 import { isZero } from '../loader/shapes.ts';
 
@@ -12,11 +12,15 @@ const all = (names: string): Keys => Object.fromEntries(names.split(/\s+/).map((
 const resources = all('cpus memory');
 const fileReference = all('source target mode');
 const service: Keys = {
-  ...all(`annotations attach cap_add cap_drop command container_name cpus depends_on dns_search entrypoint environment expose
-    extra_hosts group_add hostname image label_file labels links mem_limit mem_reservation network_mode ports privileged profiles
-    pull_policy read_only restart scale security_opt shm_size stdin_open stop_grace_period tmpfs tty user working_dir`),
+  ...all(`annotations attach cap_add cap_drop cgroup command container_name cpu_period cpu_quota cpus depends_on devices dns
+    dns_opt dns_search domainname entrypoint environment expose extra_hosts group_add hostname image init ipc isolation label_file
+    labels links mem_limit mem_reservation network_mode pid platform ports post_start pre_start pre_stop privileged profiles
+    pull_policy read_only restart runtime scale security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty
+    ulimits user userns_mode uts volumes_from working_dir`),
   build: {
-    ...all('args context dockerfile dockerfile_inline labels no_cache pull tags target'),
+    // A cache from elsewhere would only save time.
+    ...all(`args cache_from context dockerfile dockerfile_inline isolation labels network no_cache no_cache_filter platforms pull
+      tags target`),
     secrets: all('source target'),
   },
   configs: fileReference,
@@ -29,11 +33,12 @@ const service: Keys = {
   develop: {
     watch: { ...all('action ignore include initial_sync path target'), exec: all('command environment working_dir') },
   },
-  healthcheck: all('disable interval retries start_period test timeout'),
-  networks: { '*': all('aliases') },
+  healthcheck: all('disable interval retries start_interval start_period test timeout'),
+  networks: { '*': all('aliases ipv4_address') },
   volumes: {
     ...all('consistency read_only source target type'),
-    bind: all('create_host_path'),
+    // No container has an SELinux label, so `:z` has nothing to do.
+    bind: all('create_host_path propagation selinux'),
     tmpfs: all('size'),
     volume: all('nocopy subpath'),
   },
@@ -41,7 +46,12 @@ const service: Keys = {
 
 const honored: Keys = {
   services: { '*': service },
-  networks: { '*': all('driver external internal name') },
+  networks: {
+    '*': {
+      ...all('attachable driver driver_opts enable_ipv4 enable_ipv6 external internal name'),
+      ipam: all('config driver'),
+    },
+  },
   volumes: { '*': all('driver driver_opts external labels name') },
   secrets: { '*': all('environment external file labels name') },
   configs: { '*': all('content environment external file labels name') },
@@ -52,7 +62,8 @@ export function ignoredKeys(value: unknown, keys: Keys = honored): readonly (rea
   if (Array.isArray(value)) return value.flatMap((item) => ignoredKeys(item, keys));
   return Object.entries(isRecord(value) ? value : {}).flatMap(([key, child]) => {
     const below = keys['*'] ?? keys[key];
-    if (below === true || isZero(child)) return [];
+    // For this key, 0 is a setting and not the default.
+    if (below === true || (isZero(child) && key !== 'mem_swappiness')) return [];
     return below ? ignoredKeys(child, below).map((path) => [key, ...path]) : [[key]];
   });
 }

@@ -132,6 +132,8 @@ export function toOneOff({ metadata, spec, ...type }: StackService, options: One
   const key = oneOffKey(name);
   const networks = task.networks?.map((network) => ({
     ...network,
+    // The fixed address stays the service's.
+    address: undefined,
     aliases: [name, ...(usesAliases ? [metadata.name, ...(network.aliases ?? [])] : [])],
   }));
   const object: StackService = {

@@ -9,33 +9,72 @@ import {
   type StringMap,
   volumePerNodeAnnotation,
 } from '@flotilla/api';
-import { toObjectName, shortHash } from '../../stack-service/names.ts';
+import { toObjectName, shortHash, volumeNameAnnotation } from '../../stack-service/names.ts';
 import type { FileMount, Mount } from '../../stack-service/stack-service.ts';
 import { invalid } from '../loader/document.ts';
-import { type Project, readSecretOrConfig } from '../loader/project.ts';
+import { type Project, readSecretOrConfig, withServices } from '../loader/project.ts';
 import { parseBytes } from '../loader/scalars.ts';
 import type { Service, Mount as ServiceMount } from '../loader/schema.ts';
 import { type Context, labelsToAnnotations, projectObjectMetadata } from './context.ts';
 import { isGlobalService, namedVolumesOf } from './pinning.ts';
+import { type Subject, givenEntries } from './subject.ts';
 
 /** The only key of each Secret and ConfigMap, also of an external one. */
 export const contentKey = 'content';
 const contentMaxBytes = 1024 * 1024;
 
-export function translateStorage(
-  name: string,
-  service: Service,
-  context: Context,
-): { mounts: Mount[]; files: FileMount[] } {
+export function translateStorage(subject: Subject): { mounts: Mount[]; files: FileMount[] } {
+  const { name, service, context } = subject;
   const path = ['services', name, 'volumes'];
-  const all = [
+  const given = [
     ...(service.volumes ?? []).flatMap((mount) => mountOf(mount, path, context) ?? []),
-    ...(service.tmpfs ?? []).map((spec) => tmpfsOf(spec, ['services', name, 'tmpfs'], context)),
-    ...(service.shm_size ? [{ type: 'tmpfs', target: '/dev/shm', sizeBytes: service.shm_size } as const] : []),
+    ...(givenEntries(service.tmpfs) ?? []).map((spec) => tmpfsOf(spec, subject)),
+  ];
+  const hasOwnShm = service.ipc !== 'host' && given.every(({ target }) => target !== '/dev/shm');
+  const shm = { type: 'tmpfs', target: '/dev/shm', sizeBytes: service.shm_size } as const;
+  const all = [
+    ...given,
+    ...(service.shm_size && hasOwnShm ? [shm] : []),
+    ...(service.devices ?? []).flatMap((device) => deviceOf(device, subject) ?? []),
     ...(service.secrets ?? []).map((reference) => fileOf('secrets', reference, context)),
     ...(service.configs ?? []).map((reference) => fileOf('configs', reference, context)),
   ];
   return { mounts: all.filter((one) => 'type' in one), files: all.filter((one) => 'kind' in one) };
+}
+
+/**
+ * Returns the project with `volumes_from` replaced by the mounts that it stands for.
+ * @throws OperatingError `COMPOSE_INVALID` if a volume can't be shared: a backup would silently find an empty directory
+ */
+export function withInheritedVolumes(project: Project, warn: Context['warn']): Project {
+  const services = { ...project.services, ...project.disabledServices };
+  const mountsOf = (name: string, chain: readonly string[]): readonly ServiceMount[] => {
+    const { volumes = [], volumes_from: sources = [] } = services[name] ?? {};
+    const path = ['services', name, 'volumes_from'];
+    const inherited = sources.flatMap((entry) => {
+      const [source = '', mode] = entry.split(':');
+      const mounts = source in services && !chain.includes(source) ? mountsOf(source, [...chain, name]) : [];
+      const shared = mounts.filter(({ type }) => type !== 'tmpfs');
+      if (shared.length === 0 || shared.some((mount) => !mount.source))
+        throw invalid(project.positionOf(path), `${entry} must be a service whose volumes all have a name or a path`);
+      warn(path, `only the mounts in the file are shared, and not the VOLUME directories of the image of ${source}`);
+      return shared.map((mount) => ({ ...mount, ...(mode === 'ro' && { read_only: true }) }));
+    });
+    return [...new Map([...inherited, ...volumes].map((mount) => [mount.target, mount])).values()];
+  };
+  return withServices(project, (service, name) =>
+    service.volumes_from?.length ? { ...service, volumes: mountsOf(name, []) } : service,
+  );
+}
+
+function deviceOf(device: NonNullable<Service['devices']>[number], subject: Subject): Mount | undefined {
+  const { source, target, permissions = 'rwm' } = device;
+  const { context, warn, refuse } = subject;
+  if (!source.startsWith('/')) return warn('devices', `${source} is ignored: only device files are supported`);
+  if (!permissions.includes('r') || !permissions.includes('w'))
+    return warn('devices', `${source} is ignored: a device can only be given for both reading and writing`);
+  if (context.sharesFiles && !existsSync(source)) refuse('devices', `${source} does not exist`);
+  return { type: 'device', source, target: posix.resolve('/', target) };
 }
 
 /** The namespace already says which project a claim belongs to, so a default name loses its prefix. */
@@ -49,20 +88,30 @@ function mountOf(mount: ServiceMount, path: readonly string[], context: Context)
   const common = { target: posix.resolve('/', target), readOnly: mount.read_only || undefined };
   if (type === 'tmpfs') return { type, ...common, sizeBytes: mount.tmpfs?.size || undefined };
   if (type === 'bind') return bindOf(mount, path, context);
-  if (type !== 'volume') return context.warn(path, `${target} is ignored: type ${type} is not supported`);
+  if (type !== 'volume') throw invalid(context.project.positionOf(path), `the type ${type} is not supported`);
   const volume = { type, ...common, noCopy: options?.nocopy, subPath: options?.subpath };
   if (!source) return volume;
 
   const { project } = context;
-  const { external, driver = 'local', driver_opts: driverOptions = {}, labels } = project.volumes[source] ?? {};
+  const { external = false, driver: given, driver_opts: driverOptions = {}, labels } = project.volumes[source] ?? {};
+  const driver = given || 'local';
   const { o = '', device } = driverOptions;
-  if (driver === 'local' && device !== undefined && o.split(',').includes('bind'))
-    return bindOf({ ...mount, source: posix.join(device, options?.subpath ?? '') }, path, context);
+  const flags = o.split(',');
+  if (driver === 'local' && device !== undefined && flags.some((flag) => flag === 'bind' || flag === 'rbind')) {
+    const bound = { ...mount, source: posix.join(device, options?.subpath ?? '') };
+    return bindOf({ ...bound, ...(flags.includes('ro') && { read_only: true }) }, path, context);
+  }
   if (driver !== 'local' || Object.keys(driverOptions).length > 0) {
     const key = driver === 'local' ? 'driver_opts' : 'driver';
-    context.warn(['volumes', source, key], 'ignored: the volume comes from the default StorageClass');
+    const advice = 'mount it on the machine and use a bind mount, or create a claim for it and write external: true';
+    throw invalid(
+      project.positionOf(['volumes', source, key]),
+      `not supported, and the data would be kept somewhere else: ${advice}`,
+    );
   }
   const name = volumeClaimName(project, source);
+  const dockerName = project.volumes[source]?.name ?? source;
+  const isShared = external || dockerName !== `${project.name}_${source}`;
   const isPerNode = Object.values({ ...project.services, ...project.disabledServices }).some(
     (service) => isGlobalService(service) && namedVolumesOf(service).includes(source),
   );
@@ -71,11 +120,13 @@ function mountOf(mount: ServiceMount, path: readonly string[], context: Context)
     kind: 'PersistentVolumeClaim',
     metadata: projectObjectMetadata(project, name, {
       ...labelsToAnnotations(labels, ['volumes', source, 'labels'], context),
+      ...(isShared && { [volumeNameAnnotation]: dockerName }),
       ...(isPerNode && { [volumePerNodeAnnotation]: 'true' }),
     }),
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
   };
-  if (external) context.addExternal({ kind: 'PersistentVolumeClaim', name });
+  if (isShared) context.addVolume({ name: dockerName, claim: name, isExternal: external });
+  if (external) context.addExternal({ kind: 'PersistentVolumeClaim', name, volume: dockerName });
   else context.addObject(claim);
   return { ...volume, source: name };
 }
@@ -85,11 +136,14 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
   const { project, warn } = context;
   const target = posix.resolve('/', mount.target);
   if (basename(source) === 'docker.sock') return warn(path, `${source} is ignored: there is no Docker Engine`);
+  if (bind?.propagation?.endsWith('shared'))
+    warn(path, `what the service mounts below ${target} does not appear on the machine`);
   const hostPath = {
     type: 'bind',
     source: posix.resolve(source),
     target,
     readOnly: mount.read_only || undefined,
+    followsHost: /(slave|shared)$/.test(bind?.propagation ?? '') || undefined,
   } as const;
   if (context.sharesFiles) {
     if (existsSync(source)) return hostPath;
@@ -117,13 +171,22 @@ function warnIfOutsideProject(file: string, path: readonly string[], { project, 
     warn(path, `${realPath} is outside the project, and is copied to the cluster`);
 }
 
-function tmpfsOf(spec: string, path: readonly string[], { warn }: Context): Mount {
+/** Every tmpfs is writable for all users, so it suits any `uid` and `gid`. */
+const usualTmpfsOption = /^(r[ow]|exec|nodev|mode=[01]?777|[ug]id=\d+|)$/;
+
+function tmpfsOf(spec: string, { warn }: Subject): Mount {
   const [target = '', list = ''] = spec.split(':');
-  const options = list.split(',').filter((option) => option !== '' && option !== 'rw' && option !== 'exec');
+  const options = list.split(',').filter((option) => !usualTmpfsOption.test(option));
   const sizeOf = (option: string) =>
     option.startsWith('size=') ? parseBytes(option.slice('size='.length)) : undefined;
-  for (const option of options) if (sizeOf(option) === undefined) warn(path, `option ${option} is ignored`);
-  return { type: 'tmpfs', target, sizeBytes: options.map(sizeOf).findLast(Boolean) };
+  for (const option of options) if (sizeOf(option) === undefined) warn('tmpfs', `option ${option} is ignored`);
+  const readOnly = list.split(',').includes('ro') || undefined;
+  return {
+    type: 'tmpfs',
+    target: posix.resolve('/', target),
+    readOnly,
+    sizeBytes: options.map(sizeOf).findLast(Boolean),
+  };
 }
 
 function fileOf(

@@ -5,10 +5,12 @@ import type { StackService } from '../../stack-service/stack-service.ts';
 import { invalid, located } from '../loader/document.ts';
 import { type Project, inDependencyOrder, withoutUnusedResources } from '../loader/project.ts';
 import { mapValues } from '../loader/shapes.ts';
-import type { Context, External } from './context.ts';
+import { findBuildLimits } from './build.ts';
+import type { Context, External, ProjectNetwork, SharedVolume } from './context.ts';
 import { ignoredKeys } from './honored.ts';
 import { pinnedServices } from './pinning.ts';
 import { translateService } from './service.ts';
+import { withInheritedVolumes } from './storage.ts';
 
 export interface Translation {
   /** Keyed by their names in the file, each after those that it depends on. */
@@ -16,6 +18,9 @@ export interface Translation {
   /** The claims, Secrets and ConfigMaps. */
   readonly objects: readonly KubeObject[];
   readonly externals: readonly External[];
+  readonly sharedVolumes: readonly SharedVolume[];
+  /** A network with fixed addresses in several subnets is listed for each. */
+  readonly networks: readonly ProjectNetwork[];
   /** The sources of bind mounts that have to be created. */
   readonly directories: readonly string[];
   /** One for each key that is not honored, with its file and line. */
@@ -24,21 +29,34 @@ export interface Translation {
 
 /** Returns the warnings about `build` alone. */
 export function buildWarnings(project: Project): readonly string[] {
-  return ignoredKeys({ services: mapValues(project.services, ({ build }) => ({ build })) }).map((path) =>
-    located(project.positionOf(path), 'ignored: not supported'),
-  );
+  const ignored = ignoredKeys({ services: mapValues(project.services, ({ build }) => ({ build })) });
+  return [
+    ...ignored.map((path) => located(project.positionOf(path), 'ignored: not supported')),
+    ...Object.keys(project.services).flatMap((name) =>
+      findBuildLimits(project, name).map(([key, text]) =>
+        located(project.positionOf(['services', name, 'build', key]), text),
+      ),
+    ),
+  ];
 }
 
 /** @throws OperatingError `COMPOSE_INVALID` */
-export function translate(project: Project, { sharesFiles, node }: Pick<Context, 'sharesFiles' | 'node'>): Translation {
+export function translate(given: Project, { sharesFiles, node }: Pick<Context, 'sharesFiles' | 'node'>): Translation {
   const objects = new Map<string, KubeObject>();
   const externals: External[] = [];
   const directories: string[] = [];
   const warnings = new Set<string>();
+  const sharedVolumes = new Map<string, SharedVolume>();
+  const usedNetworks = new Map<string, ProjectNetwork>();
+  const warn: Context['warn'] = (path, message) => void warnings.add(located(given.positionOf(path), message));
+  const project = withInheritedVolumes(given, warn);
   const context: Context = {
     project,
+    isLocal: sharesFiles && node === undefined,
     sharesFiles,
-    warn: (path, message) => void warnings.add(located(project.positionOf(path), message)),
+    warn,
+    addVolume: (volume) => void sharedVolumes.set(volume.claim, volume),
+    addNetwork: (network) => void usedNetworks.set(`${network.ownName} ${network.subnet}`, network),
     addObject: (object) => void objects.set(`${object.kind}/${object.metadata.name}`, object),
     addExternal: (external) => void externals.push(external),
     addDirectory: (path) => void directories.push(path),
@@ -46,6 +64,7 @@ export function translate(project: Project, { sharesFiles, node }: Pick<Context,
   const { services, networks, volumes, secrets, configs } = withoutUnusedResources(project);
   for (const path of ignoredKeys({ services, networks, volumes, secrets, configs }))
     context.warn(path, 'ignored: not supported');
+  for (const warning of buildWarnings(project)) warnings.add(warning);
 
   const pinned = node === undefined ? undefined : pinnedServices(project);
   const translated = inDependencyOrder(project).map(([name, service]) => {
@@ -63,6 +82,8 @@ export function translate(project: Project, { sharesFiles, node }: Pick<Context,
     services: new Map(translated),
     objects: [...objects.values()],
     externals,
+    sharedVolumes: [...sharedVolumes.values()],
+    networks: [...usedNetworks.values()],
     directories,
     warnings: [...warnings],
   };

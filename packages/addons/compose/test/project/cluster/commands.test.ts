@@ -137,6 +137,7 @@ configs: {site: {content: a}}`);
     const stored = await up();
     t.strictSame(writes.splice(0), [
       'namespaces',
+      'namespaces',
       'persistentvolumeclaims',
       'secrets',
       'configmaps',
@@ -212,7 +213,10 @@ volumes: {data: {external: true}}\nsecrets: {key: {external: true}}\nconfigs: {s
     code: 'COMPOSE_EXTERNAL_MISSING',
     message: `the ${what} is external: create it in the namespace shop`,
   });
-  await t.rejects(up(text), missing('PersistentVolumeClaim data'));
+  await t.rejects(up(text), {
+    code: 'COMPOSE_EXTERNAL_MISSING',
+    message: 'the volume data is external, and does not exist: run `flotilla volume create data -n shop`',
+  });
   await create(persistentVolumeClaims, { name: 'data' }, { spec: claimSpec });
   await t.rejects(up(text), missing('Secret key with the key "content"'));
   await create(secrets, { name: 'key' }, { data: { content: 'YQ==' } });
@@ -251,8 +255,17 @@ await t.test('`up` waits for up to 30 s until a claim that is being deleted is g
   t.not((await claims.get(name)).metadata.uid, old.metadata.uid);
 });
 
+await t.test('`up` restarts a service with the one whose network it has', async (t) => {
+  const { up, runs } = openProject(t);
+  const text = 'services: {vpn: {image: i}, web: {image: i, network_mode: "service:vpn", depends_on: [vpn]}}';
+  await up(text);
+  await up(text, { forced: ['vpn'] });
+  t.strictSame(await runs(), { vpn: 1, web: 1 });
+});
+
 await t.test('`up` accepts that another command has just created an object, and no other error', async (t) => {
-  const { up, server } = openProject(t);
+  const { up, server, create } = openProject(t);
+  await create(namespaces, { namespace: undefined, name: namespace });
   const failCreates = (error: Error) =>
     (server.intercept = ({ verb }) => (verb === 'create' ? Promise.reject(error) : undefined));
   failCreates(forbidden({ group: '', resource: 'namespaces' }, 'shop', 'no rights'));

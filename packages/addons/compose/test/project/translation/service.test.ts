@@ -1,14 +1,6 @@
 /** These tests check what each key of a service becomes in its StackService, and which keys are reported as having no effect. */
 import t from 'tap';
-import { buildWarnings } from '@flotilla/compose/project';
-import {
-  type TranslationSetup,
-  describeRefusal,
-  load,
-  translateFile,
-  web,
-  withFixedPaths,
-} from '../../support/projects.ts';
+import { type TranslationSetup, translateFile, web } from '../../support/projects.ts';
 import { asJson } from '../../support/results.ts';
 
 const plainTask = {
@@ -24,7 +16,8 @@ type TaskCase = readonly [keys: string, fields: object, ...warnings: readonly st
 
 const aliased = (...aliases: readonly string[]) => ({ networks: [{ name: 'default', aliases }] });
 const notMissing = 'pull_policy: ignored: the image is fetched only if it is missing';
-const notLabel = "hostname: not a DNS label, so it is only the service's alias";
+const onNodeNetwork =
+  "network_mode: host is the network of the cluster's node, not of this machine: the service does not reach this machine's localhost, and only the ports in `ports` answer there";
 
 const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
   'the process': [
@@ -33,6 +26,28 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
     ['environment: [A=1, B=, UNSET]', { environment: { A: '1', B: '' } }],
     ['tty: true, stdin_open: true, attach: false', { tty: true, stdin: true }],
     ['working_dir: "", user: "", hostname: ""', {}],
+    ['entrypoint: [""], command: [c]', { entrypoint: [], command: ['c'] }],
+    ['stop_signal: "", init: false, ulimits: {}, sysctls: [], cap_add: [""], tmpfs: "", platform: ""', {}],
+    ['init: true, stop_signal: int', { init: true, stopSignal: 'SIGINT' }],
+    ['stop_signal: SIGRTMIN+3', { stopSignal: '37' }],
+    ['stop_signal: "9"', { stopSignal: '9' }],
+    [
+      'ulimits: {core: 0, memlock: {soft: 1, hard: -1}}',
+      {
+        ulimits: [
+          { name: 'core', soft: 0, hard: 0 },
+          { name: 'memlock', soft: 1, hard: -1 },
+        ],
+      },
+    ],
+    ['sysctls: [net.core.somaxconn=9, kernel.sem=1]', { sysctls: { 'net.core.somaxconn': '9', 'kernel.sem': '1' } }],
+    [
+      `post_start: [{command: a b}], pre_stop: [{command: [c, "it's"], working_dir: /w}, {command: d, environment: [A=1]}]`,
+      {
+        postStart: ['a', 'b'],
+        preStop: ['/bin/sh', '-c', String.raw`('cd' '/w' && 'c' 'it'\''s') && ('export' 'A=1' && 'd')`],
+      },
+    ],
     ['stop_grace_period: 0s', { stopGraceSeconds: 0 }],
     ['stop_grace_period: 1001ms', { stopGraceSeconds: 2 }],
     [
@@ -51,6 +66,8 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
     ['pull_policy: never', { pullPolicy: 'Never' }],
     ['pull_policy: always', { pullPolicy: 'Always' }],
     ['pull_policy: missing', {}],
+    [`platform: linux/${process.arch === 'x64' ? 'x86_64' : 'arm64/v8'}`, {}],
+    ['platform: linux/s390x', {}, "platform: ignored: the service runs the image for its node's own platform"],
     ['pull_policy: build, build: .', {}],
     ['pull_policy: always, build: .', {}, notMissing],
     ['pull_policy: daily', {}, notMissing],
@@ -88,12 +105,13 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
     ],
     ['security_opt: [no-new-privileges]', { noNewPrivileges: true }],
     ['security_opt: ["no-new-privileges=false"]', {}],
-    [
-      'security_opt: ["no-new-privileges:true", "label=disable"]',
-      { noNewPrivileges: true },
-      'security_opt: label=disable is ignored: not supported',
-    ],
-    ['security_opt: ["no-new-privileges:yes"]', {}, 'security_opt: no-new-privileges:yes is ignored: not supported'],
+    ['security_opt: ["no-new-privileges:true", "label=disable", "label:disable"]', { noNewPrivileges: true }],
+    ['security_opt: ["seccomp:unconfined", "apparmor=unconfined"]', { unconfined: ['seccomp', 'apparmor'] }],
+    ['pid: host, ipc: host, shm_size: 1k', { hostNamespaces: ['pid', 'ipc'] }],
+    ['ipc: shareable, userns_mode: host, cgroup: private, runtime: runc, isolation: default', {}],
+    ['pid: "container:a"', {}, 'pid: ignored: the service has a PID namespace of its own'],
+    ['runtime: nvidia', {}, 'runtime: ignored: the service gets no GPU'],
+    ['devices: ["/dev/null:/dev/a"]', { mounts: [{ type: 'device', source: '/dev/null', target: '/dev/a' }] }],
     [
       'security_opt: ["label=no-new-privileges"]',
       {},
@@ -114,9 +132,15 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
       },
     ],
     ['healthcheck: {test: a, disable: true}', { healthcheck: { test: ['NONE'] } }],
+    [
+      'healthcheck: {start_period: 9s, start_interval: 1s}',
+      { healthcheck: { startPeriodSeconds: 9, startIntervalSeconds: 1 } },
+    ],
     ['healthcheck: {test: [], interval: 0s, retries: 0}', {}],
   ],
   resources: [
+    ['cpu_quota: 25000, cpu_period: 50000', { limits: { cpus: 0.5 } }],
+    ['cpu_quota: -1', {}],
     [
       'cpus: 0.5, mem_limit: 2k, mem_reservation: 1k',
       { limits: { cpus: 0.5, memoryBytes: 2048 }, reservations: { memoryBytes: 1024 } },
@@ -140,23 +164,36 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
   'names and networks': [
     ['hostname: a', { hostname: 'a', ...aliased('a') }],
     ['hostname: db-1x', { hostname: 'db-1x', ...aliased('db-1x') }],
-    ['hostname: db.local', aliased('db.local'), notLabel],
-    ['hostname: db-', aliased('db-'), notLabel],
+    ['hostname: db.local, domainname: test', { hostname: 'db.local', domainName: 'test', ...aliased('db.local') }],
     ['container_name: own, networks: {default: {aliases: [own, web, more]}}', aliased('own', 'more')],
-    ['dns_search: a.test', { dnsSearch: ['a.test'] }],
+    ['dns_search: A.test.', { dnsSearch: ['a.test'] }],
+    ['dns_search: ["", "."], dns: [""], dns_opt: [""]', {}],
+    [
+      'dns: [192.0.2.1, 192.0.2.2, "::1", 192.0.2.4], dns_opt: [rotate]',
+      { dns: ['192.0.2.1', '192.0.2.2', '::1'], dnsOptions: ['rotate'] },
+      'dns: 192.0.2.4 is ignored: a service has at most 3 name servers',
+    ],
     [
       'extra_hosts: ["a=10.0.0.1", "b=host-gateway"]',
-      { extraHosts: [{ name: 'a', address: '10.0.0.1' }] },
-      'extra_hosts: b=host-gateway is ignored: not an IP address',
+      {
+        extraHosts: [
+          { name: 'a', address: '10.0.0.1' },
+          { name: 'b', address: 'host-gateway' },
+        ],
+      },
     ],
-    ['network_mode: host, dns_search: a', { networks: undefined, networkMode: 'host', dnsSearch: ['a'] }],
-    ['network_mode: none', { networks: undefined, networkMode: 'none' }],
+    [
+      'network_mode: host, dns_search: a',
+      { networks: undefined, networkMode: 'host', dnsSearch: ['a'] },
+      onNodeNetwork,
+    ],
+    ['network_mode: none', { networks: undefined, networkMode: 'loopback' }],
     [
       'network_mode: none, ports: [80]',
-      { networks: undefined, networkMode: 'none' },
+      { networks: undefined, networkMode: 'loopback' },
       'ports: ignored in network mode none',
     ],
-    ['network_mode: bridge', {}, 'network_mode: ignored: the service joins the default network'],
+    ['network_mode: bridge', { networks: [{ name: 'bridge' }] }],
   ],
   'watch rules': [
     ['build: ., develop: {watch: [{path: a, action: rebuild}]}', {}],
@@ -168,9 +205,9 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
     ],
   ],
   'keys without effect': [
-    ['init: true, ulimits: {}, oom_kill_disable: false', {}, 'init: ignored: not supported'],
-    ['build: {target: t, args: [A=1], network: host}', {}, 'build.network: ignored: not supported'],
-    ['healthcheck: {start_interval: 1s}', {}, 'healthcheck.start_interval: ignored: not supported'],
+    ['pids_limit: 9, storage_opt: {}, oom_kill_disable: false', {}, 'pids_limit: ignored: not supported'],
+    ['mem_swappiness: 0', {}, 'mem_swappiness: ignored: not supported'],
+    ['build: {target: t, cache_from: [a], cache_to: [a]}', {}, 'build.cache_to: ignored: not supported'],
     [
       'deploy: {restart_policy: {condition: none, delay: 1s}}',
       {},
@@ -205,7 +242,7 @@ await t.test("a StackService lies in its project's namespace, and remembers its 
       labels: { 'compose.flotilla.dev/project': 'a-b-648fa' },
       annotations: { a: 'b', 'compose.flotilla.dev/name': 'my_db' },
     },
-    spec: { task: { ...plainTask, ...aliased('my_db') }, update: allAtOnce },
+    spec: { task: { ...plainTask, ...aliased('my_db') }, replicaName: 'a_b-my_db', update: allAtOnce },
   });
 });
 
@@ -233,7 +270,11 @@ await t.test('`scale` and `deploy` become the mode, the replicas and the policie
   ];
   for (const [keys, fields] of cases) {
     const { spec, warnings } = translateFile(web(keys));
-    t.strictSame(asJson([{ ...spec, task: undefined }, warnings]), [{ update: allAtOnce, ...fields }, []], keys);
+    t.strictSame(
+      asJson([{ ...spec, task: undefined }, warnings]),
+      [{ replicaName: 'shop-web', update: allAtOnce, ...fields }, []],
+      keys,
+    );
   }
 });
 
@@ -270,10 +311,7 @@ networks: {my_net: {internal: true, driver: bridge}, b: {driver: overlay, intern
     { name: 'my-net-01e69', aliases, internal: true },
     ...['b', 'c', 'd'].map((name) => ({ name, aliases })),
   ]);
-  t.strictSame(warnings, [
-    'networks.c.driver: ignored: not supported',
-    "networks.d.external: ignored: the network joins only this project's services",
-  ]);
+  t.strictSame(warnings, ["networks.c.driver: ignored: the services get no addresses in this machine's network"]);
 });
 
 await t.test('a port is published at the address that the kind of cluster can serve', async (t) => {
@@ -295,41 +333,4 @@ await t.test('a port is published at the address that the kind of cluster can se
     const { spec, warnings } = translateFile(web(`ports: [${ports}]`), { cluster });
     t.strictSame([spec?.ports, warnings], [[published], expected], `${ports} on a ${cluster} cluster`);
   }
-});
-
-await t.test('a service that could not run is refused with its place in the file', async (t) => {
-  const restarts = 'no, always, unless-stopped, on-failure';
-  const cases = [
-    ['restart: on-failure:3x', `.restart: must be one of ${restarts}, not "on-failure:3x"`],
-    ['restart: not-on-failure:3', `.restart: must be one of ${restarts}, not "not-on-failure:3"`],
-    ['deploy: {mode: x}', '.deploy.mode: must be one of replicated, global, replicated-job, global-job, not "x"'],
-    ['deploy: {endpoint_mode: x}', '.deploy.endpoint_mode: must be one of vip, dnsrr, not "x"'],
-    [
-      'deploy: {restart_policy: {condition: x}}',
-      '.deploy.restart_policy.condition: must be one of any, on-failure, none, not "x"',
-    ],
-    [
-      'deploy: {update_config: {failure_action: x}}',
-      '.deploy.update_config.failure_action: must be one of pause, continue, rollback, not "x"',
-    ],
-    ['ports: [{target: 1, protocol: x}]', '.ports: must be one of TCP, UDP, SCTP, not "X"'],
-    ['ports: [{target: 1, mode: x}]', '.ports: must be one of ingress, host, not "x"'],
-    ['ports: ["1:1", "1:2"], entrypoint: []', ': port 1/TCP is published twice; an empty entrypoint needs a command'],
-    ['image: !reset null, provider: {type: t}', ': needs an image or a build: providers are not supported'],
-  ] as const;
-  for (const [keys, message] of cases)
-    t.equal(
-      describeRefusal(() => translateFile(`${web()}\n---\nservices: {web: {${keys}}}`)),
-      `compose.yaml:3: services.web${message}`,
-      keys,
-    );
-});
-
-await t.test('`compose build` warns only of the keys of builds', async (t) => {
-  const build = 'build: {ssh: [default], secrets: [{source: key, target: t, uid: "1"}]}';
-  const { project } = load(`${web(`init: true, ${build}`)}\nsecrets: {key: {file: k}}`);
-  t.strictSame(withFixedPaths(buildWarnings(project)), [
-    '/home/shop/compose.yaml:1: services.web.build.ssh: ignored: not supported',
-    '/home/shop/compose.yaml:1: services.web.build.secrets.uid: ignored: not supported',
-  ]);
 });

@@ -56,14 +56,15 @@ await t.test('anonymous volumes and tmpfs mounts need no object', async (t) => {
       ],
     ],
     [
-      'tmpfs: "/a:rw,size=1k,size=2k,exec,mode=1777"',
-      [{ type: 'tmpfs', target: '/a', sizeBytes: 2048 }],
-      'tmpfs: option mode=1777 is ignored',
+      'tmpfs: "/a:ro,size=1k,size=2k,exec,mode=1777,uid=5,noexec"',
+      [{ type: 'tmpfs', target: '/a', readOnly: true, sizeBytes: 2048 }],
+      'tmpfs: option noexec is ignored',
     ],
+    ['shm_size: 1k, tmpfs: /dev/shm', [{ type: 'tmpfs', target: '/dev/shm' }]],
+    ['volumes: ["/etc:/a:Z,rslave"]', [{ type: 'bind', source: '/etc', target: '/a', followsHost: true }]],
     [
-      'volumes: [/a, {type: image, source: j, target: /b}, "/run/docker.sock:/c"]',
+      'volumes: [/a, "/run/docker.sock:/c"]',
       [{ type: 'volume', target: '/a' }],
-      'volumes: /b is ignored: type image is not supported',
       'volumes: /run/docker.sock is ignored: there is no Docker Engine',
     ],
   ];
@@ -76,14 +77,16 @@ await t.test('anonymous volumes and tmpfs mounts need no object', async (t) => {
 await t.test('a named volume is a claim, unless it is external or binds a directory', async (t) => {
   const mounts = (source: string) => [{ type: 'volume', source, target: '/a' }];
   const data = { mounts: mounts('data'), objects: [claim('data')] };
-  const ignored = (key: string) => [`volumes.data.${key}: ignored: the volume comes from the default StorageClass`];
   const cases = [
     ['', data],
     ['driver: local', data],
-    ['name: a_b', { mounts: mounts('a-b-648fa'), objects: [claim('a-b-648fa')] }],
+    [
+      'name: a_b',
+      { mounts: mounts('a-b-648fa'), objects: [claim('a-b-648fa', { 'compose.flotilla.dev/volume-name': 'a_b' })] },
+    ],
     [
       'external: true, name: outer',
-      { mounts: mounts('outer'), externals: [{ kind: 'PersistentVolumeClaim', name: 'outer' }] },
+      { mounts: mounts('outer'), externals: [{ kind: 'PersistentVolumeClaim', name: 'outer', volume: 'outer' }] },
     ],
     [
       'labels: {a: b, "c d": e}',
@@ -94,10 +97,10 @@ await t.test('a named volume is a claim, unless it is external or binds a direct
       },
     ],
     ['driver_opts: {o: "rw,bind", device: /}', { mounts: [{ type: 'bind', source: '/', target: '/a' }] }],
-    ['driver_opts: {o: bind}', { ...data, warnings: ignored('driver_opts') }],
-    ['driver_opts: {device: /}', { ...data, warnings: ignored('driver_opts') }],
-    ['driver: nfs', { ...data, warnings: ignored('driver') }],
-    ['driver: nfs, driver_opts: {o: bind, device: /}', { ...data, warnings: ignored('driver') }],
+    [
+      'driver_opts: {o: "ro,rbind", device: /}',
+      { mounts: [{ type: 'bind', source: '/', target: '/a', readOnly: true }] },
+    ],
   ] as const;
   for (const [keys, results] of cases)
     t.strictSame(storage(`${web('volumes: ["data:/a"]')}\nvolumes: {data: {${keys}}}`), results, keys || 'no settings');

@@ -62,6 +62,7 @@ networks: {back: {internal: true}}`,
       { target: 53, published: 53, protocol: 'UDP' },
       { target: 9000, protocol: 'TCP' },
     ],
+    replicaName: 'shop-web',
     dependsOn: [{ service: db?.metadata.name, condition: 'started' }],
     update: { parallelism: 0, monitorSeconds: 0, failureAction: 'continue' },
   });
@@ -84,24 +85,28 @@ await t.test('each key that is not honored is named with its line', async (t) =>
   web:
     image: i
     init: false
-    sysctls: {a: 1}
-    networks: {outer: {ipv4_address: 10.0.0.1}}
+    cpuset: "1"
+    networks: {outer: {priority: 1}}
     volumes: ["/var/run/docker.sock:/var/run/docker.sock", "nfs:/nfs"]
     deploy: {resources: {limits: {pids: 3}}}
     labels: {"a[0]": x, b: y}
 networks: {outer: {external: true}, unused: {attachable: true}}
-volumes: {nfs: {driver_opts: {type: nfs}}}`,
+volumes: {nfs: }`,
   );
   t.same(warnings.map((warning) => warning.split(' ', 2).join(' ')).toSorted(), [
-    '10: networks.outer.external:',
-    '11: volumes.nfs.driver_opts:',
-    '5: services.web.sysctls:',
-    '6: services.web.networks.outer.ipv4_address:',
+    '5: services.web.cpuset:',
+    '6: services.web.networks.outer.priority:',
     '7: services.web.volumes:',
     '8: services.web.deploy.resources.limits.pids:',
     '9: services.web.labels.a[0]:',
   ]);
-  t.match(translated(t, web('network_mode: host, ports: [80]')).warnings, [/ports: ignored in network mode host/]);
+  const onHost = web('network_mode: host, ports: ["127.0.0.1:1:80"]');
+  t.match(translated(t, onHost, { sharesFiles: false }).warnings, [/ports: ignored in network mode host/]);
+  t.same(
+    translated(t, onHost).spec?.ports,
+    [{ target: 80, published: 80, protocol: 'TCP', hostIP: '127.0.0.1' }],
+    'a local cluster serves it',
+  );
   t.same(spec?.task.labels, { b: 'y' });
   t.same(spec?.task.mounts, [{ type: 'volume', source: 'nfs', target: '/nfs' }]);
 });

@@ -1,0 +1,124 @@
+/**
+ * The cluster-wide parts of a project's networks: the labels of its Namespace by which projects join each other's networks
+ * (`dockerNetworkLabels`), and a ServiceCIDR for each subnet that has fixed addresses. Only an administrator may write either.
+ */
+import {
+  type Namespace,
+  type ServiceCIDR,
+  dockerNetworkLabels,
+  isTerminating,
+  listDockerNetworks,
+  namespaces,
+  nodes,
+  serviceCidrs,
+} from '@flotilla/api';
+import { isForbidden, unlessNotFound } from '@flotilla/api-client';
+import { OperatingError, ipFamilyOf, ipText, parseIpRange } from '@flotilla/base';
+import { shortHash, toObjectName } from '../../stack-service/names.ts';
+import { type ProjectNetwork, projectLabel } from '../translation/context.ts';
+import { type Site, readState } from './project-state.ts';
+import { ownedByNamespace, unlessForbidden } from './shared-volumes.ts';
+
+/** On the ServiceCIDR of a subnet: the network's name in the cluster. */
+const subnetLabel = 'compose.flotilla.dev/network';
+
+export interface Joining extends Site {
+  /** The project's namespace. */
+  readonly home: Namespace;
+  /** Creates an object unless it exists. It waits for one that is being deleted. */
+  readonly create: (object: ServiceCIDR) => Promise<void>;
+  readonly warn: (message: string) => void;
+}
+
+/** @throws OperatingError `COMPOSE_NETWORK_UNAVAILABLE` */
+export async function joinNetworks(joining: Joining, networks: readonly ProjectNetwork[]): Promise<void> {
+  await labelNamespace(joining, networks);
+  const subnets = networks.flatMap(({ name, subnet }) => (subnet === undefined ? [] : { name, subnet }));
+  try {
+    for (const { name, subnet } of subnets) await reserveSubnet(joining, { name, subnet });
+  } catch (error) {
+    if (!isForbidden(error)) throw error;
+    const message = 'fixed addresses need a ServiceCIDR, which you may not create: remove ipv4_address';
+    throw new OperatingError('COMPOSE_NETWORK_UNAVAILABLE', message, { cause: error });
+  }
+  await warnOfMissingIpv6(joining, networks);
+}
+
+async function labelNamespace({ api, home, warn }: Joining, networks: readonly ProjectNetwork[]): Promise<void> {
+  const { memberPrefix, internalPrefix } = dockerNetworkLabels;
+  const changes = networks
+    .flatMap(({ name, ownName, isInternal }) => [
+      [memberPrefix + ownName, toObjectName(name)] as const,
+      [internalPrefix + ownName, isInternal ? 'true' : null] as const,
+    ])
+    .filter(([key, value]) => (home.metadata.labels?.[key] ?? null) !== value);
+  if (changes.length === 0) return;
+  const isNew = ({ ownName }: ProjectNetwork): boolean => changes.some(([key]) => key === memberPrefix + ownName);
+  const shared = networks.filter((network) => network.naming !== 'default' && isNew(network));
+  try {
+    const body = { metadata: { labels: Object.fromEntries(changes) } };
+    await api.resource(namespaces).patch(home.metadata, { type: 'application/merge-patch+json', body });
+    const external = shared.filter(({ naming }) => naming === 'external');
+    const { items } = external.length > 0 ? await api.resource(namespaces).list() : { items: [] };
+    const known = items.filter(({ metadata }) => metadata.name !== home.metadata.name).flatMap(listDockerNetworks);
+    for (const name of new Set(external.map((network) => network.name)))
+      if (!known.includes(toObjectName(name))) warn(`no other project is on the external network ${name} yet`);
+  } catch (error) {
+    if (!isForbidden(error)) throw error;
+    for (const { name } of shared)
+      warn(`network ${name} joins only this project's services: you may not label the namespace ${home.metadata.name}`);
+  }
+}
+
+async function reserveSubnet(joining: Joining, { name, subnet }: { name: string; subnet: string }): Promise<void> {
+  const { api, home, create } = joining;
+  const range = parseIpRange(subnet);
+  if (!range) return;
+  const cidr = `${ipText(range.first, range.family)}/${range.prefixLength}`;
+  const [ranges, machines] = await Promise.all([api.resource(serviceCidrs).list(), api.resource(nodes).list()]);
+  const isOfNetwork = ({ metadata }: ServiceCIDR): boolean => metadata.labels?.[subnetLabel] === toObjectName(name);
+  const taken = [
+    ...ranges.items
+      .filter((one) => !isOfNetwork(one) && !isTerminating(one))
+      .flatMap(({ metadata, spec }) => (spec.cidrs ?? []).map((one) => [one, `ServiceCIDR ${metadata.name}`] as const)),
+    ...machines.items.flatMap(({ metadata, spec, status }) =>
+      [...(spec.podCIDRs ?? []), ...(status?.addresses ?? []).map(({ address }) => `${address}/32`)].map(
+        (one) => [one, `node ${metadata.name}`] as const,
+      ),
+    ),
+  ];
+  const [other, owner] =
+    taken.find(([one]) => {
+      const rival = parseIpRange(one);
+      return rival?.family === range.family && rival.first <= range.last && range.first <= rival.last;
+    }) ?? [];
+  if (other !== undefined) {
+    const message = `the subnet ${cidr} of network ${name} overlaps ${other} of ${owner}: choose another subnet`;
+    throw new OperatingError('COMPOSE_NETWORK_UNAVAILABLE', message);
+  }
+  const labels = { [projectLabel]: home.metadata.name, [subnetLabel]: toObjectName(name) };
+  await create({
+    apiVersion: serviceCidrs.apiVersion,
+    kind: serviceCidrs.kind,
+    // Other Services get their addresses from the ServiceCIDR whose name comes first, which must stay `kubernetes`.
+    metadata: { name: `network-${home.metadata.name}-${shortHash(cidr, 6)}`, labels, ...ownedByNamespace(home) },
+    spec: { cidrs: [cidr] },
+  });
+}
+
+async function warnOfMissingIpv6({ api, warn }: Joining, networks: readonly ProjectNetwork[]): Promise<void> {
+  const names = new Set(networks.filter(({ wantsIpv6 }) => wantsIpv6).map(({ name }) => name));
+  if (names.size === 0) return;
+  const ranges = await unlessForbidden(api.resource(serviceCidrs).list());
+  const cidrs = (ranges?.items ?? []).flatMap(({ spec }) => spec.cidrs ?? []);
+  if (cidrs.some((cidr) => ipFamilyOf(cidr) === 'IPv6')) return;
+  for (const name of names) warn(`network ${name} has IPv6 only in a cluster whose config sets dualStack`);
+}
+
+/** Frees the project's subnets once it has no services. */
+export async function releaseSubnets(site: Site): Promise<void> {
+  const labelSelector = `${projectLabel}=${site.namespace}`;
+  const own = (await unlessForbidden(site.api.resource(serviceCidrs).list({ labelSelector })))?.items ?? [];
+  if (own.length === 0 || (await readState(site)).size > 0) return;
+  for (const { metadata } of own) await unlessNotFound(site.api.resource(serviceCidrs).delete(metadata));
+}

@@ -1,0 +1,190 @@
+/** The keys of a service for its networks and names. */
+import { isIP } from 'node:net';
+import { ipNumber, parseIpRange } from '@flotilla/base';
+import { toObjectName } from '../../stack-service/names.ts';
+import type { NetworkAttachment, Task } from '../../stack-service/stack-service.ts';
+import { invalid } from '../loader/document.ts';
+import type { Project } from '../loader/project.ts';
+import type { Service } from '../loader/schema.ts';
+import type { Context } from './context.ts';
+import { type Subject, givenEntries, unlessEmpty } from './subject.ts';
+
+/** The limit of resolv.conf. */
+const nameServersMax = 3;
+
+const allServices = (project: Project) => ({ ...project.services, ...project.disabledServices });
+
+/**
+ * Returns the service whose network this one has, which may be itself.
+ * @throws OperatingError `COMPOSE_INVALID`
+ */
+export function findNetworkOwner({ name, service, context, refuse }: Subject): readonly [string, Service] {
+  const services = Object.entries(allServices(context.project));
+  let owner: readonly [string, Service] = [name, service];
+  for (let steps = 0; steps <= services.length; steps++) {
+    const [, kind, target] = /^(service|container):(.*)$/.exec(owner[1].network_mode ?? '') ?? [];
+    if (kind === undefined) return owner;
+    const isTarget = ([other, { container_name: container }]: readonly [string, Service]): boolean =>
+      target === (kind === 'service' ? other : container || `${context.project.name}-${other}-1`);
+    owner =
+      services.find(isTarget) ??
+      refuse('network_mode', `${target} is not in this project, and the service must not run outside of its network`);
+  }
+  return refuse('network_mode', "the services use each other's networks in a circle");
+}
+
+export function translateNetworking(subject: Subject): Partial<Task> {
+  const { name, service } = subject;
+  const [ownerName, owner] = findNetworkOwner(subject);
+  const mode = owner.network_mode;
+  if (mode === 'host') return { ...namesOf(subject), ...hostNetworkOf(subject) };
+  if (mode === 'none') return { ...namesOf(subject), networkMode: 'loopback' };
+  if (ownerName !== name) {
+    for (const key of ['hostname', 'domainname', 'extra_hosts', 'dns', 'dns_search', 'dns_opt'] as const) {
+      if (service[key]?.length) subject.refuse(key, `the service has the network of ${ownerName}: set the key there`);
+    }
+    // The owner's name resolves to the address that they share.
+    const networkService = toObjectName(ownerName);
+    return { hostname: owner.hostname || networkService, networkMode: 'service', networkService };
+  }
+  const networks = mode
+    ? [attachmentByMode(mode, subject)]
+    : Object.keys(service.networks ?? {}).map((key) => attachmentOf(key, subject));
+  return { ...namesOf(subject), networks };
+}
+
+function hostNetworkOf({ service, context, warn }: Subject): Partial<Task> {
+  if (context.isLocal) {
+    const limits = "the service does not reach this machine's localhost, and only the ports in `ports` answer there";
+    warn('network_mode', `host is the network of the cluster's node, not of this machine: ${limits}`);
+  }
+  for (const key of ['hostname', 'domainname'] as const)
+    if (service[key]) warn(key, "ignored: in network mode host, the service has its node's name");
+  return { networkMode: 'host', hostname: undefined, domainName: undefined };
+}
+
+function namesOf({ service, warn, refuse }: Subject): Partial<Task> {
+  const extraHosts = service.extra_hosts?.map((entry) => {
+    const [name = '', address = ''] = entry.split('=');
+    return { name, address };
+  });
+  const servers = givenEntries(service.dns);
+  for (const server of servers?.slice(nameServersMax) ?? [])
+    warn('dns', `${server} is ignored: a service has at most ${nameServersMax} name servers`);
+  // For Docker, "." stands for no search domain.
+  const domains = givenEntries(service.dns_search?.map((domain) => domain.toLowerCase().replace(/\.$/, '')));
+  for (const domain of domains ?? []) {
+    const isValid = domain.split('.').every((label) => /^_?[a-z0-9]([-\w]{0,61}[a-z0-9])?$/.test(label));
+    if (!isValid) refuse('dns_search', `"${domain}" is not a domain name`);
+  }
+  return {
+    hostname: service.hostname || undefined,
+    domainName: service.domainname || undefined,
+    extraHosts: unlessEmpty(extraHosts),
+    dns: servers?.slice(0, nameServersMax),
+    dnsSearch: domains,
+    dnsOptions: givenEntries(service.dns_opt),
+  };
+}
+
+/** Any other `network_mode` is the name of a network in Docker. `bridge` is the one that all projects share. */
+function attachmentByMode(mode: string, subject: Subject): NetworkAttachment {
+  const { project, addNetwork } = subject.context;
+  if (mode.includes(':')) subject.refuse('network_mode', `${mode} is not supported`);
+  const name = mode === 'default' ? 'bridge' : mode;
+  const [key] = Object.entries(project.networks).find(([, network]) => network.name === name) ?? [];
+  if (key !== undefined) return attachmentOf(key, subject);
+  // A key of the file may be the same word, and mean another network.
+  const ownName = toObjectName(name in project.networks ? `${name}.mode` : name);
+  addNetwork({
+    name,
+    ownName,
+    naming: name === 'bridge' ? 'default' : 'external',
+    isInternal: false,
+    wantsIpv6: false,
+  });
+  return { name: ownName, aliases: aliasesOf([], subject) };
+}
+
+function attachmentOf(key: string, subject: Subject): NetworkAttachment {
+  const { service, context } = subject;
+  const { project } = context;
+  const { name = key, internal = false, external, enable_ipv6: ipv6 = false } = project.networks[key] ?? {};
+  const { aliases = [], ipv4_address: given } = service.networks?.[key] ?? {};
+  const isVirtual = checkNetwork(key, context);
+  if (given && !isVirtual) subject.warn('networks', `the address ${given} is ignored, like the driver of ${key}`);
+  const address = (isVirtual && given) || undefined;
+  context.addNetwork({
+    name,
+    ownName: toObjectName(key),
+    naming: external ? 'external' : name === `${project.name}_${key}` ? 'default' : 'named',
+    isInternal: internal,
+    wantsIpv6: ipv6,
+    subnet: address && findSubnet(key, address, subject),
+  });
+  return {
+    name: toObjectName(key),
+    aliases: aliasesOf(aliases, subject),
+    internal: internal || undefined,
+    address,
+    ipv6: ipv6 || undefined,
+  };
+}
+
+function aliasesOf(own: readonly string[], { name, service, context, warn }: Subject): readonly string[] | undefined {
+  const linkAliases = Object.values(allServices(context.project))
+    .flatMap(({ links = [] }) => links.map((link) => link.split(':')))
+    .flatMap(([target, alias]) => (target === name ? [alias] : []));
+  const names = [name, service.container_name, service.hostname, ...own, ...linkAliases].flatMap((one) => one || []);
+  const isValid = (alias: string): boolean =>
+    /^[-\w.]{1,200}$/.test(alias) || Boolean(warn('networks', `the alias ${alias} is ignored: not a host name`));
+  return unlessEmpty([...new Set(names)].filter((alias) => alias !== toObjectName(name) && isValid(alias)));
+}
+
+/** Options of Docker's drivers that keep traffic from somewhere or encrypt it, with the values that do not. */
+const restrictingOptions: ReadonlyMap<string, RegExp> = new Map([
+  ['com.docker.network.bridge.enable_icc', /^(true|1)$/],
+  ['com.docker.network.bridge.enable_ip_masquerade', /^(true|1)$/],
+  ['com.docker.network.bridge.host_binding_ipv4', /^(0\.0\.0\.0)?$/],
+  ['com.docker.network.host_ipv4', /^$/],
+  ['encrypted', /^false$/],
+]);
+
+/** Returns whether the network is one of Docker's own. Others, such as macvlan, put a service into the machine's LAN. */
+function checkNetwork(key: string, { project, warn }: Context): boolean {
+  const { driver, driver_opts: options = {}, enable_ipv4: ipv4, ipam = {} } = project.networks[key] ?? {};
+  const path = (...keys: string[]): string[] => ['networks', key, ...keys];
+  for (const [option, value] of Object.entries(options)) {
+    const position = path('driver_opts', option);
+    if (restrictingOptions.get(option)?.test(value) === false)
+      throw invalid(project.positionOf(position), 'not supported, and the network would be more open without it');
+    // There is no bridge on the machine that could have a name.
+    if (!restrictingOptions.has(option) && option !== 'com.docker.network.bridge.name')
+      warn(position, 'ignored: not supported');
+  }
+  if (ipv4 === false) warn(path('enable_ipv4'), 'ignored: not supported');
+  if (ipam.driver && ipam.driver !== 'default') warn(path('ipam', 'driver'), 'ignored: not supported');
+  if (driver && driver !== 'bridge' && driver !== 'overlay') {
+    if (driver !== 'macvlan' && driver !== 'ipvlan')
+      throw invalid(project.positionOf(path('driver')), 'not supported, and the traffic would take another way');
+    return warn(path('driver'), "ignored: the services get no addresses in this machine's network") ?? false;
+  }
+  if (ipam.config?.length) {
+    const limit = "a service's connections come from its pod's address, which lies outside these subnets";
+    warn(path('ipam', 'config'), `a service answers at its ipv4_address, but ${limit}`);
+  }
+  return true;
+}
+
+/** An external network does not say what its subnet is. */
+function findSubnet(key: string, address: string, { context, refuse }: Subject): string {
+  const { external, ipam } = context.project.networks[key] ?? {};
+  if (isIP(address) !== 4) refuse('networks', `"${address}" is not an IPv4 address`);
+  const number = ipNumber(address) ?? 0n;
+  const subnets = external ? [address.replace(/\d+$/, '0/24')] : (ipam?.config ?? []).map(({ subnet = '' }) => subnet);
+  const contains = (subnet: string): boolean => {
+    const range = parseIpRange(subnet);
+    return range?.family === 'IPv4' && range.first < number && number < range.last;
+  };
+  return subnets.find(contains) ?? refuse('networks', `${address} lies in no subnet of the network ${key}`);
+}

@@ -1,0 +1,49 @@
+/** The published ports of a service. */
+import { isLoopbackAddress } from '@flotilla/base';
+import type { PublishedPort } from '../../stack-service/stack-service.ts';
+import type { Port } from '../loader/schema.ts';
+import { findNetworkOwner } from './networking.ts';
+import { isEveryAddress } from './pinning.ts';
+import type { Subject } from './subject.ts';
+
+const localhost = '127.0.0.1';
+
+export function translatePorts(subject: Subject): readonly PublishedPort[] | undefined {
+  const { name, service, context, warn, refuse } = subject;
+  const { ports = [] } = service;
+  if (ports.length === 0) return undefined;
+  const [owner, { network_mode: mode }] = findNetworkOwner(subject);
+  if (owner !== name) refuse('ports', `the service has the network of ${owner}: publish the ports there`);
+  if (mode === 'none' || (mode === 'host' && !context.isLocal)) return warn('ports', `ignored in network mode ${mode}`);
+  const translated = ports.map((port) => portOf(port, subject));
+  // A service on the machine's network would answer at the port that it listens at.
+  const served =
+    mode === 'host'
+      ? translated.map(({ target, protocol }) => ({ target, published: target, protocol, hostIP: localhost }))
+      : translated;
+  // `0.0.0.0:80:80` and `[::]:80:80` are one port here.
+  return [...new Map(served.map((port) => [JSON.stringify(port), port])).values()];
+}
+
+function portOf({ target, published = '', protocol, mode, host_ip: address }: Port, subject: Subject): PublishedPort {
+  const { choose, refuse } = subject;
+  // Any port of a range will do.
+  const [, first = '0'] = /^(?:(\d+)(?:-\d+)?)?$/.exec(published) ?? refuse('ports', `"${published}" is not a port`);
+  if (target < 1 || Math.max(target, Number(first)) > 65_535) refuse('ports', 'a port must be from 1 to 65535');
+  return {
+    target,
+    published: Number(first) || undefined,
+    protocol: choose('ports', protocol?.toUpperCase(), ['TCP', 'UDP', 'SCTP']),
+    mode: choose('ports', mode, ['ingress', 'host']) === 'host' ? 'host' : undefined,
+    hostIP: address ? hostAddressOf(address, subject) : undefined,
+  };
+}
+
+/** Undefined for all addresses. A local cluster opens nothing to the network. */
+function hostAddressOf(address: string, { context: { isLocal }, warn }: Subject): string | undefined {
+  const isPrivate = isLoopbackAddress(address);
+  if (address !== localhost && (isLocal || isPrivate))
+    warn('ports', `${address} is not served: the port answers at ${localhost}`);
+  if (isPrivate) return localhost;
+  return isLocal || isEveryAddress(address) ? undefined : address;
+}

@@ -1,0 +1,134 @@
+/** These tests check how `up` and `down` share volumes and networks between projects, and that tenants are kept out of both. */
+import t from 'tap';
+import {
+  findNetworkMembers,
+  forbidden,
+  listDockerNetworks,
+  localProvisioner,
+  namespaces,
+  persistentVolumeClaims,
+  persistentVolumes,
+  provisionedByAnnotation,
+  serviceCidrs,
+} from '@flotilla/api';
+import { stackServices } from '@flotilla/compose';
+import { applyProject, createNamedVolume, releaseSharedResources, translate } from '@flotilla/compose/project';
+import { createHurriedClock, createServer } from '../../support/memory-cluster.ts';
+import { load, web } from '../../support/projects.ts';
+
+const withVolume = (keys: string): string => `${web('volumes: ["data:/a"]')}\nvolumes: {data: {${keys}}}`;
+
+function openCluster() {
+  const server = createServer();
+  const api = server.client();
+  const claims = api.resource(persistentVolumeClaims);
+  return {
+    server,
+    api,
+    /** Returns the warnings. */
+    async up(name: string, text: string): Promise<readonly string[]> {
+      const { project } = load(text, { flags: { name } });
+      const warnings: string[] = [];
+      const options = {
+        project,
+        imageIds: new Map<string, string>(),
+        recreates: true,
+        forced: [],
+        renewsVolumes: false,
+      };
+      await applyProject({ api, namespace: name }, translate(project, { sharesFiles: true }), {
+        ...options,
+        clock: createHurriedClock(),
+        warn: (line) => warnings.push(line),
+      });
+      return warnings;
+    },
+    async down(namespace: string): Promise<void> {
+      await api.resource(stackServices).delete({ namespace, name: 'web' });
+      await releaseSharedResources({ api, namespace });
+    },
+    /** Plays the provisioner. */
+    async bind(namespace: string, name: string): Promise<void> {
+      const claim = await claims.get({ namespace, name });
+      await api.resource(persistentVolumes).create({
+        apiVersion: 'v1',
+        kind: 'PersistentVolume',
+        metadata: { name: 'pv', annotations: { [provisionedByAnnotation]: localProvisioner } },
+        spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, hostPath: { path: '/volumes/pv_a' } },
+      });
+      await claims.update({ ...claim, spec: { ...claim.spec, volumeName: 'pv' } });
+    },
+    listClaims: async () => (await claims.list()).items.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`),
+    listPaths: async () => (await api.resource(persistentVolumes).list()).items.map(({ spec }) => spec.hostPath?.path),
+  };
+}
+
+await t.test('a second project gets a link to the directory of a volume, until it is down', async (t) => {
+  for (const [first, claim, second] of [
+    ['name: both', 'both', 'name: both'],
+    ['', 'data', 'external: true, name: one_data'],
+  ] as const) {
+    const cluster = openCluster();
+    await cluster.up('one', withVolume(first));
+    await t.rejects(cluster.up('two', withVolume(second)), /which no pod has used yet/);
+    await cluster.bind('one', claim);
+    t.strictSame(await cluster.up('two', withVolume(second)), []);
+    t.strictSame(await cluster.listPaths(), ['/volumes/pv_a', '/volumes/pv_a'], second);
+    await cluster.down('two');
+    t.strictSame([await cluster.listClaims(), await cluster.listPaths()], [[`one/${claim}`], ['/volumes/pv_a']]);
+  }
+});
+
+await t.test("neither a tenant's claim nor another project's own volume is taken for a shared one", async (t) => {
+  const cluster = openCluster();
+  const labels = { 'pod-security.kubernetes.io/enforce': 'baseline' };
+  await cluster.api
+    .resource(namespaces)
+    .create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'team', labels } });
+  await createNamedVolume({ api: cluster.api, namespace: 'team' }, 'data');
+  await cluster.up('one', withVolume(''));
+  await t.rejects(cluster.up('two', withVolume('external: true')), /run `flotilla volume create data -n two`/);
+});
+
+await t.test('a volume of `flotilla volume create` moves to the project that uses it first', async (t) => {
+  const cluster = openCluster();
+  await cluster.up('one', web());
+  await createNamedVolume({ api: cluster.api, namespace: 'one' }, 'data');
+  await cluster.up('two', withVolume('external: true'));
+  t.strictSame(await cluster.listClaims(), ['two/data']);
+  t.hasStrict(await createNamedVolume({ api: cluster.api, namespace: 'one' }, 'data'), { isNew: false });
+});
+
+await t.test('projects are on one network if Docker would give it one name', async (t) => {
+  const cluster = openCluster();
+  const onOuter = (name: string) => `${web('networks: [outer]')}\nnetworks: {outer: {external: true, name: ${name}}}`;
+  await cluster.up('one', `${web()}\nnetworks: {default: {internal: true}}`);
+  t.strictSame(await cluster.up('two', onOuter('one_default')), []);
+  t.strictSame(await cluster.up('three', onOuter('typo')), ['no other project is on the external network typo yet']);
+  const { items } = await cluster.api.resource(namespaces).list();
+  const membersOf = (name: string, network: string) =>
+    findNetworkMembers(
+      items.find(({ metadata }) => metadata.name === name),
+      network,
+      (shared) => items.filter((one) => listDockerNetworks(one).includes(shared)),
+    );
+  t.strictSame(membersOf('two', 'outer'), [{ namespace: 'one', network: 'default', isInternal: true }]);
+  t.strictSame(membersOf('three', 'outer'), []);
+
+  cluster.server.intercept = ({ verb, ref }) =>
+    verb === 'patch' && ref.resource === 'namespaces'
+      ? Promise.reject(forbidden({ group: '', resource: 'namespaces' }, 'team', 'no'))
+      : undefined;
+  t.match(await cluster.up('team', onOuter('one_default')), [/joins only this project's services/]);
+});
+
+await t.test("a subnet with fixed addresses is one project's ServiceCIDR until that is down", async (t) => {
+  const cluster = openCluster();
+  const text = `${web('networks: {default: {ipv4_address: 172.22.1.9}}')}
+networks: {default: {enable_ipv6: true, ipam: {config: [{subnet: 172.22.1.0/24}]}}}`;
+  t.match(await cluster.up('one', text), [/has IPv6 only in a cluster whose config sets dualStack/]);
+  await t.rejects(cluster.up('two', text), /172.22.1.0\/24 of network two_default overlaps/);
+  await cluster.down('one');
+  await cluster.up('two', text);
+  t.match((await cluster.api.resource(serviceCidrs).list()).items, [{ metadata: { name: /^network-two-/ } }]);
+});
