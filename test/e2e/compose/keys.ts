@@ -1,4 +1,4 @@
-/** What the containers of two projects observe of the keys that need more than a pod's spec. Each writes its findings to `./out`. */
+/** Checks what the containers of two projects observe of the keys that need more than a pod's spec. Each writes its findings to `./out`. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';

@@ -65,7 +65,6 @@ export {
 } from './signals.ts';
 export { createSocketFactory } from './socket-factory.ts';
 export { hasSystemd, systemctl, unitArgument, unitString } from './systemd.ts';
-export { machineTaskCount, sharedTaskLimit } from './task-limit.ts';
 export { peerUid } from './tcp-sockets.ts';
 export { isInstalled, missingPackages, toolEnvironment } from './tools.ts';
 export { connectIfListening, listenPrivately, shortenSocketPath } from './unix-socket.ts';
@@ -91,4 +90,4 @@ export {
   userNamespaceOf,
 } from './user-namespace.ts';
 export { wildcardListeners } from './wildcard-listeners.ts';
-export { readGrantableLimits, readHardLimits } from './resource-limits.ts';
+export { machineTaskCount, readGrantableLimits, readHardLimits, sharedTaskLimit } from './resource-limits.ts';

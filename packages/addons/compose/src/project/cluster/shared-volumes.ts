@@ -47,7 +47,7 @@ export interface Sharing extends Site {
 }
 
 /** Whether a claim holds the data of the volume that has this name in Docker. */
-export function isClaimOfVolume({ metadata }: PersistentVolumeClaim, name: string): boolean {
+function isClaimOfVolume({ metadata }: PersistentVolumeClaim, name: string): boolean {
   const { namespace, labels = {}, annotations = {} } = metadata;
   if (sharedVolumeLabel in labels || anonymousVolumeLabel in labels) return false;
   if (volumeNameAnnotation in annotations) return annotations[volumeNameAnnotation] === name;
