@@ -76,7 +76,21 @@ export {
   packTree,
   syncTree,
   unpackTree,
-} from './tree-archive.ts';
+} from './container-files/tree-archive.ts';
+export {
+  type KeptId,
+  type KeptIds,
+  exchangeOwners,
+  findKeptIds,
+  forgetExchange,
+  isMountedByUid,
+  keptIdMap,
+  readExchangeRecord,
+  recordNewDirectory,
+  removeVolumeTree,
+  toVisibleUid,
+} from './container-files/kept-ids.ts';
+export { type SubordinateFiles, visitSubordinateFiles } from './container-files/subordinate-files.ts';
 export { type UnlinkedFile, O_PATH, findUnlinkedFiles } from './unlinked-files.ts';
 export {
   type UserNamespace,

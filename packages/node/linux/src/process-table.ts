@@ -162,7 +162,7 @@ export function findExiting(groupId: number): readonly number[] {
   return allPids().filter(isExiting);
 }
 
-const allPids = (): readonly number[] => readdirSync('/proc').map(Number).filter(Number.isInteger);
+export const allPids = (): readonly number[] => readdirSync('/proc').map(Number).filter(Number.isInteger);
 
 const containerEnvironmentMaxBytes = 128 << 10;
 

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { createServiceAccountClient } from '@flotilla/api-client';
 import { OperatingError, type OptionValues, durationMs } from '@flotilla/base';
-import { removeTree } from '@flotilla/linux';
+import { removeVolumeTree } from '@flotilla/linux';
 import {
   type ControllersOptions,
   parseClusterCidrs,
@@ -100,7 +100,7 @@ function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud']
 
 function localVolumesIn(directory: string | undefined): ControllersOptions['localVolumes'] {
   if (directory === undefined) return undefined;
-  return { directory: resolve(directory), remove: removeTree };
+  return { directory: resolve(directory), remove: removeVolumeTree };
 }
 
 type Signer = 'cluster-signing' | 'cluster-signing-kubelet-serving';

@@ -11,8 +11,9 @@ import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
 import { OperatingError, markHandled, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
-import { toolEnvironment } from './tools.ts';
-import { hasSubordinateIds, newUserNamespaceArgs } from './user-namespace.ts';
+import { toolEnvironment } from '../tools.ts';
+import { hasSubordinateIds, newUserNamespaceArgs } from '../user-namespace.ts';
+import { exchangeOwners, readExchangeRecord } from './kept-ids.ts';
 
 const isLinux = process.platform === 'linux';
 /** The end of a program's messages that is kept. */
@@ -63,7 +64,8 @@ async function* pack(
 ): AsyncGenerator<Buffer, string> {
   // The check comes after the `cd`, so that a pod can't swap the directory for a link in between.
   const enter = `cd -P "./$1" 2>/dev/null && [ .. -ef "$0" ] || { echo "there is no directory $1 at its top" >&2; exit 2; };`;
-  const script = `${subdirectory === undefined ? '' : enter} exec tar --numeric-owner ${flags} -cf - .`;
+  const owners = await prepareOwnerMaps(directory, signal);
+  const script = `${subdirectory === undefined ? '' : enter} exec tar --numeric-owner ${flags} ${owners.flags} -cf - . ${owners.input}`;
   const tar = startIn(directory, script, signal, subdirectory);
   try {
     tar.stdin.end();
@@ -76,6 +78,15 @@ async function* pack(
   } finally {
     tar.kill();
   }
+}
+
+/** The containers of a volume whose owners are exchanged see other ids than the cluster does. `input` gives `tar` the two maps. */
+async function prepareOwnerMaps(directory: string, signal: AbortSignal): Promise<{ flags: string; input: string }> {
+  const record = readExchangeRecord(directory);
+  if (!record) return { flags: '', input: '' };
+  await exchangeOwners(directory, record, signal);
+  const maps = [record.user, record.group].map(({ own, partner }) => `+0 +${own}\n+${partner} +0\nEND\n`);
+  return { flags: '--owner-map=/dev/fd/3 --group-map=/dev/fd/4', input: `3<<END 4<<END\n${maps.join('')}` };
 }
 
 export interface Unpacking {

@@ -1,0 +1,159 @@
+/**
+ * Podman's `keep-id` for an ordinary user's cluster (docs/decisions/the-users-own-files.md).
+ *
+ * The cluster's user namespace maps root to the user. A container with _kept ids_ has a nested namespace in which root and the user's
+ * own id have changed places. For the user 1000:
+ *
+ *     in the container   in the cluster   on the machine
+ *     1000               0                1000
+ *     0                  1000             a subordinate id
+ *
+ * The owners in its volumes must be exchanged likewise, or they would look different to it. A record beside a volume says that they are.
+ */
+import { existsSync, mkdirSync, readFileSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
+import { basename, dirname, join, relative } from 'node:path';
+import { errorCodeOf, writeFileAtomically } from '@flotilla/base';
+import { findContainingMount, isBelow, parseMounts } from '../machine-mounts.ts';
+import { runOwnersAction } from './owners.ts';
+import { type ProcessIdentity, allPids } from '../process-table.ts';
+import { removeTree } from '../remove-tree.ts';
+
+/** A range of a uid_map or gid_map. */
+interface IdRange {
+  readonly inside: number;
+  readonly outside: number;
+  readonly count: number;
+}
+
+export interface KeptId {
+  /** The user's id on the machine and in the container. */
+  readonly own: number;
+  /** The cluster's id that the container's root gets. It is `own`, unless the cluster has no id that large. */
+  readonly partner: number;
+  /** The number of ids that the cluster has. */
+  readonly count: number;
+}
+
+export interface KeptIds {
+  readonly user: KeptId;
+  readonly group: KeptId;
+}
+
+/** The usual size of a subordinate range. The exchange needs a spare id near its end. */
+const minimumIds = 65_536;
+
+function parseIdMap(map: string): readonly IdRange[] {
+  return [...map.matchAll(/(\d+) +(\d+) +(\d+)/g)].map(([, inside, outside, count]) => ({
+    inside: Number(inside),
+    outside: Number(outside),
+    count: Number(count),
+  }));
+}
+
+/** Undefined unless the maps are those of an ordinary user with a full subordinate range. */
+export function findKeptIds(maps: { readonly uidMap: string; readonly gidMap: string }): KeptIds | undefined {
+  const [user, group] = [maps.uidMap, maps.gidMap].map((map): KeptId | undefined => {
+    const ranges = parseIdMap(map);
+    const own = ranges.find(({ inside }) => inside === 0)?.outside ?? 0;
+    const count = ranges.reduce((sum, range) => sum + range.count, 0);
+    return own === 0 || count < minimumIds ? undefined : { own, partner: own < count ? own : minimumIds - 1, count };
+  });
+  return user && group && { user, group };
+}
+
+/** The map of the nested namespace. */
+export function keptIdMap({ own, partner, count }: KeptId): readonly IdRange[] {
+  return [
+    { inside: 0, outside: partner, count: 1 },
+    { inside: own, outside: 0, count: 1 },
+    { inside: 1, outside: 1, count: partner - 1 },
+    { inside: partner + 1, outside: partner + 1, count: count - partner - 1 },
+  ].filter((range) => range.count > 0);
+}
+
+function recordOf(directory: string): string {
+  return join(dirname(directory), '.kept-ids', basename(directory));
+}
+
+interface ExchangedIds {
+  readonly user: Omit<KeptId, 'count'>;
+  readonly group: Omit<KeptId, 'count'>;
+}
+
+interface ExchangeRecord extends ExchangedIds {
+  readonly isComplete: boolean;
+}
+
+/** Undefined if no owner in the directory was exchanged. */
+export function readExchangeRecord(directory: string): ExchangeRecord | undefined {
+  const text = existsSync(recordOf(directory)) ? readFileSync(recordOf(directory), 'utf8') : '';
+  const [, uid, partnerUid, gid, partnerGid, steps] = /^(\d+) (\d+) (\d+) (\d+)\n([^]*)/.exec(text) ?? [];
+  if (steps === undefined) return undefined;
+  return {
+    user: { own: Number(uid), partner: Number(partnerUid) },
+    group: { own: Number(gid), partner: Number(partnerGid) },
+    isComplete: steps.replace(/[^+]/g, '').length >= 3,
+  };
+}
+
+/**
+ * Exchanges the owners in a directory, unless that was done. An exchange that was interrupted, even by a power loss, continues.
+ * @throws OperatingError `OWNERS_FAILED`
+ */
+export async function exchangeOwners(directory: string, ids: ExchangedIds, signal?: AbortSignal): Promise<void> {
+  if (readExchangeRecord(directory)?.isComplete === true) return;
+  mkdirSync(dirname(recordOf(directory)), { recursive: true });
+  await runOwnersAction('exchange_ids', [directory, recordOf(directory), formatIds(ids)], signal);
+}
+
+/** Records that a directory which does not exist yet will have exchanged owners. Only one process may use the directory. */
+export function recordNewDirectory(directory: string, ids: ExchangedIds): void {
+  if (readExchangeRecord(directory)) return;
+  mkdirSync(dirname(recordOf(directory)), { recursive: true });
+  writeFileAtomically(recordOf(directory), `${formatIds(ids)}\n+++`, { mode: 0o644, flush: true });
+}
+
+function formatIds({ user, group }: ExchangedIds): string {
+  return [user.own, user.partner, group.own, group.partner].join(' ');
+}
+
+/** Removes the record of a directory that is gone for good. */
+export function forgetExchange(directory: string): void {
+  rmSync(recordOf(directory), { force: true });
+}
+
+/** Removes a volume's directory with its record. Rejects with Node's own errors. */
+export async function removeVolumeTree(directory: string): Promise<void> {
+  await removeTree(directory);
+  forgetExchange(directory);
+}
+
+/** The uid that this process sees for files and processes of a uid of the cluster. */
+export function toVisibleUid({ pid }: ProcessIdentity, uid: number): number | undefined {
+  if (process.getuid?.() === 0) return uid;
+  const map = parseIdMap(readFileSync(`/proc/${pid}/uid_map`, 'utf8'));
+  const range = map.find(({ inside, count }) => uid >= inside && uid < inside + count);
+  return range && range.outside + uid - range.inside;
+}
+
+/** True if a process with this uid has mounted the directory or a part of it, in a container without kept ids. */
+export function isMountedByUid(directory: string, cluster: ProcessIdentity, uid: number): boolean {
+  const path = realpathSync(directory);
+  const mount = findContainingMount(path);
+  const root = join(mount?.root ?? '/', relative(mount?.point ?? '/', path));
+  const namespace = readlinkSync(`/proc/${cluster.pid}/ns/user`);
+  const hasUid = new RegExp(`^Uid:.*\\t${toVisibleUid(cluster, uid)}$`, 'm');
+  return allPids().some((pid) => {
+    try {
+      return (
+        readlinkSync(`/proc/${pid}/ns/user`) === namespace &&
+        hasUid.test(readFileSync(`/proc/${pid}/status`, 'utf8')) &&
+        parseMounts(readFileSync(`/proc/${pid}/mountinfo`, 'utf8')).some((one) => isBelow(one.root, root))
+      );
+    } catch (error) {
+      // The process has exited, or belongs to another user.
+      if (['ENOENT', 'ESRCH', 'EINVAL', 'EACCES', 'EPERM'].includes(errorCodeOf(error) ?? '')) return false;
+      throw error;
+    }
+  });
+}

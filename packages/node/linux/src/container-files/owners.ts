@@ -1,0 +1,21 @@
+/** Runs the actions of `owners.pl`. */
+import { constants } from 'node:fs';
+import { OperatingError } from '@flotilla/base';
+import { readScript, runProgram } from '@flotilla/base/child-process';
+import { toolEnvironment } from '../tools.ts';
+import { newUserNamespaceArgs } from '../user-namespace.ts';
+
+const script = readScript(new URL('./owners.pl', import.meta.url));
+
+/**
+ * Runs an action as root in a user namespace with the cluster's mapping, and returns its output.
+ * @throws OperatingError `OWNERS_FAILED`
+ */
+export async function runOwnersAction(action: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
+  const perl = ['perl', '-e', script, '--', String(constants.O_NOFOLLOW), action, ...args];
+  const options = { env: toolEnvironment(), ...(signal && { signal }) };
+  const { code, stdout, stderr } = await runProgram(['unshare', ...newUserNamespaceArgs(), ...perl], options);
+  signal?.throwIfAborted();
+  if (code !== 0) throw new OperatingError('OWNERS_FAILED', stderr.trim() || 'the operation was interrupted');
+  return stdout;
+}

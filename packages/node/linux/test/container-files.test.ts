@@ -1,0 +1,115 @@
+/** Kept ids, and the walks that change or remove files by their owner. Root needs no user namespace for those, and owns id 0 itself. */
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import t, { type Test } from 'tap';
+import {
+  exchangeOwners,
+  findKeptIds,
+  isRootOfMachine,
+  keptIdMap,
+  packTree,
+  readExchangeRecord,
+  removeVolumeTree,
+  visitSubordinateFiles,
+} from '@flotilla/linux';
+
+const asRoot = { skip: !(process.platform === 'linux' && isRootOfMachine()) && 'needs root' };
+const { signal } = new AbortController();
+const ids = { user: { own: 1000, partner: 1000 }, group: { own: 100, partner: 100 } };
+
+function openDirectory(t: Test, script: string) {
+  const directory = realpathSync(mkdtempSync(join(tmpdir(), 'flotilla-owners-')));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const sh = (text: string): string => execFileSync('sh', ['-ec', text], { cwd: directory, encoding: 'utf8' });
+  sh(`umask 022; ${script}`);
+  return { directory, sh };
+}
+
+t.test("a container with kept ids has the user's id and root in each other's place", async (t) => {
+  const cases = [
+    ['0 1000 1\n1 100000 65535', '0 1000 1|1000 0 1|1 1 999|1001 1001 64535'],
+    ['0 65534 1\n1 100000 65535', '0 65534 1|65534 0 1|1 1 65533|65535 65535 1'],
+    ['0 700000 1\n1 100000 65535', '0 65535 1|700000 0 1|1 1 65534'],
+    ['0 1000 1\n1 100000 999', undefined],
+    ['0 1000 1', undefined],
+    ['0 0 4294967295', undefined],
+  ] as const;
+  for (const [map, expected] of cases) {
+    const found = findKeptIds({ uidMap: map, gidMap: map });
+    const rows = found && keptIdMap(found.user).map(({ inside, outside, count }) => `${inside} ${outside} ${count}`);
+    t.equal(rows?.join('|'), expected, map);
+  }
+});
+
+const volume = `mkdir v; touch outside v/root v/user v/other; ln v/user v/hard; ln -s ../outside v/link
+  chown 1000:100 v/user; chown 999:100 v/other; chmod 4755 v/root`;
+const listOwners = "stat -c '%n %u:%g %a' outside v v/*";
+const exchanged = `outside 0:0 644
+v 1000:100 755
+v/hard 0:0 644
+v/link 1000:100 777
+v/other 999:0 644
+v/root 1000:100 4755
+v/user 0:0 644
+`;
+
+t.test('the owners of a volume are exchanged once, wherever an earlier attempt was interrupted', asRoot, async (t) => {
+  const firstStep = 'chown -h 65531:65531 v v/root v/link; chmod 4755 v/root';
+  const secondStep = `${firstStep}; chown 0:0 v/user; chgrp 0 v/other`;
+  const interruptions = [
+    [undefined, ':'],
+    ['1000 10', ':'],
+    ['1000 1000 100 100\n', 'chown 65531:65531 v'],
+    ['1000 1000 100 100\n+', `${firstStep}; chown 0:0 v/user`],
+    ['1000 1000 100 100\n++', `${secondStep}; chown 1000:100 v`],
+  ] as const;
+  for (const [record, progress] of interruptions) {
+    const { directory, sh } = openDirectory(t, `${volume}; mkdir .kept-ids; ${progress}`);
+    if (record !== undefined) writeFileSync(join(directory, '.kept-ids/v'), record);
+    await Promise.all([1, 2].map(() => exchangeOwners(join(directory, 'v'), ids)));
+    t.equal(sh(listOwners), exchanged, JSON.stringify(record));
+  }
+});
+
+t.test('the archive of such a volume has the owners that its containers see', asRoot, async (t) => {
+  const { directory } = openDirectory(t, volume);
+  const path = join(directory, 'v');
+  const pack = () => buffer(packTree(path, signal));
+  const list = async () => execFileSync('tar', ['--numeric-owner', '-tv'], { input: await pack(), encoding: 'utf8' });
+  const before = await list();
+  await exchangeOwners(path, ids);
+  t.equal(await list(), before);
+  await removeVolumeTree(path);
+  t.equal(readExchangeRecord(path), undefined);
+});
+
+t.test('only the files of subordinate ids are removed, and no link leads elsewhere', asRoot, async (t) => {
+  const { directory, sh } = openDirectory(
+    t,
+    `mkdir -p data/db data/mixed data/state outside; touch data/db/1 data/mixed/db data/state/volume outside/file
+    ln -s ../../outside data/db/link; ln -s outside up; chown -hR 999 data outside; touch data/mixed/own`,
+  );
+  const files = { path: join(directory, 'data'), skipped: [join(directory, 'data/state')] };
+  t.strictSame(await visitSubordinateFiles('count', files, signal), { matching: 6, others: 1 });
+  t.match(await visitSubordinateFiles('remove', { ...files, uid: 5 }, signal), { matching: 0 });
+  t.strictSame(await visitSubordinateFiles('remove', files, signal), { matching: 4, others: 3 });
+  t.equal(
+    sh("find data outside -printf '%p %U\\n' | sort"),
+    'data 0\ndata/mixed 0\ndata/mixed/own 0\ndata/state 999\ndata/state/volume 999\noutside 999\noutside/file 999\n',
+  );
+  const astray = { path: join(directory, 'up/file'), skipped: [] };
+  await t.rejects(visitSubordinateFiles('remove', astray, signal), /replaced by a symlink/);
+  t.ok(existsSync(join(directory, 'outside/file')));
+});
+
+t.test('the removal enters no other mount, not even one of the same file system', asRoot, async (t) => {
+  const { directory } = openDirectory(t, 'mkdir -p data/mount other; touch other/file; chown -R 999 other');
+  const module = JSON.stringify(new URL('../dist/container-files/subordinate-files.js', import.meta.url));
+  const program = `import(${module}).then((m) => m.visitSubordinateFiles('remove', { path: process.cwd() + '/data', skipped: [] }))`;
+  const script = 'mount --bind other data/mount && exec "$0" -e "$1"';
+  execFileSync('unshare', ['--mount', 'sh', '-c', script, process.execPath, program], { cwd: directory });
+  t.strictSame(readdirSync(join(directory, 'other')), ['file']);
+});
