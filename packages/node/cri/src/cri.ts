@@ -29,6 +29,31 @@ export interface NamespaceOption {
   /** `POD` or `NODE`. */
   readonly ipc?: NamespaceMode;
   readonly target_id?: string;
+  /** The pod's own user namespace. Only for a runtime whose `userNamespaceProblem` finds none. Default: the node's. */
+  readonly userns_options?: UserNamespaceOption;
+}
+
+export interface IDMapping {
+  readonly container_id: number;
+  readonly host_id: number;
+  readonly length: number;
+}
+
+/** CRI's `UserNamespace` with the mode `POD`. All of a container's mounts get these mappings too. */
+export interface UserNamespaceOption {
+  readonly uids: readonly IDMapping[];
+  readonly gids: readonly IDMapping[];
+}
+
+/** The paths by which a runtime with `ownUser` decides whether a container keeps the user's ids. */
+export interface UserFiles {
+  /** The hostPaths of the whole pod. */
+  readonly host_paths: readonly string[];
+  /** The container's emptyDirs and provisioned volumes. The runtime may change the owners of their files. */
+  readonly volumes: readonly string[];
+  /** True if the pod asks for it for all its containers. */
+  readonly is_requested: boolean;
+  readonly fs_group?: number | undefined;
 }
 
 export interface SecurityProfile {
@@ -65,6 +90,8 @@ export interface PodSandboxConfig {
    * share.
    */
   readonly has_several_containers?: boolean;
+  /** Not in CRI: true if a container may keep the user's ids although it starts as root, and then needs its rights over the network. */
+  readonly may_keep_ids?: boolean;
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations: Readonly<Record<string, string>>;
   readonly linux?: {
@@ -176,6 +203,8 @@ export interface ContainerConfig {
    * container of the same image continues with its files. Default: the layer is removed with the container.
    */
   readonly kept_layer?: string;
+  /** Not in CRI. Default: the container does not keep the user's ids. */
+  readonly user_files?: UserFiles;
   /** Relative to the sandbox's `log_directory`. */
   readonly log_path: string;
   /** Keeps stdin open for attach. Default: false. */

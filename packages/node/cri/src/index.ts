@@ -25,6 +25,7 @@ export type {
   Device,
   DNSConfig,
   ExecSyncResponse,
+  IDMapping,
   KeyValue,
   LinuxContainerResources,
   Mount,
@@ -39,6 +40,8 @@ export type {
   PortMapping,
   RuntimeService,
   SecurityProfile,
+  UserFiles,
+  UserNamespaceOption,
 } from './cri.ts';
 export { type LogStream, parseEntry } from './logs/cri-log.ts';
 export { type LogRequest, readLog } from './logs/read-log.ts';

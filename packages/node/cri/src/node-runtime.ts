@@ -27,6 +27,10 @@ export interface NodeRuntime {
   readonly podLimits?: readonly string[];
   /** True if it mounts image volumes. Default: a pod with an image volume is rejected. */
   readonly mountsImages?: boolean;
+  /** Says why pods can't have `hostUsers: false` here; undefined if they can. A runtime that never can rejects the field instead. */
+  userNamespaceProblem?(): string | undefined;
+  /** The uid of the ordinary user who runs it, if a container can keep that user's ids (`ContainerConfig.user_files`). */
+  readonly ownUser?: number | undefined;
   /** True if it honors `ContainerConfig.kept_layer`. */
   readonly keepsLayers?: boolean;
   /** True if it reads the machine's CDI specs itself. Default: the kubelet turns CDI devices into devices, mounts and variables. */
@@ -50,7 +54,7 @@ export interface NodeRuntime {
   /** Pod fields that the runtime ignores, e.g. `SecurityContext.privileged`. The kubelet records an event for them. */
   readonly ignores: readonly string[];
   /**
-   * Unsupported pod fields that must not be ignored, e.g. `PodSpec.hostUsers`. The kubelet starts no container of such
+   * Unsupported pod fields that must not be ignored, e.g. `PodSpec.resourceClaims`. The kubelet starts no container of such
    * a pod.
    */
   readonly rejects: readonly string[];

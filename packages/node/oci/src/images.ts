@@ -1,7 +1,7 @@
 /** Images for a runtime: CRI's ImageService, and the layers and config that a container gets from its image. */
 import { OperatingError, type Clock } from '@flotilla/base';
 import { type ContainerConfig, type ImageService, hostImage } from '@flotilla/cri';
-import type { UserNamespace } from '@flotilla/linux';
+import type { KeptIds, UserNamespace } from '@flotilla/linux';
 import { applyImage } from './format/image-config.ts';
 import type { ImageLibrary } from './image-library.ts';
 import { type StoredImage, blobDigestsOf } from './store/image-store.ts';
@@ -12,6 +12,8 @@ export interface ImagesOptions {
   readonly library: ImageLibrary;
   /** The user namespace that owns the layers' files. */
   readonly users: UserNamespace;
+  /** The ids that some containers keep. Default: none does. */
+  readonly keptIds?: KeptIds | undefined;
   readonly clock: Clock;
 }
 
@@ -25,9 +27,16 @@ export interface Images {
   prepare(config: ContainerConfig, directory: string): Promise<PreparedImage | undefined>;
   /**
    * Unpacks an image, and holds it as long as the directory exists.
+   * @param options `keepsIds`: returns the copy of the layers in which a container with kept ids sees the image's owners
    * @throws OperatingError `INVALID_CONTAINER`
    */
-  layersOf(name: string, directory: string): Promise<UnpackedImage>;
+  layersOf(name: string, directory: string, options?: Partial<UseOptions>): Promise<UnpackedImage>;
+}
+
+interface UseOptions {
+  readonly keepsIds: boolean;
+  /** Checks the layers for damage, even if this process has done so before. */
+  readonly recheck: boolean;
 }
 
 export interface PreparedImage extends UnpackedImage {
@@ -36,19 +45,25 @@ export interface PreparedImage extends UnpackedImage {
   readonly volumes: readonly string[];
 }
 
-export function createImages({ library, users, clock }: ImagesOptions): Images {
+export function createImages({ library, users, keptIds, clock }: ImagesOptions): Images {
   const { store } = library;
   const unpacker = createUnpacker({ store, users, clock });
+  const keptUnpacker = keptIds ? createUnpacker({ store, users, keptIds, clock }) : unpacker;
   const find = (name: string): StoredImage => {
     const image = library.find(name)?.stored;
     if (!image) throw new OperatingError('INVALID_CONTAINER', `image "${name}" is not present on the node`);
     return image;
   };
-  const use = async (image: StoredImage, directory: string, options = { recheck: false }): Promise<UnpackedImage> => {
+  const use = async (
+    image: StoredImage,
+    directory: string,
+    options: Partial<UseOptions> = {},
+  ): Promise<UnpackedImage> => {
+    const { keepsIds = false, recheck = false } = options;
     const needs = { image: image.id, blobs: blobDigestsOf(image.manifest), layers: image.chains };
     const release = store.hold({ holder: { directory }, ...needs });
     try {
-      return await unpacker.unpack(image, options);
+      return await (keepsIds ? keptUnpacker : unpacker).unpack(image, { recheck });
     } catch (error) {
       release();
       if (!(error instanceof OperatingError) || error.code === 'INVALID_CONTAINER') throw error;
@@ -66,7 +81,7 @@ export function createImages({ library, users, clock }: ImagesOptions): Images {
       const accounts = { passwd: read('/etc/passwd'), group: read('/etc/group') };
       return { ...unpacked, config: applyImage(config, image.config, accounts), volumes: image.config.volumes };
     },
-    layersOf: async (name, directory) => use(find(name), directory),
+    layersOf: async (name, directory, options) => use(find(name), directory, options),
   };
 }
 

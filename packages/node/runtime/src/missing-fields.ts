@@ -4,7 +4,6 @@
  */
 
 const rejectedEverywhere: readonly string[] = [
-  'PodSpec.hostUsers',
   'PodSpec.resourceClaims',
   'PodSecurityContext.supplementalGroupsPolicy',
   'Container.volumeDevices',
@@ -21,8 +20,8 @@ const rejectedWithoutContainerd: readonly string[] = [
 export const findRejectedFields = {
   containerd: rejectedEverywhere,
   sandbox: rejectedWithoutContainerd,
-  // Containers are host processes, so their sysctls would be the machine's.
-  process: [...rejectedWithoutContainerd, 'PodSecurityContext.sysctls'],
+  // Containers are host processes, so their users and sysctls would be the machine's.
+  process: [...rejectedWithoutContainerd, 'PodSpec.hostUsers', 'PodSecurityContext.sysctls'],
 } as const;
 
 /** Kubernetes ignores these too, on Linux without SELinux. */

@@ -183,7 +183,7 @@ t.test('a field that a runtime lacks is named by its struct, and is either ignor
     );
     t.equal(new Set(fields).size, fields.length);
     t.ok(
-      findRejectedFields[name].includes('PodSpec.hostUsers') &&
+      findRejectedFields[name].includes('PodSpec.resourceClaims') &&
         findIgnoredFields[name].includes('SecurityContext.seLinuxOptions'),
     );
     t.equal(findIgnoredFields[name].includes('SecurityContext.privileged'), name === 'process');

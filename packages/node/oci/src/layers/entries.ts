@@ -11,13 +11,16 @@ import { unusable } from '../format/manifest.ts';
 import type { PathList } from './path-list.ts';
 import {
   type FileMetadata,
+  type MapOwner,
   type TarEntry,
+  type TarHeader,
   blockBytes,
   formatHeader,
   readFileMetadata,
   newHeader,
   padding,
   tarTypes,
+  withOwner,
 } from './tar.ts';
 
 /** The index of a layer, which the layers above it need. */
@@ -39,6 +42,8 @@ export interface TranslationOptions {
   readonly keepsDevices: boolean;
   /** From an earlier pass. What is replaced is left out, with its content. */
   readonly skipped: Replacements;
+  /** Applies to the archive, not to `directories`. Default: the owners stay. */
+  readonly mapOwner?: MapOwner | undefined;
 }
 
 /** The other members are complete when the archive has ended. */
@@ -85,7 +90,7 @@ function pathCounter(below: readonly LayerEntries[]): CountPath {
 
 export function translateLayer(
   tar: AsyncIterable<TarEntry>,
-  { below, files, keepsDevices, skipped }: TranslationOptions,
+  { below, files, keepsDevices, skipped, mapOwner }: TranslationOptions,
 ): LayerTranslation {
   const layer: Layer = { directories: new Map(), files, tree: new Set(['']), removed: [], opaque: new Set() };
   const whiteouts: string[] = [];
@@ -93,6 +98,7 @@ export function translateLayer(
   const skippedDevices = new Set<string>();
   const replacements = new Map<string, number>();
   const count = pathCounter(below);
+  const format = (header: TarHeader): Buffer => formatHeader(mapOwner ? withOwner(header, mapOwner) : header);
 
   const addToTree = (directory: string): void => {
     for (let at = directory; !layer.tree.has(at); at = parentOf(at)) {
@@ -143,7 +149,7 @@ export function translateLayer(
         replacements.set(path, position);
       if (type === tarTypes.symlink) symlinks.set(path, link);
       const isUnpacked = !isSkipped(path, position++) && add({ ...given, path, link });
-      if (isUnpacked) yield formatHeader({ ...given, path: path || '.', link });
+      if (isUnpacked) yield format({ ...given, path: path || '.', link });
       for await (const chunk of given.content) if (isUnpacked) yield chunk;
       if (isUnpacked) yield padding(given.size);
     }
@@ -152,8 +158,7 @@ export function translateLayer(
       whiteouts.push(path);
       yield formatHeader(newHeader(tarTypes.character, path, { ...newDirectory, mode: 0 }));
     }
-    for (const [path, metadata] of additions.directories)
-      yield formatHeader(newHeader(tarTypes.directory, path, metadata));
+    for (const [path, metadata] of additions.directories) yield format(newHeader(tarTypes.directory, path, metadata));
     yield Buffer.alloc(2 * blockBytes);
   }
 

@@ -116,6 +116,14 @@ export function readFileMetadata({ block, records }: TarHeader): FileMetadata {
   return { mode: numberOf(block, 'mode') & 0o7777, uid: read('uid'), gid: read('gid'), mtime: read('mtime') };
 }
 
+/** Returns other ids for an entry's owner and group. */
+export type MapOwner = (owner: Pick<FileMetadata, 'uid' | 'gid'>) => Pick<FileMetadata, 'uid' | 'gid'>;
+
+export function withOwner(header: TarHeader, mapOwner: MapOwner): TarHeader {
+  const { uid, gid } = mapOwner(readFileMetadata(header));
+  return { ...header, records: new Map([...header.records, ['uid', String(uid)], ['gid', String(gid)]]) };
+}
+
 /** A header with the size 0. */
 export function newHeader(type: string, path: string, { mode, ...others }: FileMetadata): TarHeader {
   const block = Buffer.alloc(blockBytes);

@@ -9,7 +9,15 @@ import { createReadStream, existsSync, mkdirSync, readFileSync, renameSync, rmSy
 import { dirname, join } from 'node:path';
 import { type Clock, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
-import { type UserNamespace, readJson, removeTree, toolEnvironment, writeJson } from '@flotilla/linux';
+import {
+  type KeptId,
+  type KeptIds,
+  type UserNamespace,
+  readJson,
+  removeTree,
+  toolEnvironment,
+  writeJson,
+} from '@flotilla/linux';
 import { commitDraft, draftPath, draftPollMs, isBeingMade } from '../store/drafts.ts';
 import { spaceGuard, freeBytes, NoSpaceError } from '../store/free-space.ts';
 import { type ImageStore, type LayerSummary, type StoredImage, isSummary, layerSummary } from '../store/image-store.ts';
@@ -17,7 +25,7 @@ import { unusable } from '../format/manifest.ts';
 import { type LayerEntries, type Replacements, translateLayer } from './entries.ts';
 import { createPathList, readPathList } from './path-list.ts';
 import { feed, readArchive, splitStream } from './streams.ts';
-import { type FileMetadata, readTar } from './tar.ts';
+import { type FileMetadata, type MapOwner, readTar } from './tar.ts';
 
 /** Below a layer's directory. */
 const filesName = 'files';
@@ -46,11 +54,16 @@ export interface Unpacker {
 export interface UnpackerOptions {
   readonly store: ImageStore;
   readonly users: UserNamespace;
+  /** Unpacks a separate copy of the layers, for the containers that keep these ids. Default: the copy for all others. */
+  readonly keptIds?: KeptIds;
   readonly clock: Clock;
 }
 
-export function createUnpacker({ store, users, clock }: UnpackerOptions): Unpacker {
-  const pathOf = (chain: string): string => store.layerPath(users.id, chain);
+export function createUnpacker({ store, users, keptIds, clock }: UnpackerOptions): Unpacker {
+  const copy = keptIds ? `${users.id}_kept-${keptIds.group.own}` : users.id;
+  const pathOf = (chain: string): string => store.layerPath(copy, chain);
+  const mapOwner: MapOwner | undefined =
+    keptIds && (({ uid, gid }) => ({ uid: toClusterId(uid, keptIds.user), gid: toClusterId(gid, keptIds.group) }));
   /** Path → the check of that layer, which all containers that start together await. */
   const checks = new Map<string, Promise<void>>();
 
@@ -68,7 +81,7 @@ export function createUnpacker({ store, users, clock }: UnpackerOptions): Unpack
     const blob = store.blobPath(digest);
     const below = image.chains.slice(0, index).reverse().map(pathOf);
     try {
-      await unpackLayer({ blob, diffId: image.config.diffIds[index] ?? '', path, below, users });
+      await unpackLayer({ blob, diffId: image.config.diffIds[index] ?? '', path, below, users, mapOwner });
     } catch (error) {
       if (existsSync(blob) && (await digestOfFile(blob)) === digest) throw error;
       // Without the blob the image is not present, so the kubelet pulls it again.
@@ -88,6 +101,12 @@ export function createUnpacker({ store, users, clock }: UnpackerOptions): Unpack
       };
     },
   };
+}
+
+/** An id that the container does not have becomes its root's, as in the other copy. */
+function toClusterId(id: number, { own, partner, count }: KeptId): number {
+  if (id === own) return 0;
+  return id === 0 || id >= count ? partner : id;
 }
 
 function summaryOf(path: string): LayerSummary | undefined {
@@ -131,6 +150,7 @@ interface LayerOnDisk {
   /** Directories of the layers under it, the nearest first. */
   readonly below: readonly string[];
   readonly users: UserNamespace;
+  readonly mapOwner: MapOwner | undefined;
 }
 
 async function unpackLayer(layer: LayerOnDisk): Promise<void> {
@@ -153,7 +173,7 @@ async function unpackLayer(layer: LayerOnDisk): Promise<void> {
 
 /** Returns whether overlayfs can mount the result. A layer that replaces its own entries takes a second pass. */
 async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacements): Promise<boolean> {
-  const { blob, diffId, below, users } = layer;
+  const { blob, diffId, below, users, mapOwner } = layer;
   const target = join(draft, filesName);
   mkdirSync(target, { mode: 0o755 });
   const hash = createHash('sha256');
@@ -175,7 +195,13 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacemen
   })();
   try {
     const files = createPathList(join(draft, fileListName));
-    const options = { below: below.map(readLayerEntries), files, keepsDevices: users.id === 'machine', skipped };
+    const options = {
+      below: below.map(readLayerEntries),
+      files,
+      keepsDevices: users.id === 'machine',
+      skipped,
+      mapOwner,
+    };
     const { archive, directories, whiteouts, replacements } = translateLayer(readTar(chunks), options);
     const { canOverlay, failure } = await untar(archive, { target, users });
     if (failure !== undefined) {

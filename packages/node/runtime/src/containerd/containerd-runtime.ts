@@ -50,6 +50,9 @@ export interface ContainerdRuntimeOptions {
   readonly logger: Logger;
 }
 
+const noUserNamespaces =
+  'this containerd has no user namespaces: install containerd 2.0 and runc 1.2 or later, and restart Flotilla, or use the sandbox';
+
 /** @throws OperatingError `RUNTIME_UNAVAILABLE` when containerd does not answer, `INVALID_OPTIONS` for its systemd driver without systemd */
 export async function startContainerdRuntime(options: ContainerdRuntimeOptions): Promise<NodeRuntime> {
   const { endpoint, podCidr, podMaxPids = defaultPodMaxPids, clock, logger } = options;
@@ -68,7 +71,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     const network_config = { pod_cidr: podCidr };
     await client.runtime.UpdateRuntimeConfig({ runtime_config: { network_config } }).catch(unavailable);
   }
-  const { usesSystemdDriver, injectsCdiDevices } = await readSettings(client).catch(unavailable);
+  const { usesSystemdDriver, injectsCdiDevices, hasUserNamespaces } = await readSettings(client).catch(unavailable);
   const driver = usesSystemdDriver ? systemdDriver : cgroupfsDriver;
   if (driver === systemdDriver && !hasSystemd()) {
     client.close();
@@ -114,6 +117,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     isMachine: true,
     podLimits: limitableResources(podControllers()),
     injectsCdiDevices,
+    userNamespaceProblem: () => (hasUserNamespaces ? undefined : noUserNamespaces),
     podsHaveOwnPorts: true,
     ignores: findIgnoredFields.containerd,
     rejects: findRejectedFields.containerd,

@@ -14,14 +14,17 @@ export interface ContainerdSettings {
   /** As in Kubernetes 1.34, the runtime's configuration chooses the cgroup driver. */
   readonly usesSystemdDriver: boolean;
   readonly injectsCdiDevices: boolean;
+  /** An older containerd would ignore a pod's user namespace without a word. */
+  readonly hasUserNamespaces: boolean;
 }
 
 export async function readSettings({ runtime }: CriClient): Promise<ContainerdSettings> {
-  const { info } = await runtime.Status({ verbose: true });
+  const { info, runtime_handlers: handlers } = await runtime.Status({ verbose: true });
   const { containerd, enableCDI = false } = JSON.parse(info['config'] ?? '{}') as ContainerdConfig;
   const { defaultRuntimeName = '', runtimes = {} } = containerd ?? {};
   return {
     usesSystemdDriver: runtimes[defaultRuntimeName]?.options?.SystemdCgroup === true,
     injectsCdiDevices: enableCDI !== false,
+    hasUserNamespaces: handlers.some(({ name, features }) => !name && features?.user_namespaces === true),
   };
 }

@@ -41,9 +41,10 @@ export function sandboxConfigToWire(config: PodSandboxConfig, cgroups: CgroupDri
 
 /** Each container has its own PID namespace unless the pod says otherwise. The other namespaces are the pod's. */
 function namespaceOptions(options: NamespaceOption = {}): runtime.v1.NamespaceOption.$Properties {
-  const { network = 'POD', pid = 'CONTAINER', ipc = 'POD', target_id = '' } = options;
+  const { network = 'POD', pid = 'CONTAINER', ipc = 'POD', target_id = '', userns_options: users } = options;
   const modes = cri.NamespaceMode;
-  return { network: modes[network], pid: modes[pid], ipc: modes[ipc], target_id };
+  const userns = users && { userns_options: { mode: modes.POD, uids: [...users.uids], gids: [...users.gids] } };
+  return { network: modes[network], pid: modes[pid], ipc: modes[ipc], target_id, ...userns };
 }
 
 function profileToWire({ profile_type, localhost_ref }: SecurityProfile): runtime.v1.SecurityProfile.$Properties {
@@ -92,6 +93,7 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
   // The sandbox's pause process is the init process.
   const isBelowPause = config.has_init === true && (asked?.pid ?? 'CONTAINER') === 'CONTAINER';
   const options = isBelowPause ? { ...asked, pid: 'POD' as const } : asked;
+  const users = options?.userns_options;
   return {
     metadata,
     image,
@@ -112,6 +114,7 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
     mounts: config.mounts.map(({ propagation = 'PROPAGATION_PRIVATE', ...mount }) => ({
       ...mount,
       propagation: cri.MountPropagation[propagation],
+      ...(users && { uidMappings: [...users.uids], gidMappings: [...users.gids] }),
     })),
     devices: [...(config.devices ?? [])],
     CDI_devices: [...(config.CDI_devices ?? [])],

@@ -3,7 +3,7 @@
  */
 import { existsSync } from 'node:fs';
 import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
-import type { PodSandboxConfig, RuntimeNotice } from '@flotilla/cri';
+import type { ContainerConfig, PodSandboxConfig, RuntimeNotice } from '@flotilla/cri';
 import {
   type UserNamespace,
   childCgroup,
@@ -27,8 +27,9 @@ import { withDeviceMounts } from './container/devices.ts';
 import { readAccounts, withExecUser } from './container/exec-user.ts';
 import { keepImage } from './container/image-root.ts';
 import { prepareImageVolumes } from './container/image-volumes.ts';
+import type { KeepId } from './container/keep-id.ts';
 import { pathsToCover } from './container/machine-files.ts';
-import { containerUserOf } from './init/process-steps.ts';
+import { containerUserOf, toNodeId, userNamespaceOptionOf, withUserNamespace } from './init/process-steps.ts';
 import { containerNotices, oneUserNotice } from './notices.ts';
 import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
 import type { PodLinks } from './pod/pod-links.ts';
@@ -42,6 +43,7 @@ import {
   sharesProcesses,
 } from './pod/pod-processes.ts';
 import { setPodSysctls } from './pod/pod-sysctls.ts';
+import { closePodUsers, openPodUsers, ownUsersOf } from './pod/pod-users.ts';
 
 export interface IsolationOptions {
   readonly namespaces: ClusterNamespaces;
@@ -49,6 +51,8 @@ export interface IsolationOptions {
   /** The node's IPs, which `hostNetwork` pods use. */
   readonly nodeAddresses: readonly [string, ...string[]];
   readonly users: UserNamespace;
+  /** Default: no container keeps the user's ids. */
+  readonly keepId?: KeepId | undefined;
   readonly images: Images;
   readonly podMaxPids: number;
   /** Host paths that no container may see. */
@@ -61,7 +65,7 @@ export interface IsolationOptions {
 }
 
 export function sandboxIsolation(options: IsolationOptions): Isolation {
-  const { images, tell } = options;
+  const { images, keepId, tell } = options;
   const { hasOtherUsers } = options.users;
   /** Sandboxes that were already warned that only one uid is mapped. */
   const warned = new Set<string>();
@@ -75,7 +79,7 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       return pods.closePod(pod);
     },
     async prepare({ config: asked, directory, pod }) {
-      const config = await prepareImageVolumes(withDeviceMounts(asked), directory, images);
+      const config = withDeviceMounts(asked);
       const isMachine = options.namespaces.hasMachineNetwork;
       for (const notice of containerNotices(pod.config.metadata, config, { isMachine })) tell(notice);
       const image = await images.prepare(config, directory);
@@ -83,25 +87,55 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
         warned.add(pod.id);
         tell(oneUserNotice(pod.config.metadata, config.metadata.name));
       }
-      const { uid, groups } = containerUserOf(image?.config ?? config);
-      if (hasOtherUsers) options.users.checkIds([uid, ...groups]);
-      if (image) keepImage(directory, image);
-      if (image || config.command.length > 0) return image?.config ?? config;
-      throw new OperatingError(
-        'INVALID_CONTAINER',
-        'the image "none" has no entrypoint, so the container needs a "command" that is installed on the machine',
-      );
+      if (!image && config.command.length === 0) {
+        throw new OperatingError(
+          'INVALID_CONTAINER',
+          'the image "none" has no entrypoint, so the container needs a "command" that is installed on the machine',
+        );
+      }
+      const completed = image?.config ?? config;
+      const ownUsers = ownUsersOf(pod.config);
+      const kept = await keepId?.prepare(completed, pod.config.metadata);
+      const keepsIds = kept !== undefined;
+      const prepared = kept ?? (ownUsers ? withUserNamespace(completed, ownUsers) : completed);
+      if (hasOtherUsers) checkIds(prepared, options);
+      if (keepId && kept) await openPodUsers(options.namespaces, pod.id, { users: keepId.users, ownsNetwork: false });
+      if (image) {
+        const recheck = config.metadata.attempt > 0;
+        const copy = keepsIds ? await images.layersOf(config.image.image, directory, { keepsIds, recheck }) : image;
+        keepImage(directory, { ...image, ...copy });
+      }
+      return prepareImageVolumes(prepared, directory, images, { keepsIds });
     },
   };
+}
+
+/** @throws OperatingError `ID_NOT_MAPPED`, `INVALID_CONTAINER` */
+function checkIds(config: ContainerConfig, { users, keepId }: IsolationOptions): void {
+  const { uid, groups } = containerUserOf(config);
+  const own = userNamespaceOptionOf(config);
+  if (!own) return users.checkIds([uid, ...groups]);
+  const missing = [
+    ...(toNodeId(own.uids, uid) === undefined ? [uid] : []),
+    ...groups.filter((gid) => toNodeId(own.gids, gid) === undefined),
+  ];
+  if (missing.length === 0) return;
+  if (keepId) users.checkIds(missing);
+  const message = `user or group ${missing[0]} does not exist in the pod's user namespace: use an id below 65535`;
+  throw new OperatingError('INVALID_CONTAINER', message);
 }
 
 type PodIsolation = Pick<Isolation, 'epoch' | 'openPod' | 'holdPod' | 'closePod' | 'sweepPod'>;
 
 /** Creates and removes the cgroup and the namespaces that the containers of a pod share. */
-function isolatePods({ namespaces, links, nodeAddresses, podMaxPids, timeCgroup }: IsolationOptions): PodIsolation {
+function isolatePods(options: IsolationOptions): PodIsolation {
+  const { namespaces, links, nodeAddresses, podMaxPids, keepId, timeCgroup } = options;
   const { pid, startTime, bootId } = namespaces.identity;
   const epoch = `${bootId}/${pid}/${startTime}`;
   const podCgroup = (id: string) => childCgroup(namespaces.cgroup, id);
+  const discardNetwork = async (id: string): Promise<void> => {
+    if (existsSync(podNetwork(namespaces, id))) await links.discard(id);
+  };
   return {
     epoch,
     async openPod(id, config) {
@@ -117,6 +151,14 @@ function isolatePods({ namespaces, links, nodeAddresses, podMaxPids, timeCgroup 
           await open(namespaces, id);
           endings.unshift(() => close(namespaces, id));
         }
+        const users = ownUsersOf(config) ?? (config.may_keep_ids === true ? keepId?.users : undefined);
+        if (users) {
+          endings.unshift(
+            () => closePodUsers(namespaces, id),
+            () => discardNetwork(id),
+          );
+          await openPodUsers(namespaces, id, { users, ownsNetwork: ownAddress });
+        }
         const [address, ...furtherAddresses] = ownAddress ? await links.add(id, config.metadata) : nodeAddresses;
         if (ownAddress) endings.unshift(() => links.remove({ id, address, hasNamespace: true }));
         await setPodSysctls(namespaces, id, config);
@@ -131,13 +173,15 @@ function isolatePods({ namespaces, links, nodeAddresses, podMaxPids, timeCgroup 
     async closePod({ id, address, ownAddress, epoch: openedIn, config }) {
       await timeCgroup('destroy', () => removeCgroup(podCgroup(id)));
       if (openedIn === epoch) for (const { close } of sharedBy(config)) await close(namespaces, id);
+      await closePodUsers(namespaces, id);
       if (ownAddress) await links.remove({ id, address, hasNamespace: openedIn === epoch });
     },
     async sweepPod(id) {
       removeCgroup(podCgroup(id));
       if (hasPodProcesses(namespaces, id)) await closePodProcesses(namespaces, id);
       if (hasPodIpc(namespaces, id)) await closePodIpc(namespaces, id);
-      if (existsSync(podNetwork(namespaces, id))) await links.discard(id);
+      await closePodUsers(namespaces, id);
+      await discardNetwork(id);
     },
   };
 }

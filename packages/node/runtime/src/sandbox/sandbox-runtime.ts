@@ -28,11 +28,13 @@ import { ProcessContainers } from '../process/process-containers.ts';
 import { processNotices } from '../process/process-notices.ts';
 import { processStats } from '../process/process-stats.ts';
 import { processStreaming } from '../process/process-streaming.ts';
+import { openKeepId } from './container/keep-id.ts';
 import { hasProgram } from './container/machine-files.ts';
 import { canLoadFilter } from './init/seccomp.ts';
 import { sandboxIsolation } from './isolation.ts';
 import { type Ipv6Links, type PodLinks, pluginLinks, routedLinks } from './pod/pod-links.ts';
 import { openNodeNetwork } from './pod/pod-network.ts';
+import { findUserNamespaceProblem } from './pod/pod-users.ts';
 
 export interface SandboxRuntimeOptions {
   readonly namespaces: ClusterNamespaces;
@@ -82,7 +84,9 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
   const users = userNamespaceOf(namespaces.identity);
   const notices = createNoticeQueue();
   const library = openImageLibrary({ directory: imageDirectory, registries, registryProxy, clock });
-  const images = createImages({ library, users, clock });
+  const firstUseFile = join(imageDirectory, 'first-kept-ids');
+  const keepId = openKeepId({ cluster: namespaces.identity, firstUseFile, clock, tell: notices.tell });
+  const images = createImages({ library, users, keptIds: keepId?.ids, clock });
   let containers: ProcessContainers;
   try {
     const links = await openLinks(options, namespaces.hasMachineNetwork ? nodeAddress : firstAddress);
@@ -96,6 +100,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
         links,
         nodeAddresses: options.ipv6 ? [nodeAddress, options.ipv6.nodeAddress] : [nodeAddress],
         users,
+        keepId,
         images,
         privatePaths: [...privatePaths, directory, imageDirectory, process.env['HOME'] ?? '/'],
         statePaths: options.statePaths ?? [],
@@ -107,6 +112,8 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     lock.release();
     throw error;
   }
+  /** The result of a trial, which the first pod with `hostUsers: false` starts. */
+  let trial: { readonly problem: string | undefined } | undefined;
   const limitsCpu = cgroupControllers(namespaces.cgroup).includes('cpu');
   return {
     containers,
@@ -116,6 +123,9 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     podLimits: limitableResources(cgroupControllers(namespaces.cgroup)),
     mountsImages: true,
     keepsLayers: true,
+    userNamespaceProblem: () =>
+      (trial ??= { problem: findUserNamespaceProblem([directory, imageDirectory, '/dev/shm']) }).problem,
+    ownUser: keepId?.ids.user.own,
     missesMount: (path) => !isSameInside(namespaces, realpathSync(path)),
     stats: processStats(containers, { clock, podsHaveNetworks: true }),
     streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers, nodeAddress) }),

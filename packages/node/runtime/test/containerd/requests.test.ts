@@ -270,4 +270,20 @@ await t.test('calls name their container, and timeouts are rounded up to whole s
   ]);
 });
 
+await t.test("a pod's user namespace reaches a containerd that has the feature, with each mount", async (t) => {
+  const map = [{ container_id: 0, host_id: 65_536, length: 65_536 }];
+  const pod = withNamespaces({ userns_options: { uids: map, gids: map } });
+  const wire = [{ host_id: 65_536, length: 65_536 }];
+  const options = { namespace_options: { userns_options: { uids: wire, gids: wire } } };
+  t.has(await runPod(pod), { config: { linux: { security_context: options } } });
+  const mounts = [{ container_path: '/data', host_path: server.directory, readonly: false }];
+  t.has((await create({ mounts }, pod)).config, {
+    linux: { security_context: options },
+    mounts: [{ uidMappings: wire, gidMappings: wire }],
+  });
+  const other = await startCriServer(t);
+  other.answers.Status = () => ({ runtime_handlers: [{ name: '', features: { user_namespaces: true } }] });
+  t.equal((await other.open()).userNamespaceProblem?.(), undefined);
+});
+
 t.end();

@@ -188,7 +188,7 @@ t.test("a container's config is completed from its image, and its ids must be ma
     [{ layers: ['/layer'], canOverlay: true, volumes: ['/v'] }, '700'],
   );
   await prepare({ image: { image: 'web' } });
-  t.strictSame([calls, notices], [['unpack models', 'check 7,8', 'check 0,0'], []]);
+  t.strictSame([calls, notices], [['check 7,8', 'unpack models', 'check 0,0'], []]);
   await t.rejects(prepare({}, []), { code: 'INVALID_CONTAINER', message: 'the image "none" has no entrypoint' });
 });
 

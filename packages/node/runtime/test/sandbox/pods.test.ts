@@ -101,7 +101,7 @@ t.test('a dual-stack node runs pods, and reaches their ports from inside', where
   );
   t.ok(
     node.ignores.includes('SecurityContext.appArmorProfile') &&
-      node.rejects.includes('PodSpec.hostUsers') &&
+      node.rejects.includes('PodSpec.resourceClaims') &&
       [...node.ignores, ...node.rejects].every((field) => field.includes('.')),
   );
   t.strictSame(

@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@flotilla/base';
@@ -93,6 +93,8 @@ export async function prepareContainerd(
 /** @param sharesNamespaces containerd runs in the caller's namespaces, which must be the test's own */
 export async function startContainerd({ systemdCgroup = false, sharesNamespaces = false } = {}): Promise<Containerd> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-containerd-'));
+  // The root of a pod with its own users must be able to reach its root file system.
+  chmodSync(directory, 0o711);
   const couldForward = readFileSync(forwarding, 'utf8');
   const { archive, socket } = await prepareContainerd(directory, { systemdCgroup });
   const subPathDirectory = join(directory, 'kubelet', 'sub-paths');

@@ -14,6 +14,7 @@ import {
   limitSteps,
   pretendOtherUsers,
   containerUserOf,
+  userNamespaceOptionOf,
 } from '../init/process-steps.ts';
 import { hasHostIpc, sharesIpc } from '../pod/pod-ipc.ts';
 import { hasHostPid } from '../pod/pod-processes.ts';
@@ -22,6 +23,7 @@ import { type RootOptions, prepareRoot } from './container-root.ts';
 import { readKeptImage } from './image-root.ts';
 import { openTerminal } from './kernel-mounts.ts';
 import { type RootContext, defaultPath, standardPath } from './machine-root.ts';
+import { enterUsers, prepareUsers } from './user-steps.ts';
 import { comesFromMachine, followsMachine } from './volume-mounts.ts';
 
 /**
@@ -61,6 +63,7 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ...firstSteps(config),
     ['set_hostname', pod.config.hostname],
     ...(config.network?.type === 'loopback' ? [['isolate_network'] as const] : []),
+    ...prepareUsers(context),
     ...root.begin,
     // The process that relays the terminal stays outside a new PID namespace, so that the program is its init.
     ...(tty && !sharesProcesses ? ([['unshare_pids'], ['continue_on_terminal']] as const) : []),
@@ -69,6 +72,7 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ...(tty && sharesProcesses ? [['continue_on_terminal'] as const] : []),
     ...(tty ? [] : [[joinsPids ? 'continue_in_child' : 'start_session'] as const]),
     ...limitSteps(config),
+    ...enterUsers(context),
     ...(hasOwnUserNamespace(config, options) ? [['map_user', uid, gid] as const] : []),
     ...(options.isBuildStep === true && !options.hasOtherUsers ? pretendOtherUsers() : []),
     ...dropPrivileges(config, options),
@@ -126,12 +130,15 @@ export function programForExec(context: ContainerContext, { argv, tty }: Command
     'pid',
     ...(hasOwnUserNamespace(config, options) ? ['user'] : []),
   ];
+  const entersUsers = userNamespaceOptionOf(config) !== undefined;
   const steps: Step[] = [
     ...firstSteps(config),
     ...limitSteps(config),
+    ...(entersUsers ? [['hold_users', `/proc/${first}/ns/user`] as const] : []),
     ['join_namespaces', ...userNamespaceToEnter(cluster.pid), ...kinds.map((kind) => `/proc/${first}/ns/${kind}`)],
     ...(tty ? [openTerminal('', config, options)] : []),
     [tty ? 'continue_on_terminal' : 'continue_in_child'],
+    ...(entersUsers ? [['enter_users'] as const] : []),
     ...dropPrivileges(config, options),
     execute(context, argv),
   ];

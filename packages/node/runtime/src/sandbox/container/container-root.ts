@@ -5,11 +5,13 @@ import { formatResolverFile } from '@flotilla/base';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
 import type { Users } from '../init/process-steps.ts';
+import { ownUsersOf } from '../pod/pod-users.ts';
 import { mountCgroups } from './cgroup-files.ts';
 import { readKeptImage, mountImage } from './image-root.ts';
 import { mountImageVolume } from './image-volumes.ts';
 import { mountConsole, mountDev, mountProcAndSys } from './kernel-mounts.ts';
 import { type RootContext, mountMachineRoot } from './machine-root.ts';
+import { giveRootToContainer } from './user-steps.ts';
 import { fillVolume, mountVolume } from './volume-mounts.ts';
 
 export interface RootOptions extends Users {
@@ -43,17 +45,20 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
   for (const name of ['root', 'stage']) mkdirSync(join(directory, name));
   writeFileSync(join(directory, 'stage-file'), '');
   const image = readKeptImage(context);
+  // The programs that copy an image could not write to an idmapped mount.
+  const mayCopy = options.isBuildStep !== true && !ownUsersOf(context.pod.config);
   const volumes = config.mounts.flatMap((mount) => mountVolume(mount, context));
   return {
     begin: [
       ...config.mounts.flatMap(mountImageVolume),
       ...(image
         ? [
-            mountImage(directory, image, { mayCopy: options.isBuildStep !== true, keptLayer: config.kept_layer }),
-            ...config.mounts.flatMap(fillVolume),
+            mountImage(directory, image, { mayCopy, keptLayer: config.kept_layer }),
+            ...config.mounts.flatMap((mount) => fillVolume(mount, context)),
           ]
         : mountMachineRoot(directory, context)),
       ...mountDev(context, options),
+      ...giveRootToContainer(context),
       ...(config.tty === true ? mountConsole(join(directory, 'root'), config, options) : []),
     ],
     finish: [

@@ -18,6 +18,7 @@ export async function prepareImageVolumes(
   config: ContainerConfig,
   container: string,
   images: Images,
+  { keepsIds }: { readonly keepsIds: boolean },
 ): Promise<ContainerConfig> {
   const mounts = [...config.mounts];
   for (const [index, mount] of mounts.entries()) {
@@ -25,7 +26,7 @@ export async function prepareImageVolumes(
     const directory = join(container, `volume-${index}`);
     // The image's setuid programs must be unreachable for host users.
     mkdirSync(directory, { mode: 0o700 });
-    const { layers, canOverlay } = await images.layersOf(mount.image.image, directory);
+    const { layers, canOverlay } = await images.layersOf(mount.image.image, directory, { keepsIds });
     keepImage(directory, { layers, canOverlay, volumes: [] });
     mkdirSync(join(directory, 'root'));
     mounts[index] = { ...mount, host_path: join(directory, 'root'), readonly: true };

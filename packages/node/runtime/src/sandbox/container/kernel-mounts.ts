@@ -4,7 +4,7 @@ import type { ContainerConfig } from '@flotilla/cri';
 import { maskedPaths, readOnlyPaths } from '../../masked-paths.ts';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
-import { type Users, containerUserOf } from '../init/process-steps.ts';
+import { type Users, containerUserOf, toNodeIds } from '../init/process-steps.ts';
 import { hasHostIpc, sharedMemoryPath, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
 import { controlsMachine, listDevices, standardDevices } from './devices.ts';
 
@@ -26,7 +26,8 @@ export const kernelOptions = 'nosuid,nodev,noexec';
  * has copies of all the machine's nodes, and those that it creates work.
  */
 export function mountDev({ config, pod }: ContainerContext, { hasOtherUsers }: Users): Step[] {
-  const terminals = `nosuid,noexec,newinstance,ptmxmode=0666,mode=0620${hasOtherUsers ? `,gid=${ttyGroup}` : ''}`;
+  const { gid } = toNodeIds(config, { uid: 0, gid: ttyGroup });
+  const terminals = `nosuid,noexec,newinstance,ptmxmode=0666,mode=0620${hasOtherUsers ? `,gid=${gid}` : ''}`;
   const hasAllDevices = controlsMachine(config);
   const devices: Step[] = hasAllDevices
     ? [
@@ -59,7 +60,7 @@ function mountIpc({ id, config }: ContainerContext['pod']): Step[] {
 
 /** @param root the path of the container's root when the step runs */
 export function openTerminal(root: string, config: ContainerConfig, { hasOtherUsers }: Users): Step {
-  return ['open_terminal', `${root}/dev/pts`, hasOtherUsers ? containerUserOf(config).uid : ''];
+  return ['open_terminal', `${root}/dev/pts`, hasOtherUsers ? toNodeIds(config, containerUserOf(config)).uid : ''];
 }
 
 /** The first terminal of a new devpts is the container's. */

@@ -62,7 +62,7 @@ sub fill_if_empty {
 }
 
 sub fill_volume {
-  my ($source, $path) = @_;
+  my ($source, $path, @options) = @_;
   opendir my $top, '/' and opendir my $previous, '.' or die "opendir: $!\n";
   my $in_root = sub {
     chroot 'root' and chdir '/' or die "chroot: $!\n";
@@ -72,7 +72,7 @@ sub fill_volume {
   };
   my $image = $in_root->(sub { my $opened; opendir($opened, $path) ? $opened : undef }) or return;
   -d $source or return;
-  mount_bind($source, $path, 'nodev');
+  mount_bind($source, $path, join ',', 'nodev', @options);
   $in_root->(sub {
     chdir $image or die "chdir: $!\n";
     fill_if_empty($path);

@@ -152,10 +152,25 @@ sub open_source {
   ($opened, -d $opened ? 'stage' : 'stage-file');
 }
 
+# Adds nodev to the mounts below a directory, such as the machine's /dev in a volume of its root. mount_setattr needs Linux 5.12.
+sub forbid_devices {
+  my ($stage) = @_;
+  # AT_FDCWD; AT_RECURSIVE; MOUNT_ATTR_NODEV
+  return if !-d $stage || try_call('mount_setattr', -100, "$stage", 0x8000, pack('Q4', 4, 0, 0, 0), 32);
+  my $top = readlink path_of(my $opened = open_path($stage, 0));
+  open my $table, '<', '/proc/self/mountinfo' or die "/proc/self/mountinfo: $!\n";
+  my @points = map { (split / /)[4] =~ s/\\(\d{3})/chr oct $1/ger } grep { (split / /)[5] !~ /nodev/ } <$table>;
+  # A mount that another one covers can't be reached: its path is missing, or is no mount point (EINVAL, 22).
+  for my $point (grep { index($_, "$top/") == 0 && -e } @points) {
+    eval { restrict($point, 'nodev'); 1 } or $! == 22 or die $@;
+  }
+}
+
 # A volume gets its flags at a staging point, which no container can reach.
 sub leave_stage {
   my ($stage, $source, $path, $options) = @_;
-  restrict($stage, $options);
+  restrict($stage, $options =~ s/,?idmap//r);
+  forbid_devices($stage) if $options =~ /nodev/;
   my $target = open_in_root($path, !-d $stage);
   try_mount($stage, path_of($target), '', 'move') or die "failed to mount $source at $path: $!\n";
 }
@@ -163,7 +178,8 @@ sub leave_stage {
 sub mount_bind {
   my ($source, $path, $options, $propagates) = @_;
   my ($opened, $stage) = open_source($source);
-  must_mount(path_of($opened), $stage, '', 'rbind');
+  if ($options =~ /idmap/) { mount_mapped(path_of($opened), $stage, $source) }
+  else { must_mount(path_of($opened), $stage, '', 'rbind') }
   must_mount('', $stage, '', 'rprivate') unless $propagates;
   leave_stage($stage, $source, $path, $options);
 }
@@ -200,6 +216,7 @@ sub mount_from_machine {
   # OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | AT_RECURSIVE
   my $tree = syscall(constant('open_tree'), fileno $opened, $empty, 0x89001);
   $tree >= 0 or die "failed to clone the mount at $source: $!\n";
+  map_tree($tree, $source) if $options =~ /idmap/;
   call('setns', fileno $own, 0);
   chdir path_of($here) or die "chdir: $!\n";
   # MOVE_MOUNT_F_EMPTY_PATH

@@ -14,6 +14,7 @@ const scripts = {
   fill: readScript(new URL('./init-fill.pl', import.meta.url)),
   terminal: readScript(new URL('./init-terminal.pl', import.meta.url)),
   docker: readScript(new URL('./init-docker.pl', import.meta.url)),
+  users: readScript(new URL('./init-users.pl', import.meta.url)),
   process: readScript(new URL('./init-process.pl', import.meta.url)),
 };
 
@@ -27,6 +28,7 @@ const syscalls: readonly Syscall[] = [
   'keyctl',
   'mknodat',
   'mount',
+  'mount_setattr',
   'move_mount',
   'open_tree',
   'openat2',
@@ -34,6 +36,8 @@ const syscalls: readonly Syscall[] = [
   'prctl',
   'prlimit64',
   'seccomp',
+  'setfsgid',
+  'setfsuid',
   'setgroups',
   'sethostname',
   'setns',
@@ -52,6 +56,7 @@ export function initArguments(steps: readonly Step[]): string[] {
     uses('enter_root') || uses('fill_volume') ? scripts.mounts : '',
     uses('fill_volume') ? scripts.fill : '',
     uses('continue_on_terminal') ? scripts.terminal : '',
+    uses('create_users') || uses('hold_users') ? scripts.users : '',
     scripts.process,
     // It uses a variable of the script before it. Perl compiles all subroutines before it runs the first step.
     ['set_limit', 'isolate_network', 'continue_below_init'].some(uses) ? scripts.docker : '',

@@ -1,5 +1,5 @@
 /** The steps that give a process the user, the privileges and the program of a container. */
-import type { ContainerConfig } from '@flotilla/cri';
+import type { ContainerConfig, IDMapping, UserNamespaceOption } from '@flotilla/cri';
 import { effectiveCapabilities, capabilityMask } from './capabilities.ts';
 import type { Step } from './init.ts';
 import { canLoadFilter, defaultFilter, ownerFilter } from './seccomp.ts';
@@ -20,6 +20,36 @@ export function containerUserOf({ linux }: ContainerConfig): User {
   const gid = group?.value ?? 0;
   // As in containerd, the primary group is also a supplementary one (CVE-2023-25173).
   return { uid: user?.value ?? 0, gid, groups: [...new Set([gid, ...groups])] };
+}
+
+/** The container's user namespace. Undefined if it runs in the cluster's. */
+export function userNamespaceOptionOf({ linux }: ContainerConfig): UserNamespaceOption | undefined {
+  return linux?.security_context?.namespace_options?.userns_options;
+}
+
+export function withUserNamespace(
+  config: ContainerConfig,
+  users: UserNamespaceOption,
+  more: { readonly supplemental_groups?: readonly number[] } = {},
+): ContainerConfig {
+  const security = config.linux?.security_context;
+  const options = { ...security?.namespace_options, userns_options: users };
+  return {
+    ...config,
+    linux: { ...config.linux, security_context: { ...security, ...more, namespace_options: options } },
+  };
+}
+
+/** The node's id for one of a user namespace. Undefined if it has no such id. */
+export function toNodeId(map: readonly IDMapping[], id: number): number | undefined {
+  const range = map.find(({ container_id: first, length }) => id >= first && id < first + length);
+  return range && range.host_id + id - range.container_id;
+}
+
+/** The ids that a container's user and group have for the steps before `enter_users`. */
+export function toNodeIds(config: ContainerConfig, { uid, gid }: Omit<User, 'groups'>): Omit<User, 'groups'> {
+  const { uids = [], gids = [] } = userNamespaceOptionOf(config) ?? {};
+  return { uid: toNodeId(uids, uid) ?? uid, gid: toNodeId(gids, gid) ?? gid };
 }
 
 export function firstSteps({ linux }: ContainerConfig): Step[] {

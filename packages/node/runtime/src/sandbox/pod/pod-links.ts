@@ -8,7 +8,7 @@ import { type ClusterNamespaces, podNetwork } from '../../namespaces/cluster-nam
 
 export interface PodLinks {
   /**
-   * Creates and connects the pod's network namespace.
+   * Connects the pod's network namespace, and creates it unless it exists.
    * @returns the pod's IPs
    */
   add(id: string, metadata: PodSandboxMetadata): Promise<readonly [string, ...string[]]>;
@@ -56,7 +56,7 @@ export function routedLinks(namespaces: ClusterNamespaces, { addresses, router, 
   };
 }
 
-const emptyNetwork = `ip netns add "$1" && nsenter --net="/run/netns/$1" sh -ec '
+const emptyNetwork = `{ [ -e "/run/netns/$1" ] || ip netns add "$1"; } && nsenter --net="/run/netns/$1" sh -ec '
 echo 0 > /proc/sys/net/ipv4/ip_unprivileged_port_start
 ip link set lo up'`;
 

@@ -6,7 +6,8 @@ id=$1 address=$2 node=$3 link=$4 address6=$5 node6=$6
 # The remaining arguments are the sysctls of the node's end, as PATH=VALUE.
 shift 6
 trap '[ $? = 0 ] || ip netns delete "$id"' EXIT
-ip netns add "$id"
+# The network of a pod with a user namespace exists already.
+[ -e "/run/netns/$id" ] || ip netns add "$id"
 ip link add "$link" up type veth peer name eth0 netns "$id"
 for sysctl; do
   file=/proc/sys/net/${sysctl%=*}

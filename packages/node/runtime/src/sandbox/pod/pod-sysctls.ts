@@ -4,6 +4,7 @@ import { OperatingError } from '@flotilla/base';
 import { type PodSandboxConfig, sysctlNamespaceOf } from '@flotilla/cri';
 import { type ClusterNamespaces, readOnlyPerl } from '../../namespaces/cluster-namespaces.ts';
 import { hasHostIpc, podIpcPath, sharesIpc } from './pod-ipc.ts';
+import { ownUsersOf } from './pod-users.ts';
 
 /** Arguments: names and values in turn. In a name, a dot separates directories and a slash stands for a dot. */
 const writeSysctls = `while (my ($name, $value) = splice @ARGV, 0, 2) {
@@ -33,9 +34,12 @@ export async function setPodSysctls(
     ...(isOwn.net ? [`--net=/run/netns/${id}`] : []),
     ...(sharesIpc(config) ? [`--ipc=${podIpcPath(id)}`] : []),
   ];
-  const gidMap = readFileSync(`/proc/${namespaces.identity.pid}/gid_map`, 'utf8');
+  const [own] = ownUsersOf(config)?.gids ?? [];
+  const gidMap = own
+    ? `0 ${own.host_id} ${own.length}`
+    : readFileSync(`/proc/${namespaces.identity.pid}/gid_map`, 'utf8');
   const assignments = sysctls.flatMap(([name, value]) => {
-    const fitted = name === 'net.ipv4.ping_group_range' ? fitGroupRange(value, gidMap) : value;
+    const fitted = name === 'net.ipv4.ping_group_range' ? fitGroupRange(value, gidMap, own?.host_id) : value;
     return fitted === undefined ? [] : [name, fitted];
   });
   await namespaces.run('exec nsenter "$@"', [...enter, readOnlyPerl, '-e', writeSysctls, '--', ...assignments]);
@@ -44,11 +48,12 @@ export async function setPodSysctls(
 /**
  * The kernel refuses a range of groups whose ends the user namespace does not map, such as the usual `0 2147483647` without root. No
  * process has such a group, so the range ends at the last mapped one. Undefined for an empty range, which a new namespace has anyway.
+ * @param offset the node's gid for the group 0 of a pod with `hostUsers: false`
  */
-export function fitGroupRange(value: string, gidMap: string): string | undefined {
+export function fitGroupRange(value: string, gidMap: string, offset = 0): string | undefined {
   const [, first, last] = /^\s*(\d+)\s+(\d+)\s*$/.exec(value) ?? [];
   if (first === undefined || last === undefined) return value;
   if (Number(first) > Number(last)) return undefined;
   const count = [...gidMap.matchAll(/(\d+)$/gm)].reduce((sum, [, size]) => sum + Number(size), 0);
-  return [first, last].map((gid) => Math.min(Number(gid), count - 1)).join(' ');
+  return [first, last].map((gid) => offset + Math.min(Number(gid), count - 1)).join(' ');
 }

@@ -1,0 +1,40 @@
+/** The steps that prepare a container for its pod's user namespace (`../pod/pod-users.ts`). */
+import { realpathSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { ContainerContext } from '../../process/isolation.ts';
+import type { Step } from '../init/init.ts';
+import { toNodeIds, userNamespaceOptionOf } from '../init/process-steps.ts';
+import { ownUsersOf, podUsersPath } from '../pod/pod-users.ts';
+import { readKeptImage } from './image-root.ts';
+
+/**
+ * Must come before the container's root is mounted. With `hostUsers: false`, its image and its writable layer get idmapped mounts, so
+ * the files on the disk have the same owners as those of any other container.
+ */
+export function prepareUsers(context: ContainerContext): Step[] {
+  const { config, pod, directory } = context;
+  if (!userNamespaceOptionOf(config)) return [];
+  const hold: Step = ['hold_users', podUsersPath(pod.id)];
+  if (!ownUsersOf(pod.config)) return [hold];
+  const imageVolumes = config.mounts.flatMap(({ image, host_path: path }) => (image ? dirname(path) : []));
+  const layers = [directory, ...imageVolumes].flatMap((one) => readKeptImage({ directory: one })?.layers ?? []);
+  const directories = [directory, ...(config.kept_layer === undefined ? [] : [config.kept_layer]), ...layers];
+  const root = toNodeIds(config, { uid: 0, gid: 0 });
+  return [
+    hold,
+    ['map_directories', ...new Set(directories.map((path) => realpathSync(path)))],
+    ['create_files_as', root.uid, root.gid],
+  ];
+}
+
+/** With kept ids, the root directory and /dev, which the node has made, would belong to the container's user. Must come before any volume is mounted. */
+export function giveRootToContainer({ config, pod }: ContainerContext): Step[] {
+  if (!userNamespaceOptionOf(config) || ownUsersOf(pod.config)) return [];
+  const { uid, gid } = toNodeIds(config, { uid: 0, gid: 0 });
+  return ['root', 'root/dev'].map((path) => ['set_owner', uid, gid, path]);
+}
+
+/** Must come after `enter_root`. */
+export function enterUsers({ config }: ContainerContext): Step[] {
+  return userNamespaceOptionOf(config) ? [['enter_users'], ['own_namespaces']] : [];
+}

@@ -1,0 +1,78 @@
+# The steps that give a container a user namespace below the cluster's (see init.ts and pod-users.ts).
+my $users;
+
+# Creates a user namespace and mounts it on a file, unless that was done. With a name, it also creates a network namespace that it owns.
+sub create_users {
+  my ($file, $uid_map, $gid_map, $network) = @_;
+  open(my $point, '>>', $file) or -e $file or die "$file: $!\n";
+  # NSFS_MAGIC
+  return if unpack('Q', statfs_of($file)) == 0x6e736673;
+  pipe my $from_child, my $to_parent and pipe my $from_parent, my $to_child or die "pipe: $!\n";
+  my $child = fork // die "fork: $!\n";
+  if (!$child) {
+    close $to_child;
+    # CLONE_NEWUSER, then CLONE_NEWNET: the network's files in /proc and /sys go to the root that is mapped by then.
+    for my $kind (0x10000000, length $network ? 0x40000000 : ()) {
+      call('unshare', $kind);
+      syswrite $to_parent, '.';
+      sysread $from_parent, my $byte, 1 or last;
+    }
+    exit;
+  }
+  close $to_parent;
+  my $await_child = sub { sysread $from_child, my $byte, 1 or die "failed to create the namespaces of the pod\n" };
+  $await_child->();
+  write_file("/proc/$child/$_->[0]", $_->[1]) or die "$_->[0]: $!\n" for [uid_map => $uid_map], [gid_map => $gid_map];
+  # MS_BIND
+  call('mount', "/proc/$child/ns/user", $file, 0, 0x1000, 0);
+  if (length $network) {
+    syswrite $to_child, '.';
+    $await_child->();
+    system(qw(ip netns attach), $network, $child) == 0 or die "failed to create the network of the pod\n";
+  }
+  close $to_child;
+  waitpid $child, 0;
+}
+
+# Perl marks the descriptor close-on-exec.
+sub hold_users { open $users, '<', $_[0] or die "$_[0]: $!\n" }
+
+# Makes a detached mount show the owners on the disk as the same ids of the user namespace.
+sub map_tree {
+  my ($tree, $source) = @_;
+  # AT_EMPTY_PATH; MOUNT_ATTR_IDMAP
+  try_call('mount_setattr', $tree, '', 0x1000, pack('Q4', 0x100000, 0, 0, fileno $users), 32)
+    or die "the file system of $source does not support idmapped mounts ($!), which hostUsers: false needs\n";
+}
+
+# Mounts an idmapped copy of a path at the target.
+sub mount_mapped {
+  my ($path, $target, $source) = @_;
+  # AT_FDCWD; OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE
+  my $tree = syscall(constant('open_tree'), -100, "$path", 0x88001);
+  $tree >= 0 or die "failed to clone the mount at $source: $!\n";
+  map_tree($tree, $source);
+  # MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS
+  call('move_mount', $tree, '', -100, "$target", 0x14);
+  call('close', $tree);
+}
+
+sub map_directories { mount_mapped($_, $_, $_) for @_ }
+
+# Only a mapped user can create files on an idmapped mount. PR_SET_SECUREBITS with SECBIT_NO_SETUID_FIXUP keeps the capabilities.
+sub create_files_as {
+  call('prctl', 28, 4, 0, 0, 0);
+  call('setfsuid', $_[0] + 0);
+  call('setfsgid', $_[1] + 0);
+}
+
+sub set_owner {
+  my ($uid, $gid, $path) = @_;
+  chown $uid, $gid, $path or die "failed to set the owner of $path: $!\n";
+}
+
+# The kernel resets the secure bits here, and refuses the namespace that this process is in already.
+sub enter_users { call('setns', fileno $users, 0x10000000) }
+
+# CLONE_NEWNS | CLONE_NEWUTS. Capabilities count only for namespaces that the container's user namespace owns.
+sub own_namespaces { call('unshare', 0x4020000) }
