@@ -89,13 +89,13 @@ kubelets: [{ name: node-1 }]
 ${extra}`;
 }
 
-/** No node starts this pod: no runtime gives a pod a user namespace of its own. */
+/** No node starts this pod: no runtime supports this policy. */
 const refusedPod = `
 apiVersion: v1
 kind: Pod
 metadata: { name: refused }
 spec:
-  hostUsers: false
+  securityContext: { supplementalGroupsPolicy: Strict }
   containers: [{ name: a, image: none }]
 `;
 
@@ -242,7 +242,7 @@ void t.test(
     place.write('deploy/refused.yaml', refusedPod);
     t.equal((await place.run('apply', '-f', 'deploy')).stdout, 'pod/refused created\n');
     await until('why names the refused field', async () =>
-      /not ready: .*FieldsRefused: .*hostUsers/.test((await place.run('why', 'pods/refused')).stdout),
+      /not ready: .*FieldsRefused: .*supplementalGroupsPolicy/.test((await place.run('why', 'pods/refused')).stdout),
     );
     t.match(await place.run('delete', 'pods'), { code: 1, stderr: /name the objects to delete/ });
     const status = await place.run('status');

@@ -258,16 +258,21 @@ function withMetrics(options: KubeletOptions): MeteredOptions {
   return { ...options, metrics, ownMetrics, runtime: withOperationMetrics(runtime, metrics, clock) };
 }
 
-function directoriesOf({ dataDirectory, logDirectory, devicePluginDirectory }: KubeletOptions) {
+function directoriesOf(options: KubeletOptions) {
+  const { dataDirectory, logDirectory, devicePluginDirectory, volumeDirectory, sharedVolumeDirectory } = options;
   const nodeDirectories: NodeDirectories = {
     log: resolve(logDirectory ?? join(dataDirectory, 'var-log')),
     devicePlugins: resolve(devicePluginDirectory ?? join(dataDirectory, 'device-plugins')),
+    hostPaths: options.runtime.isMachine === true ? undefined : resolve(dataDirectory, 'host-paths'),
   };
   return {
     nodeDirectories,
     podsDirectory: podsDirectoryIn(dataDirectory),
     logsDirectory: join(nodeDirectories.log, 'pods'),
     layersDirectory: join(dataDirectory, 'kept-layers'),
+    provisionedDirectory: volumeDirectory ?? sharedVolumeDirectory,
+    // Nodes that share their volumes share a machine, and so its ids.
+    userRangesDirectory: join(sharedVolumeDirectory ?? dataDirectory, '.user-ranges'),
   };
 }
 

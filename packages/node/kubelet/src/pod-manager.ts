@@ -62,6 +62,8 @@ export interface PodManagerOptions {
   readonly nodeDirectories: NodeDirectories;
   readonly localMounts: LocalMounts;
   readonly layersDirectory: string;
+  readonly userRangesDirectory: string;
+  readonly provisionedDirectory: string | undefined;
   readonly staticPodPath: string | undefined;
   readonly imageFallback: boolean;
   readonly seccompDefault: boolean;
@@ -204,6 +206,7 @@ interface SharedParts {
 function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
   const { nodeRuntime, client, node, podsDirectory, admission, csi, recordEvent, clock, logger } = options;
   const { containers: runtime, dial, images, stats, fileOwners, ignores, rejects, podLimits } = nodeRuntime;
+  const { ownUser, userNamespaceProblem } = nodeRuntime;
   const { directories, services, configWatches, configs, targets, runHook, createStops } = shared;
   const ignoredAnnotations = images ? [] : imageAnnotations;
   const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
@@ -230,7 +233,9 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
         nodeDirectories: options.nodeDirectories,
         localMounts: options.localMounts,
         fileOwners,
+        ownUser,
         mountsImages,
+        recordEvent,
         node,
         clock,
       },
@@ -256,7 +261,14 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       recordEvent,
       portClashes: clashesOf,
     });
-    const fieldChecks = createFieldChecks({ ignores, rejects, podLimits, ignoredAnnotations, recordEvent });
+    const fieldChecks = createFieldChecks({
+      ignores,
+      rejects,
+      podLimits,
+      userNamespaceProblem,
+      ignoredAnnotations,
+      recordEvent,
+    });
     const steps = { fieldChecks, volumes, startSandbox, startContainer, resizer, stops };
     const sync = createContainerSync(steps, {
       runtime,

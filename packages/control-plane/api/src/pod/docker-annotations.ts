@@ -22,6 +22,8 @@ export const dockerAnnotations = {
   startGate: 'flotilla.dev/start-gate',
   /** On a pod: the seconds that replace its grace period if it is deleted without one. With 0 it is killed without a stop signal. */
   stopTimeout: 'flotilla.dev/stop-timeout',
+  /** On a pod, with the value `true`: on an ordinary user's node, its containers keep that user's ids, as with Podman's `keep-id`. */
+  keepId: 'flotilla.dev/keep-id',
   /** On a Service: `KEY=COUNT`, with commas. Each node keeps up to COUNT writable layers of `SERVICE/KEY` while no pod uses them. */
   keptLayers: 'flotilla.dev/kept-layers',
   /** On a pod: `DockerOptions` as JSON. */

@@ -24,6 +24,8 @@ export interface FieldChecksOptions {
   readonly rejects: readonly string[];
   /** The resources whose limit a pod's containers can share. Default: none. */
   readonly podLimits?: readonly string[] | undefined;
+  /** Says why the runtime can't give a pod `hostUsers: false`. Default: `rejects` decides. */
+  readonly userNamespaceProblem?: (() => string | undefined) | undefined;
   /** Default: none. */
   readonly ignoredAnnotations?: readonly string[];
   readonly recordEvent: RecordPodEvent;
@@ -74,14 +76,16 @@ function rejectionMessage(pod: Pod, container: Container, options: FieldChecksOp
 function rejectedFields(
   pod: Pod,
   container: Container,
-  { rejects, podLimits = [] }: FieldChecksOptions,
+  { rejects, podLimits = [], userNamespaceProblem }: FieldChecksOptions,
 ): readonly string[] {
   // An ephemeral container cannot be removed, so its fields must not block the other containers.
   const ephemeralContainers = (pod.spec.ephemeralContainers ?? []).map((one) =>
     one.name === container.name ? one : { name: one.name },
   );
+  const usersProblem = pod.spec.hostUsers === false ? userNamespaceProblem?.() : undefined;
   return [
     ...usedFields({ ...pod, spec: { ...pod.spec, ephemeralContainers } }, rejects),
+    ...(usersProblem === undefined ? [] : [`spec.hostUsers (${usersProblem})`]),
     ...Object.keys(podResources(pod.spec, 'limits')).filter((name) => name.startsWith('hugepages-')),
     ...sharedLimits(pod)
       .filter((name) => !podLimits.includes(name))

@@ -1,6 +1,7 @@
 /** Resolves persistent volume claims. */
 import { realpathSync } from 'node:fs';
 import {
+  type HostPathVolumeSource,
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
@@ -12,7 +13,6 @@ import {
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { podIdentityOf } from '../pod/pod-identity.ts';
-import { prepareHostPath } from './host-path.ts';
 
 export interface ClaimRequest {
   readonly client: ApiClient;
@@ -55,7 +55,10 @@ export interface ClaimedPath {
  * For a PersistentVolume that is a path on the machine, and not of the built-in provisioner.
  * @throws OperatingError `MOUNT_FAILED`, `VOLUME_UNSUPPORTED`
  */
-export function prepareClaimedPath({ metadata, spec: { hostPath, local } }: PersistentVolume): ClaimedPath {
+export function prepareClaimedPath(
+  { metadata, spec: { hostPath, local } }: PersistentVolume,
+  prepareHostPath: (source: HostPathVolumeSource) => string,
+): ClaimedPath {
   if (hostPath) return { path: prepareHostPath(hostPath), takesGroup: false };
   if (local) return { path: realpathSync(prepareHostPath({ path: local.path, type: 'Directory' })), takesGroup: true };
   throw new OperatingError(

@@ -11,6 +11,8 @@ export interface NodeDirectories {
   readonly log: string;
   /** The sockets of the kubelet and of its device plugins. */
   readonly devicePlugins: string;
+  /** Stands in for the root directory, for the hostPaths that the kubelet may not create on the machine. Default: those fail. */
+  readonly hostPaths?: string | undefined;
 }
 
 export const usualDirectories: NodeDirectories = { log: '/var/log', devicePlugins: '/var/lib/kubelet/device-plugins' };

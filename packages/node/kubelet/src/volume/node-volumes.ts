@@ -20,7 +20,7 @@ import {
 } from '@flotilla/api';
 import { type ApiClient, createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, errorMessageOf } from '@flotilla/base';
-import { removeTree } from '@flotilla/linux';
+import { removeVolumeTree } from '@flotilla/linux';
 
 export interface NodeVolumesOptions {
   readonly client: ApiClient;
@@ -88,7 +88,7 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): 
 /** A pod that still writes to a deleted claim can make the removal fail. That must not hold up the node's other volumes. */
 async function tryRemove(path: string, logger: Logger): Promise<boolean> {
   try {
-    await removeTree(path);
+    await removeVolumeTree(path);
     return true;
   } catch (error) {
     logger.warn('failed to remove a released volume; trying again later', { path, reason: errorMessageOf(error) });

@@ -8,16 +8,17 @@ import { OperatingError, errorMessageOf, type Clock } from '@flotilla/base';
 import type { FileOwners } from '@flotilla/cri';
 import { readConfigObject, type ConfigObject, type ConfigObjectName } from '../pod/config-objects.ts';
 import type { DownwardNode } from '../pod/downward-api.ts';
+import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { writeFilesAtOnce } from './atomic-files.ts';
 import { prepareClaimedPath, readClaim } from './claims.ts';
 import type { ConfigWatches } from './config-watches.ts';
 import type { NodeCsi } from './csi-volumes.ts';
 import { prepareEmptyDir } from './empty-dir.ts';
-import { prepareHostPath } from './host-path.ts';
+import { type PrepareHostPath, createHostPaths } from './host-path.ts';
 import type { LocalMounts } from './local-mounts.ts';
 import { type NfsOptions, mountNfs, nfsMountsName, unmountNfs } from './nfs.ts';
-import { type NodeDirectories, locateHostPath } from './node-directories.ts';
+import type { NodeDirectories } from './node-directories.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
 import type { PodDirectories } from './pod-directories.ts';
 import { projectedFiles, projectionBudget, toProjectedSource } from './projection.ts';
@@ -50,6 +51,9 @@ export interface PodVolumesOptions extends NfsOptions {
   readonly localMounts: LocalMounts;
   /** Undefined if all containers run as one user. */
   readonly fileOwners: FileOwners | undefined;
+  /** The uid of the ordinary user who runs the node, if containers can keep it. */
+  readonly ownUser: number | undefined;
+  readonly recordEvent: RecordPodEvent;
   /** True if the runtime supports image volumes. */
   readonly mountsImages: boolean;
   readonly node: DownwardNode;
@@ -77,7 +81,8 @@ function isConfidential({ sources }: ProjectedVolumeSource): boolean {
 
 /** @param changed called when `refresh` has work to do */
 export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
-  const { client, csi, tokens, directories, fileOwners, mountsImages, node, nodeDirectories, clock } = options;
+  const { client, csi, tokens, directories, fileOwners, ownUser, mountsImages, node, clock } = options;
+  const prepareHostPath = createHostPaths(options);
   const objects = followConfigObjects(options, changed);
   /** Names of the volumes that were given to the pod's `fsGroup`. */
   const given = new Set<string>();
@@ -99,6 +104,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     const files = await projectedFiles(projection, {
       pod,
       spend,
+      ownUser,
       placement: { ...node, podAddresses: (pod.status?.podIPs ?? []).map(({ ip }) => ip) },
       read: (object) => objects.read(object, signal),
       token: async (wanted) => (await tokens.get(pod, wanted, signal)).text,
@@ -112,7 +118,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     const { uid } = podIdentityOf(pod);
     const projection = toProjectedSource(volume);
     if (projection) return writeFiles(pod, { name, projection }, signal);
-    if (hostPath) return prepareHostPath({ ...hostPath, path: locateHostPath(hostPath.path, nodeDirectories) });
+    if (hostPath) return prepareHostPath(pod, hostPath);
     if (volume.csi ?? bound?.persistentVolume.spec.csi) return csi.setUp(pod, { volume, bound }, signal);
     const source = volume.nfs ?? bound?.persistentVolume.spec.nfs;
     if (source) return mountNfs(options, { pod, volume, bound, source, directory: nfsMountsOf(options, pod), signal });
@@ -125,7 +131,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       return path;
     };
     if (bound) {
-      const { path, takesGroup } = await prepareBound(options, pod, bound, signal);
+      const { path, takesGroup } = await prepareBound({ ...options, prepareHostPath }, pod, bound, signal);
       if (!takesGroup || volume.persistentVolumeClaim?.readOnly === true) return path;
       return shared(path, { unlessGiven: fsGroupChangePolicy === 'OnRootMismatch' });
     }
@@ -145,10 +151,9 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       csi.expectDriver(pod);
       spend = projectionBudget();
       for (const volume of pod.spec.volumes ?? []) {
-        const { name } = volume;
         // The runtime mounts an image when it creates a container.
         if (volume.image && mountsImages) continue;
-        paths.set(name, await named(name, signal, mount(pod, volume, signal)));
+        paths.set(volume.name, await named(volume.name, signal, mount(pod, volume, signal)));
       }
       isWaiting = false;
       written = pod;
@@ -161,8 +166,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       if (isWaiting || (isCurrent && untilRenewalMs() > 0)) return untilRenewalMs();
       spend = projectionBudget();
       for (const volume of pod.spec.volumes ?? []) {
-        const { name } = volume;
-        const projection = toProjectedSource(volume);
+        const [{ name }, projection] = [volume, toProjectedSource(volume)];
         if (projection) await named(name, signal, writeFiles(pod, { name, projection }, signal));
       }
       written = pod;
@@ -252,12 +256,12 @@ async function named(name: string, signal: AbortSignal, path: Promise<string>): 
 
 /** Mounts a volume of the local provisioner. Any other PersistentVolume names a path of the node. */
 async function prepareBound(
-  { localMounts }: PodVolumesOptions,
+  { localMounts, prepareHostPath }: PodVolumesOptions & { readonly prepareHostPath: PrepareHostPath },
   pod: Pod,
   bound: NonNullable<ResolvedVolume['bound']>,
   signal: AbortSignal,
 ) {
   return volumeDirectoryName(bound.persistentVolume) === undefined
-    ? prepareClaimedPath(bound.persistentVolume)
+    ? prepareClaimedPath(bound.persistentVolume, (source) => prepareHostPath(pod, source))
     : localMounts.mount(pod, bound, signal);
 }

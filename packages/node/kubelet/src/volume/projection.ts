@@ -29,6 +29,8 @@ export type VolumeFiles = ReadonlyMap<string, VolumeFile>;
 export interface ProjectionSources {
   readonly pod: Pod;
   readonly placement: PodPlacement;
+  /** The uid of the ordinary user who runs the node. */
+  readonly ownUser?: number | undefined;
   /** From `projectionBudget`. */
   readonly spend: SizeBudget;
   read(name: ConfigObjectName): Promise<ConfigObject | undefined>;
@@ -89,18 +91,20 @@ async function filesOf(projection: VolumeProjection, sources: ProjectionSources)
   if (downwardAPI) return fieldFiles(downwardAPI.items ?? [], sources);
   if (serviceAccountToken) {
     const bytes = Buffer.from(await sources.token(serviceAccountToken));
-    return [{ path: serviceAccountToken.path, bytes, ...tokenRights(sources.pod) }];
+    return [{ path: serviceAccountToken.path, bytes, ...tokenRights(sources) }];
   }
   const kind = Object.keys(projection)[0] ?? 'unknown';
   throw new OperatingError('VOLUME_UNSUPPORTED', `projected volume source ${kind} is not supported`);
 }
 
 /** The owner and mode of a token's file: if the pod sets a user or group for its files, nobody else may read the token. */
-function tokenRights({ spec }: Pod): Pick<ProjectedFile, 'owner' | 'mode'> {
+function tokenRights({ pod: { spec }, ownUser }: ProjectionSources): Pick<ProjectedFile, 'owner' | 'mode'> {
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
   const { runAsUser, fsGroup } = spec.securityContext ?? {};
   const [owner, ...others] = new Set(containers.map(({ securityContext }) => securityContext?.runAsUser ?? runAsUser));
   const ofOne = others.length === 0 ? owner : undefined;
+  // This user has another id on the node if a container keeps the user's ids. The pod has no other user who could read the file.
+  if (ofOne !== undefined && ofOne === ownUser) return { mode: 0o644 };
   return ofOne === undefined && fsGroup === undefined ? {} : { owner: ofOne, mode: 0o600 };
 }
 

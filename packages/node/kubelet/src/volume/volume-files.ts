@@ -9,7 +9,16 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, renameSync, statSync } f
 import { join } from 'node:path';
 import type { VolumeAnswers } from '@flotilla/api-client';
 import { type Clock, type Logger, OperatingError, type Timer, errorMessageOf, syncDirectory } from '@flotilla/base';
-import { type Unpacking, checksumTree, measureTree, packTree, removeTree, syncTree, unpackTree } from '@flotilla/linux';
+import {
+  type Unpacking,
+  checksumTree,
+  forgetExchange,
+  measureTree,
+  packTree,
+  removeTree,
+  syncTree,
+  unpackTree,
+} from '@flotilla/linux';
 
 export interface VolumeFiles {
   list(): VolumeAnswers['list'];
@@ -129,6 +138,7 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
       const scratch = scratchPath();
       renameSync(pathOf(directory), scratch);
       await syncDirectory(root);
+      forgetExchange(pathOf(directory));
       await removeTree(scratch);
     },
     async removeLeftovers() {

@@ -1,4 +1,5 @@
 /** Node agents on a node that shares its machine with others, as those of `flotilla up` do: as root, and as an ordinary user. */
+import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { isRootOfMachine } from '@flotilla/linux';
 import { isRoot, plainUser, runAgain } from '@flotilla/runtime/test/support/other-users';
@@ -52,6 +53,31 @@ await t.test('a pod sets safe sysctls, and is told what it does not get', whereA
   t.match(
     await runPod(bench, 'nfs', { volumes, containers: [main(['true'])] }),
     'nfs volumes are not supported on this node',
+  );
+});
+
+await t.test("a hostPath that the kubelet may not create is the node's own", whereAllowed, async (t) => {
+  const bench = await openSandboxKubelet(t);
+  // Not even root may create a directory there.
+  const path = '/sys/tutorial/data';
+  t.equal(await runPod(bench, 'writer', withHostPaths(main(sh('echo kept > /d/file')), { '/d': path })), '');
+  const event = await until(() => findEvent(bench, 'writer', 'HostPathOnNode'));
+  const [, own = ''] = /^The hostPath \/sys\/tutorial\/data is (.*) on this machine/.exec(event) ?? [];
+  t.equal(readFileSync(`${own}/file`, 'utf8'), 'kept\n');
+  const reading = (hostPath: { path: string; type: string }) => ({
+    volumes: [{ name: 'v', hostPath }],
+    containers: [main(['cat', '/v'], { volumeMounts: [{ name: 'v', mountPath: '/v' }] })],
+  });
+  t.equal(await runPod(bench, 'reader', reading({ path: `${path}/file`, type: 'File' })), 'kept\n');
+  t.match(
+    await runPod(bench, 'waiter', reading({ path: `${path}/other`, type: 'File' })),
+    `${path}/other is not a file; create it on the machine, or as ${own}/other`,
+  );
+
+  const mapper = main(['awk', '{ print $3 }', '/proc/self/uid_map']);
+  t.match(
+    await runPod(bench, 'own-users', { hostUsers: false, containers: [mapper] }),
+    isRootOfMachine() ? /^65536\n$/ : /spec\.hostUsers \(Flotilla runs as .* only root can/,
   );
 });
 

@@ -121,6 +121,28 @@ async function checkPrivileged(t: Test, bench: KubeletBench, runtime: string): P
     { readOnly: true },
   );
   t.equal(await runPod(bench, 'read-only-device', readOnly), '/one\n');
+  const below = script(printOpened('/host/dev/null', '/host/dev/loop-control', '/one'));
+  t.equal(
+    await runPod(bench, 'confined-root', withHostPaths(below, { '/host': '/', '/one': '/dev/loop-control' })),
+    '/host/dev/null\n',
+  );
+}
+
+async function checkUserNamespace(t: Test, bench: KubeletBench, runtime: NodeRuntime): Promise<void> {
+  onMachine('rm -rf /run/owned; mkdir -m 700 /run/owned; touch /run/owned/old; chown 7:8 /run/owned/old');
+  const probe = `awk '{ print ($2 > 65535), $3 }' /proc/self/uid_map; touch /file /d/new; stat -c %u:%g /bin/busybox /file /d/old
+    hostname other && mount -t tmpfs none /tmp && ip link set lo mtu 1500 && cat /proc/sys/net/ipv4/ping_group_range`;
+  const main = script(probe.replace(/\b(awk|mount|ip) /g, 'busybox $1 '), {
+    securityContext: { capabilities: { add: ['SYS_ADMIN', 'NET_ADMIN'] } },
+  });
+  const securityContext = { sysctls: [{ name: 'net.ipv4.ping_group_range', value: '0 100' }] };
+  const spec = { hostUsers: false, securityContext, ...withHostPaths(main, { '/d': '/run/owned' }) };
+  const isRefused = (await runtime.containers.version()).runtime_version.match(/^v?1\./) !== null;
+  t.match(
+    await runPod(bench, 'own-users', spec),
+    isRefused ? /spec\.hostUsers \(this containerd has no user namespaces/ : /^1 65536\n0:0\n0:0\n7:8\n0\t100\n$/,
+  );
+  t.equal(onMachine('find /run/owned -name new -user 0 -group 0').trim(), isRefused ? '' : '/run/owned/new');
 }
 
 async function checkSysctls(t: Test, bench: KubeletBench): Promise<void> {
@@ -273,6 +295,9 @@ await t.test('a node that is a machine', { skip }, async (t) => {
       await t.test("a hostPath is the machine's path, also in /run and /proc", (t) => checkHostPaths(t, bench));
       await t.test("only a privileged container opens the machine's devices and writes to /sys", (t) =>
         checkPrivileged(t, bench, name),
+      );
+      await t.test('a pod with hostUsers: false has its own users, or is told why not', (t) =>
+        checkUserNamespace(t, bench, runtime),
       );
       await t.test('a pod sets the safe and the allowed sysctls, in its own namespaces', (t) => checkSysctls(t, bench));
       await t.test("a container gets its plugin's devices, mounts and CDI devices, and no other device", (t) =>

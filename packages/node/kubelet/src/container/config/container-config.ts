@@ -8,6 +8,7 @@ import {
   type NamespaceOption,
   type PodSandboxConfig,
   type PortMapping,
+  type UserNamespaceOption,
   sharedLimitsAnnotation,
 } from '@flotilla/cri';
 import { hasStartGate } from '../../pod/docker-annotations.ts';
@@ -28,9 +29,11 @@ export interface SandboxInput {
   readonly hostname: string;
   readonly logDirectory: string;
   readonly dns: NodeDns | undefined;
+  /** The ids of a pod with `hostUsers: false`. */
+  readonly users?: UserNamespaceOption | undefined;
 }
 
-export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns }: SandboxInput): PodSandboxConfig {
+export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns, users }: SandboxInput): PodSandboxConfig {
   const identity = podIdentityOf(pod);
   const { hostNetwork, hostPID, hostIPC, shareProcessNamespace, securityContext } = pod.spec;
   const sysctls = (securityContext?.sysctls ?? []).map(({ name, value }) => [normalizeSysctl(name), value] as const);
@@ -52,6 +55,7 @@ export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns }: San
           network: hostNetwork === true ? 'NODE' : 'POD',
           pid: hostPID === true ? 'NODE' : shareProcessNamespace === true ? 'POD' : 'CONTAINER',
           ipc: hostIPC === true ? 'NODE' : 'POD',
+          ...(users && { userns_options: users }),
         },
         privileged: allContainers(pod).some((container) => container.securityContext?.privileged === true),
       },

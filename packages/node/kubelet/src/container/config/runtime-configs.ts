@@ -16,9 +16,11 @@ import { probesFromImageHealthcheck, isFirst, withoutStaleImageVolumes } from '.
 import { podIdentityOf, podLogDirectory, podUidLabel } from '../../pod/pod-identity.ts';
 import { type SandboxView, sandboxView } from '../../pod/pod-view.ts';
 import { terminationMount } from '../../pod/termination-message.ts';
+import { claimUserRange } from '../../pod/user-ranges.ts';
 import { prepareMountPoints } from '../../volume/mounts.ts';
 import type { VolumePaths } from '../../volume/pod-volumes.ts';
 import type { KeptLayers } from '../../volume/kept-layers.ts';
+import { describeUserFiles, mayKeepIds } from '../../volume/user-files.ts';
 import { type ContainerInput, containerConfig, sandboxConfig } from './container-config.ts';
 import type { NodeDns } from './dns-config.ts';
 import { type DockerOptionsContext, findOtherNetwork, withProcessOptions } from './docker-options.ts';
@@ -50,6 +52,11 @@ export interface RuntimeConfigsOptions extends DockerOptionsContext {
   /** Undefined if the runtime can't keep a writable layer. */
   readonly keptLayers: KeptLayers | undefined;
   readonly plainProcesses: NodeRuntime['plainProcesses'];
+  readonly nodeRuntime: Pick<NodeRuntime, 'ownUser'>;
+  /** Holds the claims on the ids of pods with `hostUsers: false`. */
+  readonly userRangesDirectory: string;
+  /** Holds the volumes of the built-in provisioner. */
+  readonly provisionedDirectory: string | undefined;
 }
 
 /** One start of one container. */
@@ -76,6 +83,8 @@ const loopbackHostAddress = '127.0.1.1';
 
 export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeConfigs {
   const { client, services, node, dns, podsDirectory, logsDirectory, seccompDefault, plainProcesses } = options;
+  const { ownUser } = options.nodeRuntime;
+  const { userRangesDirectory: claimsDirectory, provisionedDirectory } = options;
   const namesOf = (pod: Pod): PodNames =>
     podNames(pod, { nodeHostname: node.hostname, clusterDomain: dns?.clusterDomain ?? 'cluster.local' });
   const hostsFileOf = (pod: Pod, addresses: readonly string[]) => {
@@ -97,10 +106,13 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
 
   return {
     forSandbox(pod, attempt) {
+      const podDirectory = join(podsDirectory, podIdentityOf(pod).uid);
       // The pod's directory marks its logs as this kubelet's, so it must exist before them.
-      mkdirSync(join(podsDirectory, podIdentityOf(pod).uid), { recursive: true });
+      mkdirSync(podDirectory, { recursive: true });
       const logDirectory = podLogDirectory(logsDirectory, pod);
-      return sandboxConfig({ pod, attempt, hostname: namesOf(pod).hostname, logDirectory, dns });
+      const users = pod.spec.hostUsers === false ? claimUserRange({ claimsDirectory, podDirectory }) : undefined;
+      const config = sandboxConfig({ pod, attempt, hostname: namesOf(pod).hostname, logDirectory, dns, users });
+      return ownUser !== undefined && mayKeepIds(pod, ownUser) ? { ...config, may_keep_ids: true } : config;
     },
     async forContainer(request, signal) {
       const { pod, container, attempt, targetId, sandbox, volumes, volumeImages, imageRef, image } = request;
@@ -132,6 +144,9 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
         ...(await withProcessOptions(applyEdits(config, edits), { pod, container, signal }, options)),
         ...(network && { network }),
         ...(keptLayer !== undefined && { kept_layer: keptLayer }),
+        ...(ownUser !== undefined && {
+          user_files: describeUserFiles(pod, container, { volumes, provisionedDirectory }),
+        }),
       };
     },
     async updateHosts({ namespace, name }) {

@@ -92,6 +92,11 @@ const rootUser: Find = (pod) => {
   return setters === undefined ? undefined : { reason: 'runAsUser=0', detail: `${setters} must not set runAsUser=0` };
 };
 
+/** The root of a pod with `hostUsers: false` is not the node's. A node that can't give a pod its own users does not start it. */
+function unlessOwnUsers(find: Find): Find {
+  return (pod) => (pod.spec.hostUsers === false ? undefined : find(pod));
+}
+
 const seccompRequired: Find = (pod) => {
   const bad = seccomp(pod);
   if (bad || isSafeSeccomp(pod.spec.securityContext?.seccompProfile?.type)) return bad;
@@ -121,9 +126,20 @@ export const restrictedChecks: readonly Check[] = [
     ],
   },
   { id: 'restrictedVolumes', replaces: 'hostPathVolumes', versions: [[0, volumes]] },
-  // Kubernetes waives these two for `hostUsers: false`. No runtime here gives such a pod users of its own, so its root would be real.
-  { id: 'runAsNonRoot', versions: [[0, nonRoot]] },
-  { id: 'runAsUser', versions: [[23, rootUser]] },
+  {
+    id: 'runAsNonRoot',
+    versions: [
+      [0, nonRoot],
+      [35, unlessOwnUsers(nonRoot)],
+    ],
+  },
+  {
+    id: 'runAsUser',
+    versions: [
+      [23, rootUser],
+      [35, unlessOwnUsers(rootUser)],
+    ],
+  },
   {
     id: 'seccompProfile_restricted',
     replaces: 'seccompProfile_baseline',

@@ -1,0 +1,45 @@
+/** Tells the runtime of an ordinary user which of a pod's volumes are the user's own files, and which are the cluster's. */
+import { existsSync, realpathSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { type Container, type Pod, dockerAnnotations } from '@flotilla/api';
+import type { UserFiles } from '@flotilla/cri';
+import { allContainers } from '../pod/pod-spec.ts';
+import type { VolumePaths } from './pod-volumes.ts';
+
+function asksToKeepIds({ metadata }: Pod): boolean {
+  return metadata.annotations?.[dockerAnnotations.keepId] === 'true';
+}
+
+/** True if the pod asks for it, or has a hostPath and a variable that may hold the user's uid, such as PUID. */
+export function mayKeepIds(pod: Pod, uid: number): boolean {
+  const mayNameUser = ({ env = [], envFrom = [] }: Container): boolean =>
+    envFrom.length > 0 ||
+    env.some(
+      ({ value, valueFrom }) => value === String(uid) || (valueFrom?.configMapKeyRef ?? valueFrom?.secretKeyRef),
+    );
+  const hasHostPath = pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined) === true;
+  return asksToKeepIds(pod) || (hasHostPath && allContainers(pod).some(mayNameUser));
+}
+
+interface VolumePlaces {
+  readonly volumes: VolumePaths;
+  /** Holds the volumes of the built-in provisioner. A claim anywhere else is a directory of the user's. */
+  readonly provisionedDirectory: string | undefined;
+}
+
+export function describeUserFiles(pod: Pod, container: Container, places: VolumePlaces): UserFiles {
+  const { volumes, provisionedDirectory: root } = places;
+  const roots = root !== undefined && existsSync(root) ? [root, realpathSync(root)] : [];
+  const mounted = new Set(container.volumeMounts?.map(({ name }) => name));
+  const [hostPaths, own]: [Set<string>, Set<string>] = [new Set(), new Set()];
+  for (const { name, hostPath, emptyDir, persistentVolumeClaim, ephemeral } of pod.spec.volumes ?? []) {
+    const path = volumes.get(name);
+    const isClaim = (persistentVolumeClaim ?? ephemeral) !== undefined;
+    if (path === undefined) continue;
+    if (emptyDir || (isClaim && roots.includes(dirname(path)))) {
+      if (mounted.has(name)) own.add(path);
+    } else if (hostPath || isClaim) hostPaths.add(path);
+  }
+  const fsGroup = pod.spec.securityContext?.fsGroup;
+  return { host_paths: [...hostPaths], volumes: [...own], is_requested: asksToKeepIds(pod), fs_group: fsGroup };
+}
