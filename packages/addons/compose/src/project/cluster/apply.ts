@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { type KubeObject, configMaps, isTerminating, namespaces, persistentVolumeClaims, secrets } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, OperatingError, sleep, systemClock } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, sleep, systemClock } from '@flotilla/base';
 import { type StackService, type Task, stackServices } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
@@ -73,7 +73,7 @@ export async function applyProject(
   await createIfAbsent(namespaces, { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
   await prepareSharedResources(site, translation, { createIfAbsent, warn: options.warn });
   for (const external of translation.externals) await checkExternal(site, external);
-  for (const directory of translation.directories) mkdirSync(directory, { recursive: true });
+  for (const directory of translation.directories) createBindSource(directory);
   for (const object of translation.objects) await createIfAbsent(types[object.kind as External['kind']], object);
 
   await markBorrowedClaims(site, translation.externals);
@@ -82,6 +82,18 @@ export async function applyProject(
   const stored = new Map<string, StackService>();
   for (const [name, service] of services) stored.set(name, await writeService(site, service));
   return stored;
+}
+
+/** Docker's daemon creates it as root. @throws OperatingError `COMPOSE_INVALID` */
+function createBindSource(directory: string): void {
+  try {
+    mkdirSync(directory, { recursive: true });
+  } catch (error) {
+    if (errorCodeOf(error) !== 'EACCES') throw error;
+    const remedy = `choose a directory of your own, or run: sudo install -d -o "$USER" ${JSON.stringify(directory)}`;
+    const message = `the bind mount ${directory} does not exist, and you may not create it: ${remedy}`;
+    throw new OperatingError('COMPOSE_INVALID', message, { cause: error });
+  }
 }
 
 /** Returns the StackServices to write. @throws OperatingError `COMPOSE_DATA_AT_RISK` */

@@ -8,6 +8,7 @@ import { mapValues } from '../loader/shapes.ts';
 import { findBuildLimits } from './build.ts';
 import type { Context, External, ProjectNetwork, SharedVolume } from './context.ts';
 import { ignoredKeys } from './honored.ts';
+import { withKeptIds } from './keep-id.ts';
 import { pinnedServices } from './pinning.ts';
 import { translateService } from './service.ts';
 import { withInheritedVolumes } from './storage.ts';
@@ -79,7 +80,7 @@ export function translate(given: Project, { sharesFiles, node }: Pick<Context, '
     return [name, object] as const;
   });
   return {
-    services: new Map(translated),
+    services: withKeptIds(new Map(translated), sharesFiles ? process.getuid?.() : undefined),
     objects: [...objects.values()],
     externals,
     sharedVolumes: [...sharedVolumes.values()],

@@ -1,5 +1,6 @@
 /** Volumes, bind mounts, secrets and configs, with the objects behind them and the node that they tie a service to. */
 import t from 'tap';
+import { withKeptIds } from '../../../dist/project/translation/keep-id.js';
 import { type TranslationSetup, describeRefusal, translateFile, web } from '../../support/projects.ts';
 import { asJson } from '../../support/results.ts';
 
@@ -245,3 +246,22 @@ await t.test('on several machines, a service that needs the machine of the comma
     );
   }
 });
+
+await t.test(
+  "the services that share a volume with one that writes the user's files keep the user's ids",
+  async (t) => {
+    const [bind, a, b] = [{ type: 'bind' }, { type: 'volume', source: 'a' }, { type: 'volume', source: 'b' }];
+    const tasks = {
+      web: { environment: { PUID: '1000' }, mounts: [bind, a] },
+      worker: { mounts: [a, b] },
+      backup: { mounts: [b] },
+      alone: { user: '1000:1000', mounts: [bind] },
+      other: { environment: { LIMIT: '1000' }, mounts: [bind, { type: 'volume', source: 'c' }] },
+      beside: { user: '1000', mounts: [{ type: 'volume', source: 'c' }] },
+    };
+    const services = new Map(Object.entries(tasks).map(([name, task]) => [name, { spec: { task } } as never]));
+    const keeping = (uid: number) =>
+      [...withKeptIds(services, uid)].flatMap(([name, { spec }]) => (spec.task.labels ? name : []));
+    t.strictSame([keeping(1000), keeping(1001), keeping(0)], [['web', 'worker', 'backup'], [], []]);
+  },
+);
