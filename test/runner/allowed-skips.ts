@@ -75,6 +75,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'push and pull',
         'the example: nginx, Node, PostgreSQL, Redis and a migration',
         'a user without subordinate ids',
+        'existing volumes and directories stay usable',
       ],
       'e2e/default-cluster.long.test.ts': [
         'the longest gap takes less than 1000 ms at the median',

@@ -15,6 +15,7 @@ import { addCompletionCommands } from './completion/commands.ts';
 import { addComposeCommands } from './compose/commands.ts';
 import { addDashboardCommand } from './dashboard/commands.ts';
 import { addEndpointsCommand } from './endpoints/commands.ts';
+import { addFilesCommands } from './files/commands.ts';
 import { addImageCommands } from './image/commands.ts';
 import { addLocalCommands } from './local-cluster/commands.ts';
 import { addUpCommand } from './local-cluster/up-command.ts';
@@ -48,6 +49,7 @@ export function createProgram(context: ProgramContext, startTimeout = context.wa
   addLocalCommands(program, context);
   addChaosCommand(program, context);
   addVolumeCommands(program, context);
+  addFilesCommands(program, context);
   program.commandsGroup('A cluster of several machines (as root):');
   addMachineCommands(program, context);
   addTokenCommands(program, context);

@@ -34,7 +34,7 @@ void t.test('the help lists the commands by what they are for', async (t) => {
   t.match(help, /^Usage: flotilla \[options\] \[command\]\n\nA Kubernetes cluster/);
   t.match(help, /--version +print the version[^]*help \[command\] +display help/);
   t.strictSame(sectionsIn(help), {
-    'A local cluster:': 'up down list kubeconfig destroy doctor chaos volume',
+    'A local cluster:': 'up down list kubeconfig destroy doctor chaos volume files',
     'A cluster of several machines (as root):':
       'init join check-config resume stop-pods leave token backup restore recover snapshot',
     'Any cluster:':
@@ -54,6 +54,7 @@ void t.test('each family has its documented commands, with their arguments and a
     backup: 'schedule, now, list, file [file]',
     compose:
       'up [services...], watch [services...], down [services...], stop [services...], start [services...], restart [services...], kill [services...], rm [services...], run <service> [command...], exec <service> <command...>, cp <source> <destination>, ls, ps [services...], volumes, logs [services...], build [services...], pull [services...], push [services...], config [services...], convert [services...]',
+    files: 'rm <paths...>, chown <paths...>',
     image:
       'build <directory>, load <file>, save <images...>, pull <image>, push <image>, tag <image> <name>, ls, rm <images...>, prune',
     node: 'add [name], stop <name>, start <name>, remove|delete <name>',

@@ -7,6 +7,7 @@ import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { skipWithout } from '../../tools/programs.ts';
 import { startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
+import { hasOtherUsers } from '../workloads/images.ts';
 import { postgresVersion } from '../workloads/program-entries.ts';
 import {
   loadBusybox,
@@ -21,6 +22,7 @@ import { dataToolsMissing, testData } from './data.ts';
 import { testGuestbook } from './guestbook.ts';
 import { testKeys } from './keys.ts';
 import { testMaintenance, testMissingVolume, testRegistry, testRun, testScript } from './scripts.ts';
+import { testExistingFiles, testOwnFiles } from './own-files.ts';
 
 await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kubectl', 'busybox') }, async (t) => {
   const cluster = await startCluster(t, { isDefault: true });
@@ -31,6 +33,13 @@ await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kube
   );
   await t.test('containers observe their keys, also across projects', { skip: missingTools('nft') }, (t) =>
     testKeys(t, cluster),
+  );
+  const withoutRange = missingTools('newuidmap') || (!hasOtherUsers() && 'this user has no range in /etc/subuid');
+  await t.test("a process with the user's uid writes to bind mounts as the user", { skip: withoutRange }, (t) =>
+    testOwnFiles(t, cluster),
+  );
+  await t.test('existing volumes and directories stay usable', { skip: fullSizeOnly.skip || withoutRange }, (t) =>
+    testExistingFiles(t, cluster),
   );
   await t.test('up in the foreground', (t) => testAttached(t, cluster));
   await t.test('up fails when a service cannot start', (t) => testFailures(t, cluster));

@@ -21,7 +21,7 @@ export const imageTools = ['nginx', 'docker-registry', 'skopeo', 'umoci', 'busyb
 const registry = { version: '0.1', storage: { inmemory: {} }, http: { addr: ':80', secret: 'test' } };
 
 /** Whether the user who runs the cluster has subordinate user ids. If root runs the test, the cluster's user is `nobody`. */
-function hasOtherUsers(): boolean {
+export function hasOtherUsers(): boolean {
   const name = process.getuid?.() === 0 ? 'nobody' : userInfo().username;
   return existsSync('/etc/subuid') && readFileSync('/etc/subuid', 'utf8').includes(`${name}:`);
 }

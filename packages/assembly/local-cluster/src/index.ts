@@ -1,4 +1,5 @@
 /** A cluster on this machine: its config, its supervisor, its project, and its entries in the user's files. README.md lists the other entry points. */
+export { type SubordinateFiles, visitSubordinateFiles } from '@flotilla/linux';
 export { type ClusterConfig, maxNodes, namePattern } from './config/cluster-config.ts';
 export { loadClusterConfig, parseClusterConfig } from './config/load.ts';
 export { type ClusterSize, withSize } from './config/resize.ts';
@@ -6,6 +7,7 @@ export { claimProject, releaseProject } from './project/claim-project.ts';
 export { type ProjectConflict, isConflict } from './project/match-project.ts';
 export { pointerFile, writePointer } from './project/pointer.ts';
 export { type ProjectClusters, findProjectClusters, listedClusters } from './project/project-clusters.ts';
+export { selectSubordinateFiles } from './project/subordinate-files.ts';
 export { kubeconfigContextName } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
 export { type Project, hasState, hasUnfinishedMigration, projectOfCluster } from './state/project-records.ts';

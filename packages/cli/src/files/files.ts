@@ -1,0 +1,44 @@
+/** `flotilla files rm` and `flotilla files chown`. */
+import { OperatingError } from '@flotilla/base';
+import { type SubordinateFiles, selectSubordinateFiles, visitSubordinateFiles } from '@flotilla/local-cluster';
+import { pathWord } from '../cluster-choice/hints.ts';
+import { askYesOrNo } from '../terminal/ask.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+
+export interface FilesFlags {
+  readonly from?: number;
+  readonly yes?: boolean;
+}
+
+type Action = 'remove' | 'chown';
+
+const countFiles = (count: number): string => (count === 1 ? '1 file' : `${count} files`);
+
+/** @throws OperatingError `INVALID_OPTIONS`, `NOT_CONFIRMED`, `OWNERS_FAILED` */
+export async function runFiles(
+  action: Action,
+  { paths, from: uid, yes = false }: FilesFlags & { readonly paths: readonly string[] },
+  { screen, signal }: ProgramContext,
+): Promise<void> {
+  // All paths are checked before any file is changed.
+  for (const files of paths.map((path) => selectSubordinateFiles(path, uid))) {
+    const place = pathWord(files.path);
+    const isConfirmed = yes || (await confirm(action, files, signal));
+    const { matching, others } = await visitSubordinateFiles(isConfirmed ? action : 'count', files, signal);
+    if (action === 'chown') screen.write(`${place}: you now own ${countFiles(matching)} more\n`);
+    else
+      screen.write(
+        `${place}: removed ${countFiles(matching)}${others > 0 ? `, and kept ${others} of yours or of other users` : ''}\n`,
+      );
+  }
+}
+
+/** Returns false if there is nothing to confirm. */
+async function confirm(action: Action, files: SubordinateFiles, signal: AbortSignal): Promise<boolean> {
+  const { matching } = await visitSubordinateFiles('count', files, signal);
+  if (matching === 0) return false;
+  const what = `${action === 'remove' ? 'remove' : 'make you the owner of'} ${countFiles(matching)} in ${pathWord(files.path)}`;
+  if (!process.stdin.isTTY) throw new OperatingError('NOT_CONFIRMED', `this would ${what}: confirm with --yes`);
+  if (await askYesOrNo(`This will ${what}. No container should be using them. Continue?`)) return true;
+  throw new OperatingError('NOT_CONFIRMED', `nothing in ${pathWord(files.path)} was changed`);
+}
