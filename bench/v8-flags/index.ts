@@ -30,7 +30,8 @@ const preload = fileURLToPath(new URL('../../v8-flags/drop-flags.cjs', import.me
 const isChosen = (variable: string, text: string): boolean => new RegExp(process.env[variable] ?? '').test(text);
 
 function runWithout(droppedFlags: string, workload: Workload): Promise<readonly Figure[]> {
-  const env = { NODE_OPTIONS: `--require ${JSON.stringify(preload)}`, DROPPED_V8_FLAGS: droppedFlags };
+  const options = `--require ${JSON.stringify(preload)}`;
+  const env = { NODE_OPTIONS: options, FLOTILLA_NODE_OPTIONS: options, DROPPED_V8_FLAGS: droppedFlags };
   return withScope((scope) => workload(scope, env));
 }
 

@@ -140,10 +140,8 @@ t.test('the packed package', async (t) => {
       const web = await readFile(join(repository, 'examples', 'web.yaml'), 'utf8');
       // All pods share the ports of one address there.
       await writeFile(join(cwd, 'web.yaml'), web.replace('replicas: 3', 'replicas: 1'));
-      const env = {
-        ...process.env,
-        NODE_OPTIONS: `--require ${join(repository, 'test', 'fixtures', 'like-macos.cjs')}`,
-      };
+      const options = `--require ${join(repository, 'test', 'fixtures', 'like-macos.cjs')}`;
+      const env = { ...process.env, NODE_OPTIONS: options, FLOTILLA_NODE_OPTIONS: options };
       const stdout = await upAndDown(
         { cwd, env },
         {

@@ -168,6 +168,10 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'no child was tainted meanwhile',
       ],
       'e2e/multicluster/hostile.test.ts': ['hub and agent survive a restart'],
+      'e2e/lifecycle/hostile-profile.long.test.ts': ["the laptop's tests pass under a hostile profile"],
+      'e2e/lifecycle/hostile-shell.long.test.ts': [
+        '`up` in the foreground waits for `down`, and two `destroy` take turns',
+      ],
       'e2e/networking/machine-access.long.test.ts': ['the machine reaches the cluster of root'],
       'e2e/readme.long.test.ts': [
         '`make up` starts three nodes and a web server',

@@ -10,6 +10,7 @@ import { addAddonsCommands } from './addons/commands.ts';
 import { addBackupCommands } from './backup/commands.ts';
 import { addCertsCommand } from './certs/commands.ts';
 import { addChaosCommand } from './chaos/commands.ts';
+import { useClusterUmask } from './cluster-umask.ts';
 import { addClustersCommands } from './clusters/commands.ts';
 import { addCompletionCommands } from './completion/commands.ts';
 import { addComposeCommands } from './compose/commands.ts';
@@ -18,6 +19,7 @@ import { addEndpointsCommand } from './endpoints/commands.ts';
 import { addFilesCommands } from './files/commands.ts';
 import { addImageCommands } from './image/commands.ts';
 import { addLocalCommands } from './local-cluster/commands.ts';
+import { addWaitsForStart } from './local-cluster/turns.ts';
 import { addUpCommand } from './local-cluster/up-command.ts';
 import { addMachineCommands } from './machine/commands.ts';
 import { addNodeCommands } from './node/commands.ts';
@@ -86,5 +88,7 @@ export function createProgram(context: ProgramContext, startTimeout = context.wa
     .action(() => say(version));
   addTimeoutFlags(program, startTimeout);
   refuseConflictingFlags(program);
+  useClusterUmask(program);
+  addWaitsForStart(program, context);
   return program;
 }

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { OperatingError, errorCodeOf, systemClock, unlessAborted } from '@flotilla/base';
 import { CommanderError } from 'commander';
 import { isForKubectl, kubectlHint, kubectlOnlyVerbs, withKubectlSyntax } from './kubectl-hint.ts';
+import { restartInClusterEnvironment } from './local-cluster/clean-restart.ts';
 import { tellParent } from './local-cluster/detached.ts';
 import { createProgram } from './program.ts';
 import type { ProgramContext } from './terminal/context.ts';
@@ -27,6 +28,8 @@ const counterparts = new Map([
 
 /** Runs the command with this process's streams, environment and signals. @returns the exit code */
 export async function runProgram(argv: readonly string[]): Promise<number> {
+  const restartedCode = await restartInClusterEnvironment(argv.slice(2));
+  if (restartedCode !== undefined) return restartedCode;
   const { onSignal, isStoppingPods, ...interrupts } = createInterrupts({
     clock: systemClock,
     exit: () => process.exit(130),

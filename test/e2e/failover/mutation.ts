@@ -13,8 +13,10 @@ export interface Mutation {
 
 /** The environment that makes a process and its children load the mutated code, which must not be kept for others. */
 export function mutatedEnvironment(mutation: Mutation): NodeJS.ProcessEnv {
+  const options = `--import=${fileURLToPath(import.meta.url)}`;
   return {
-    NODE_OPTIONS: `--import=${fileURLToPath(import.meta.url)}`,
+    NODE_OPTIONS: options,
+    FLOTILLA_NODE_OPTIONS: options,
     NODE_DISABLE_COMPILE_CACHE: '1',
     MUTATION: JSON.stringify(mutation),
   };

@@ -79,7 +79,11 @@ t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl'
     const inNewPod = async (name: string, spec: object): Promise<string> => {
       await first.sh(
         'kubectl run "$1" --image=none --restart=Never --overrides="$2" --command -- sh -ec "$3" sh "$4" "$5"',
-        ...[name, JSON.stringify({ spec }), script, url, address],
+        name,
+        JSON.stringify({ spec }),
+        script,
+        url,
+        address,
       );
       await eventually(`kubectl get pod ${name} -o 'jsonpath={.status.phase}'`, /Succeeded|Failed/);
       return first.sh(`kubectl logs ${name}`);

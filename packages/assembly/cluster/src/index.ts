@@ -129,6 +129,7 @@ export {
   stateDirectory,
   stateDirectoryAt,
 } from './state/state-directory.ts';
+export { ownerProblem } from './state/ownership.ts';
 export { projectsDirectory, stateHome } from './state/state-home.ts';
 export {
   type CommandContext,

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { createManualClock, seededRandomness, silentLogger, systemClock } from '@flotilla/base';
-import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure, onLinux } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { assembleCluster } from '../dist/assembly/assemble.js';
 import { ephemeralSpec } from '../dist/assembly/ephemeral-cluster.js';
@@ -84,10 +84,13 @@ void t.test('a new pod or node is shown as not ready, without a place', async (t
 
 void t.test(
   'a daemon in other namespaces is run by nsenter, and its failed start is retried only on request',
+  onLinux,
   async (t) => {
     const directory = createDirectory(t, { 'logs/': '' });
-    writeFileSync(`${directory}/nsenter`, '#!/bin/sh\necho "$*"; exit 3\n', { mode: 0o755 });
-    const plan = () => [{ options: { a: 1 }, argv: ['--b'], enter: ['--net'] }];
+    writeFileSync(`${directory}/nsenter`, '#!/bin/sh\nexit 4\n', { mode: 0o755 });
+    // The system's nsenter is used, not that of the PATH. Without a namespace to enter, it only runs this shell.
+    const enter = ['/bin/sh', '-c', 'echo "$*"; exit 3', 'sh', '--net'];
+    const plan = () => [{ options: { a: 1 }, argv: ['--b'], enter }];
     const catalog = {
       entries: [{ kind: 'toy', summary: 'a daemon', load: () => Promise.reject(new Error('not here')), plan }],
     };

@@ -29,18 +29,8 @@ import {
 import { controlPlanePorts } from './config/cluster-config.ts';
 import { loadClusterConfig } from './config/load.ts';
 import { takenPorts } from './config/ports.ts';
+import { type Finding, lacking } from './machine/finding.ts';
 import { enterUserScope, findLogoutProblem, hasOnlyCgroupV2, isInUserManager } from './user/login-session.ts';
-
-export interface Finding {
-  readonly found: string;
-  /** Absent if nothing is missing. */
-  readonly lack?: {
-    /** A sentence on what does not work. */
-    readonly cost: string;
-    /** Lines for a shell. */
-    readonly remedy: readonly string[];
-  };
-}
 
 export interface Diagnosis {
   readonly runsImages: boolean;
@@ -73,10 +63,6 @@ export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
   } finally {
     await namespaces?.close();
   }
-}
-
-function lacking(found: string, cost: string, remedy: readonly string[]): Finding {
-  return { found, lack: { cost, remedy } };
 }
 
 /** Package managers, each with its names for Debian's packages. */

@@ -3,18 +3,30 @@ export { type SubordinateFiles, visitSubordinateFiles } from '@flotilla/linux';
 export { type ClusterConfig, maxNodes, namePattern } from './config/cluster-config.ts';
 export { loadClusterConfig, parseClusterConfig } from './config/load.ts';
 export { type ClusterSize, withSize } from './config/resize.ts';
+export { checkLimitsAndFileSystems } from './machine/checks.ts';
+export { clusterEnvironment, isClusterEnvironment, settlePathVariables } from './machine/environment.ts';
+export { requireUsableFileSystem } from './machine/file-system.ts';
+export { watchInstallation } from './machine/installation.ts';
+export { raiseSoftLimits } from './machine/limits.ts';
 export { claimProject, releaseProject } from './project/claim-project.ts';
 export { type ProjectConflict, isConflict } from './project/match-project.ts';
 export { pointerFile, writePointer } from './project/pointer.ts';
 export { type ProjectClusters, findProjectClusters, listedClusters } from './project/project-clusters.ts';
 export { selectSubordinateFiles } from './project/subordinate-files.ts';
+export { type ClusterLock, describeHolder, findLockHolders, lockCluster } from './state/cluster-lock.ts';
 export { kubeconfigContextName } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
 export { type Project, hasState, hasUnfinishedMigration, projectOfCluster } from './state/project-records.ts';
 export { type LocalCluster, withLocalCluster } from './supervisor/local-cluster.ts';
 export { AlreadyUpError } from './supervisor/prepare.ts';
 export type { Progress } from './supervisor/status-file.ts';
-export { enterUserScope, findLogoutProblem, isLingering, lingerCommand } from './user/login-session.ts';
+export {
+  enterUserScope,
+  findLogoutProblem,
+  isLingering,
+  lingerCommand,
+  losesSharedMemoryAtLogout,
+} from './user/login-session.ts';
 export {
   installService,
   mergeKubeconfig,

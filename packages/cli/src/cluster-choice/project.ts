@@ -8,18 +8,21 @@ import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type StateDirectory, isLocalCluster, projectMarker, stateDirectory } from '@flotilla/cluster';
 import { findProjectClusters, hasState } from '@flotilla/local-cluster';
 
-/** The working directory of the user's shell. `up` leaves it for the project's. */
-export const shellDirectory = workingDirectory();
+const firstDirectory = workingDirectory();
+
+/** The working directory of the user's shell, which `up` leaves. It is `/` if that was removed. */
+export const shellDirectory = firstDirectory ?? '/';
+export const isShellDirectoryRemoved = firstDirectory === undefined;
 
 /** The default of `--state-dir`: the project here, or else the user's nearest one above if it has a cluster, as git finds `.git`. */
 export const nearestStateBase = findNearestProject();
 
-function workingDirectory(): string {
+function workingDirectory(): string | undefined {
   try {
     return process.cwd();
   } catch {
     // It has been removed, which is no obstacle to the commands of a host.
-    return '/';
+    return undefined;
   }
 }
 

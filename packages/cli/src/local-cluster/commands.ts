@@ -36,7 +36,11 @@ export function addLocalCommands(program: Command, context: ProgramContext): voi
     .option('-y, --yes', 'do not ask for confirmation')
     .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { yes?: boolean }) => {
       const { runDestroy } = await import('./destroy.ts');
-      const cluster = await runDestroy({ ...flags, name: namedCluster(flags) }, () => createPodWait(flags, context));
+      const cluster = await runDestroy(
+        { ...flags, name: namedCluster(flags) },
+        () => createPodWait(flags, context),
+        context,
+      );
       screen.write(`cluster ${cluster} is destroyed\n`);
     });
   program

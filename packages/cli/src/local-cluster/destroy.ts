@@ -1,11 +1,12 @@
 /** `flotilla destroy`: stops a local cluster, and removes its state. */
-import { realpathSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
 import { type PodWait, type StateDirectory, readRunning } from '@flotilla/cluster';
-import { projectOfCluster, releaseProject, removeRegistrations } from '@flotilla/local-cluster';
+import { lockCluster, projectOfCluster, releaseProject, removeRegistrations } from '@flotilla/local-cluster';
 import { destroyState } from '@flotilla/local-cluster/destroy';
 import { askYesOrNo } from '../terminal/ask.ts';
+import type { ProgramContext } from '../terminal/context.ts';
 import { ownCommand, pathWord, shellWord, stateFlag } from '../cluster-choice/hints.ts';
 import { refuseConflict } from '../cluster-choice/project-conflicts.ts';
 import { clusterName, describePlace, localClusters, projectPath } from '../cluster-choice/project.ts';
@@ -20,21 +21,34 @@ export interface DestroyOptions {
 }
 
 /** @returns the name of the cluster. @throws OperatingError `NO_CLUSTER`, `PROJECT_CONFLICT`, `AMBIGUOUS_CLUSTER`, `NOT_CONFIRMED`, `STILL_UP` */
-export async function runDestroy(options: DestroyOptions, createPodWait: () => PodWait): Promise<string> {
+export async function runDestroy(
+  options: DestroyOptions,
+  createPodWait: () => PodWait,
+  context: Pick<ProgramContext, 'signal' | 'waits'>,
+): Promise<string> {
   const { stateDir, yes = false } = options;
   const state = chooseState(options);
   const cluster = clusterName(state);
   refuseIfNotAdopted(state, stateDir);
   if (!yes)
     await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(realpathSync(state.root))})`);
-  if (readRunning(state.running)) await runDown({ stateDir, cluster }, createPodWait());
-  await removeRegistrations(state).catch((error: unknown) =>
-    process.stderr.write(`Warning: a kubeconfig or a service may still name this cluster: ${errorMessageOf(error)}\n`),
-  );
-  await destroyState(state, systemClock);
-  const project = projectOfCluster(state);
-  if (project) releaseProject(project);
-  return cluster;
+  const lock = await lockCluster(state, 'destroy', { ...context, clock: systemClock });
+  try {
+    // Another `destroy` has been faster.
+    if (!existsSync(state.root)) return cluster;
+    if (readRunning(state.running)) await runDown({ stateDir, cluster }, createPodWait());
+    await removeRegistrations(state).catch((error: unknown) =>
+      process.stderr.write(
+        `Warning: a kubeconfig or a service may still name this cluster: ${errorMessageOf(error)}\n`,
+      ),
+    );
+    await destroyState(state, systemClock);
+    return cluster;
+  } finally {
+    lock.release();
+    const project = projectOfCluster(state);
+    if (project) releaseProject(project);
+  }
 }
 
 /** Only the untrusted pointer connects a renamed project to its clusters, and that is not enough to destroy one. */

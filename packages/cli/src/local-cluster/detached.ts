@@ -3,6 +3,7 @@ import { closeSync, openSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { type ChildProcess, spawn } from '@flotilla/base/child-process';
 import { type StateDirectory, prepareStateDirectory } from '@flotilla/cluster';
+import { clusterEnvironment } from '@flotilla/local-cluster';
 
 /** Set in the environment of the background process: it means that the parent waits for messages. */
 export const detachedVariable = 'FLOTILLA_DETACHED';
@@ -21,7 +22,7 @@ export async function upDetached(state: StateDirectory, write: (text: string) =>
   const child = spawn(process.execPath, args, {
     detached: true,
     stdio: ['ignore', log, log, 'ipc'],
-    env: { ...process.env, [detachedVariable]: '1' },
+    env: { ...clusterEnvironment(process.env), [detachedVariable]: '1' },
   });
   closeSync(log);
   await untilReady(child, { write, log: state.log('up') });

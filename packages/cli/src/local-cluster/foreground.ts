@@ -1,4 +1,5 @@
 /** `flotilla up` in the foreground. */
+import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import {
   OperatingError,
@@ -8,15 +9,20 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
-import { shellQuote, tuneForSupervisor } from '@flotilla/cluster';
+import { nodeCopyVariable } from '@flotilla/base/child-process';
+import { prepareStateDirectory, readRunning, shellQuote, tuneForSupervisor } from '@flotilla/cluster';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import {
   AlreadyUpError,
   type LocalCluster,
   type Progress,
+  checkLimitsAndFileSystems,
   enterUserScope,
   findLogoutProblem,
+  lingerCommand,
+  losesSharedMemoryAtLogout,
   refreshRegistrations,
+  watchInstallation,
   withLocalCluster,
   writeLastStart,
 } from '@flotilla/local-cluster';
@@ -70,6 +76,14 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   waits?.printWith(report);
   const system = { clock: systemClock, randomness: systemRandomness };
   const sessionWarnings = await leaveLoginSession(env);
+  // These depend on the working directory.
+  const [directory, service, steps] = [
+    process.cwd(),
+    serviceSpec(options.state, env),
+    nextSteps({ ...options, name: config.name }, options),
+  ];
+  leaveProject(options);
+  process.env[nodeCopyVariable] = options.state.nodeCopy;
   const following = createTaskGroup();
   try {
     await withLocalCluster(
@@ -79,7 +93,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         configFile,
         stateBase: dirname(options.state.root),
         resetsNodes: options.resetsNodes,
-        env: { ...env, [detachedVariable]: undefined },
+        env: { ...env, [detachedVariable]: undefined, [nodeCopyVariable]: options.state.nodeCopy },
         signal,
         killPods: options.claimSecondInterrupt(),
         killHint: isDetached(env) ? undefined : 'press Ctrl-C again to kill them now',
@@ -87,13 +101,17 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         onProgress,
       },
       async (cluster) => {
-        writeLastStart(cluster.state, options.start);
-        await refreshRegistrations(serviceSpec(cluster.state, env)).catch((error: unknown) =>
+        writeLastStart(cluster.state, options.start, directory);
+        following.run('installation', (stopped) =>
+          watchInstallation({ ...cluster, clock: systemClock }, AbortSignal.any([signal, stopped])),
+        );
+        await refreshRegistrations(service).catch((error: unknown) =>
           screen.print(
             `Warning: \`list\`, a merged kubeconfig or the service may miss this cluster: ${errorMessageOf(error)}`,
           ),
         );
-        for (const warning of sessionWarnings) screen.print(`Warning: ${warning}`);
+        for (const warning of [...sessionWarnings, ...(await listMachineWarnings(cluster))])
+          screen.print(`Warning: ${warning}`);
         const where = isDetached(env) ? 'It runs in the background. Next:' : 'In another terminal:';
         const how =
           cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
@@ -123,7 +141,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
             });
           });
         }
-        await show({ ...cluster, name: config.name, greeting, failure }, { ...options, screen, following });
+        await show({ ...cluster, name: config.name, greeting, steps, failure }, { ...options, screen, following });
       },
     );
   } catch (error) {
@@ -136,6 +154,23 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
     screen.close();
     await following.close();
   }
+}
+
+/**
+ * Moves into the state directory, so that the project can be renamed, removed or unmounted while the cluster runs. A cluster with
+ * `apiServerFlags` stays, because those may have relative paths.
+ */
+function leaveProject({ state, config }: StartRequest): void {
+  if (config.apiServerFlags.length > 0 || readRunning(state.running) || existsSync(state.machine)) return;
+  prepareStateDirectory(state);
+  process.chdir(state.root);
+}
+
+/** Returns a sentence for each limit that is tight, and for each file system that lacks features. */
+async function listMachineWarnings({ state }: LocalCluster): Promise<readonly string[]> {
+  return Object.values(await checkLimitsAndFileSystems(state.root)).flatMap(({ found, lack }) =>
+    lack ? `${found}. ${lack.cost}${lack.remedy.map((line) => `\n    ${line}`).join('')}` : [],
+  );
 }
 
 /** Gets the cgroups that a login session lacks. @returns the warnings for the user */
@@ -152,6 +187,11 @@ async function leaveLoginSession(env: UpCommandOptions['env']): Promise<readonly
       : []),
     ...(logout
       ? [`this cluster will stop when you log out, because ${logout.cause}. To keep it running: ${logout.remedy}`]
+      : []),
+    ...(mayOutliveLogin && (await losesSharedMemoryAtLogout())
+      ? [
+          `at your last logout systemd will remove the pods' Secrets and tokens from /dev/shm, and their containers will be restarted. To prevent that: ${lingerCommand()}`,
+        ]
       : []),
   ];
 }
@@ -186,6 +226,7 @@ async function applyTo(
 interface ShownCluster extends LocalCluster {
   readonly name: string;
   readonly greeting: string;
+  readonly steps: readonly string[];
   readonly failure: string | undefined;
 }
 
@@ -196,7 +237,7 @@ interface ShowOptions extends Omit<UpCommandOptions, 'screen'> {
 
 /** Prints what to type next, then keeps a live view until the signal is aborted. */
 async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> {
-  const { name, greeting, state, admin, processes } = cluster;
+  const { name, greeting, steps, state, admin, processes } = cluster;
   const { screen, following, signal } = options;
   const { followUrls } = await import('../view/urls.ts');
   const urls = await followUrls(following, {
@@ -205,7 +246,6 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
     clock: systemClock,
     print: screen.print,
   });
-  const steps = nextSteps(cluster, options);
   const logs = `Logs: ${pathWord(state.root)}/logs`;
   const { startDashboardProxy } = await import('../dashboard/dashboard-proxy.ts');
   const proxy = await startDashboardProxy(state.kubeconfig);

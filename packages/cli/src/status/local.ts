@@ -6,6 +6,7 @@ import { type ClusterView, observeCluster, openAdminClients } from '@flotilla/cl
 import { type CheckContext, checkLocalCluster, sortFindings, storeFindings } from '@flotilla/cluster/status';
 import { type ShownStatus, renderFindings } from '../view/findings.ts';
 import { renderView } from '../view/render.ts';
+import { findLostVolumes } from './lost-volumes.ts';
 
 export async function localStatus(
   running: RunningCluster,
@@ -16,7 +17,9 @@ export async function localStatus(
   const admin = await openAdminClients({ kubeconfig, store: { endpoints: brainEndpoints, tls: storeCredential } });
   try {
     const view = await observeCluster(admin, limits.signal);
-    const ofCluster = ready ? await checkLocalCluster({ api: admin.api, access: admin.access, ...limits }) : [];
+    const context = { api: admin.api, access: admin.access, ...limits };
+    const checks = ready ? [checkLocalCluster(context), ...(view.apiAnswers ? [findLostVolumes(context)] : [])] : [];
+    const ofCluster = (await Promise.all(checks)).flat();
     const findings = sortFindings([...supervisorFindings(running, view, ofCluster), ...ofCluster]);
     const head = `cluster ${cluster} (${configFile}) is ${ready ? 'up' : 'starting'}: ${server}, supervisor process ${pid}`;
     const lines = [head, ...(pods === '' ? [] : [pods]), renderFindings(findings), '', renderView(view, processes)];

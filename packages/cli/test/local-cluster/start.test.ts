@@ -1,6 +1,16 @@
 /** These tests check what `flotilla up` does before a cluster runs: it settles the project, repeats the last start, and starts a background process or a service. */
-import { failure, output, rows } from '../support/flotilla.ts';
-import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { eventually, failure, output, rows, start } from '../support/flotilla.ts';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs';
 import { dirname } from 'node:path';
 import { shippedConfig } from '@flotilla/cluster';
 import t from 'tap';
@@ -138,6 +148,18 @@ void t.test('--detach passes on what the background process says, and how it has
   t.equal(await failure(line), 'a port is taken');
   backgroundSends();
   t.equal(await failure(line), `the background process ended before the cluster was ready; see ${log}`);
+});
+
+void t.test('up waits for a cluster that is stopping', async (t) => {
+  const state = addCluster('single', 'st');
+  const stopping = startProcess(t);
+  markUp(state, { pid: stopping.pid, stopping: true });
+  const up = start('up --detach --state-dir st');
+  await eventually(() => readdirSync('st').some((name) => name.startsWith('.lock-')));
+  t.equal(existsSync(state.log('up')), false, 'it has started nothing yet');
+  stopping.kill();
+  t.equal((await up.ended).code, 0);
+  t.strictSame(readdirSync('st'), ['single']);
 });
 
 const up = (name: string, flags = ''): string => `up --detach --state-dir ${home}/${name}/.flotilla${flags}`;

@@ -117,8 +117,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
         namespaces: table.namespacesOf(name),
         suppliesDefaults: owners.suppliesDefaults,
       });
-    const serving = { clock, proxy, certificateFor: certify };
-    return listeners.open((place) => listen({ ...place, ...serving }));
+    return listeners.open((place) => listen({ ...place, clock, proxy, certificateFor: certify }));
   };
 
   /** @returns whether it should be repeated */

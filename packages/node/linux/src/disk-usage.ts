@@ -2,6 +2,7 @@
 import { lstat, readdir } from 'node:fs/promises';
 import { errorCodeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
+import { findTool } from './tools.ts';
 
 export interface DirectoryUsage {
   readonly bytes: number;
@@ -37,7 +38,7 @@ export async function measureDirectoryUsage(path: string, ...except: readonly st
 }
 
 async function du(path: string, flags: readonly string[]): Promise<number> {
-  const { stdout } = await runProgram(['du', '--summarize', ...flags, '--', path]);
+  const { stdout } = await runProgram([findTool('du') ?? 'du', '--summarize', ...flags, '--', path]);
   return Number.parseInt(stdout, 10) || 0;
 }
 

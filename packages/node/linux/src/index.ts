@@ -66,7 +66,7 @@ export {
 export { createSocketFactory } from './socket-factory.ts';
 export { hasSystemd, systemctl, unitArgument, unitString } from './systemd.ts';
 export { peerUid } from './tcp-sockets.ts';
-export { isInstalled, missingPackages, toolEnvironment } from './tools.ts';
+export { findTool, isInstalled, missingPackages, toolEnvironment } from './tools.ts';
 export { connectIfListening, listenPrivately, shortenSocketPath } from './unix-socket.ts';
 export {
   type Unpacking,
@@ -97,6 +97,7 @@ export {
   hasSubordinateIds,
   hasSubordinateRanges,
   isRootOfMachine,
+  hasUserNamespaces,
   newUserNamespaceArgs,
   subordinateIdsRemedy,
   usermodCommand,

@@ -64,7 +64,11 @@ export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirecto
     return new Map(names.map((name) => [name, join(path, name)]));
   };
   return {
-    path: () => (known = existing() ?? claim(mkdtempSync(prefix))),
+    path() {
+      known = existing() ?? mkdtempSync(prefix);
+      // When systemd removes the user's files, it leaves a directory that has those of subordinate ids.
+      return existsSync(join(known, ownerFile)) ? known : claim(known);
+    },
     entries,
     removeIfEmpty() {
       const path = existing();

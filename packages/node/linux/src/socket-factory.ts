@@ -5,7 +5,7 @@
 import { Socket as DatagramSocket, type SocketType } from 'node:dgram';
 import { Server, Socket } from 'node:net';
 import { type DialTarget, type NetworkAccess, OperatingError } from '@flotilla/base';
-import { type ChildProcess, readScript, spawn } from '@flotilla/base/child-process';
+import { type ChildProcess, findNodeProgram, readScript, spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 
 const program = readScript(new URL('./socket-factory.cjs', import.meta.url));
@@ -31,7 +31,7 @@ export function createSocketFactory(enter: readonly string[]): SocketFactory {
   let lastId = 0;
 
   const start = (): ChildProcess => {
-    const args = [...enter, process.execPath, '-e', program];
+    const args = [...enter, findNodeProgram(), '-e', program];
     const started = spawn('nsenter', args, { env: toolEnvironment(), stdio: ['ignore', 'ignore', 'ignore', 'ipc'] });
     started.on('message', (answer: Answer, handle) => {
       const settle = waiting.get(answer.id);

@@ -30,7 +30,15 @@ export function missingPackages(more: typeof tools = {}): readonly string[] {
 
 /** True if the program is on the PATH of `toolEnvironment`. */
 export function isInstalled(program: string): boolean {
-  return path.split(delimiter).some((bin) => isProgram(join(bin, program)));
+  return findTool(program) !== undefined;
+}
+
+/** The program's path on the PATH of `toolEnvironment`, for a caller that must start it with the user's environment. */
+export function findTool(program: string): string | undefined {
+  return path
+    .split(delimiter)
+    .map((bin) => join(bin, program))
+    .find(isProgram);
 }
 
 function isProgram(file: string): boolean {

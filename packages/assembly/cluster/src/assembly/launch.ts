@@ -12,6 +12,7 @@ import {
   errorMessageOf,
   sleep,
 } from '@flotilla/base';
+import { findTool } from '@flotilla/linux';
 import type { Acceptor } from '@flotilla/network';
 import { sizedEnvironment } from '../components/v8-flags.ts';
 import type { ComponentInstance } from '../manager/component-manager.ts';
@@ -69,7 +70,7 @@ export function launch(plan: ComponentPlan, context: LaunchContext): Instance {
 function launchProcess(plan: ComponentPlan, context: LaunchContext): Instance {
   const { name, kind, options, argv, enter, logFile = devNull } = plan;
   const daemon = [process.execPath, packageFiles.command, kind, optionsFlag + JSON.stringify(options), ...argv];
-  const [command = '', ...args] = enter ? ['nsenter', ...enter, ...daemon] : daemon;
+  const [command = '', ...args] = enter ? [findTool('nsenter') ?? 'nsenter', ...enter, ...daemon] : daemon;
   const spec = { name, command, args, env: sizedEnvironment(kind, daemonEnvironment(kind, context.env)), logFile };
   return startSupervisedProcess({ ...context, spec });
 }

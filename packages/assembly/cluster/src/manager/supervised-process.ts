@@ -10,18 +10,21 @@
  *
  * The child holds one end of an IPC channel. However this process dies, the channel closes and the child exits.
  */
-import { closeSync, openSync } from 'node:fs';
+import { closeSync, existsSync, openSync } from 'node:fs';
+import { dirname } from 'node:path';
 import {
   type Clock,
   OperatingError,
   type Randomness,
   type Timer,
   createBackoff,
+  errorMessageOf,
   isRecord,
   markHandled,
 } from '@flotilla/base';
-import { type ChildProcess, spawn } from '@flotilla/base/child-process';
+import { type ChildProcess, findNodeProgram, spawn } from '@flotilla/base/child-process';
 import type { Acceptor } from '@flotilla/network';
+import { makeDirectory } from '../state/state-directory.ts';
 import { createChildAcceptor } from './hand-over.ts';
 
 export interface ProcessSpec {
@@ -103,7 +106,14 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     state = 'starting';
     reason = undefined;
     const startedMs = clock.monotonicMs();
-    const running = spawnLogged(spec);
+    let running: ChildProcess;
+    try {
+      running = spawnLogged(spec);
+    } catch (error) {
+      // A restart runs in a timer, where an error would end the supervisor.
+      if (restarts === 0) throw error;
+      return ended(`could not be run: ${errorMessageOf(error)}`, { bySignal: false, startedMs });
+    }
     child = running;
     acceptor = createChildAcceptor(running, clock);
     running.on('message', (value) => {
@@ -196,10 +206,15 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
 }
 
 function spawnLogged({ command, args, env, logFile }: ProcessSpec): ChildProcess {
+  const [program = '', ...rest] = [command, ...args].map((word) =>
+    word === process.execPath ? findNodeProgram() : word,
+  );
+  // Users delete logs to free their disk.
+  if (!existsSync(dirname(logFile)) && existsSync(dirname(dirname(logFile)))) makeDirectory(dirname(logFile));
   const log = openSync(logFile, 'a', 0o600);
   try {
     // A process group of its own: Ctrl-C in the terminal reaches only the supervisor, which stops all in order.
-    return spawn(command, args, { env, stdio: ['ignore', log, log, 'ipc'], detached: true });
+    return spawn(program, rest, { env, stdio: ['ignore', log, log, 'ipc'], detached: true });
   } finally {
     closeSync(log);
   }

@@ -40,6 +40,8 @@ export interface RunningCluster {
   readonly apiServers: readonly { readonly name: string; readonly endpoint: string }[];
   /** Whether the cluster has been ready at least once. */
   readonly ready: boolean;
+  /** True once a local cluster has begun to stop. */
+  readonly stopping?: boolean;
   /** A sentence for each thing that is stuck. */
   readonly problems?: readonly string[];
   /** A sentence that describes pod isolation on this machine; empty until it is known. */

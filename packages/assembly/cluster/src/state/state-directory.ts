@@ -23,6 +23,7 @@
  *   registries.sock      the socket through which kubelets reach image registries
  *   registry-port        the port of the add-on `registry`
  *   kept-world.json      the processes that hold the cluster namespaces, with `nodes.keepPods`
+ *   node-copy/node       a copy of the Node.js that runs a local cluster, once that was uninstalled
  *   running.json         the supervisor and its processes, while they run
  *   up.json              the flags of the last `flotilla up`
  *   registrations.json   the user's kubeconfigs and service that name this cluster
@@ -59,6 +60,7 @@ export interface StateDirectory {
   readonly registriesSocket: string;
   readonly registryPort: string;
   readonly keptNamespaces: string;
+  readonly nodeCopy: string;
   readonly running: string;
   readonly machine: string;
   readonly acceptedConfig: string;
@@ -118,6 +120,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     registriesSocket: join(root, 'registries.sock'),
     registryPort: join(root, 'registry-port'),
     keptNamespaces: join(root, 'kept-world.json'),
+    nodeCopy: join(root, 'node-copy', 'node'),
     running: join(root, 'running.json'),
     machine: join(root, 'machine.json'),
     acceptedConfig: join(root, 'accepted-config'),

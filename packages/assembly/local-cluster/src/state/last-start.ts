@@ -31,11 +31,14 @@ export function readLastStart(state: StateDirectory): LastStart | undefined {
   return start && mapPaths(start, (path) => (path.includes(sep) ? resolve(root, path) : shippedConfig(path)));
 }
 
-/** A shipped config is stored by name, because Flotilla may be installed elsewhere, and a project's file by its relative path. */
-export function writeLastStart(state: StateDirectory, start: LastStart): void {
+/**
+ * A shipped config is stored by name, because Flotilla may be installed elsewhere, and a project's file by its relative path.
+ * @param directory the one in which `up` was typed
+ */
+export function writeLastStart(state: StateDirectory, start: LastStart, directory = process.cwd()): void {
   const root = pathInProject(state) ?? state.root;
-  const isBelow = (directory: string, path: string): boolean => !relative(directory, path).startsWith(`..${sep}`);
-  const projects = [dirname(dirname(root)), process.cwd()].filter((directory) => isBelow(directory, root));
+  const isBelow = (parent: string, path: string): boolean => !relative(parent, path).startsWith(`..${sep}`);
+  const projects = [dirname(dirname(root)), directory].filter((one) => isBelow(one, root));
   const stored = (path: string): string => {
     const name = basename(path, '.yaml');
     if (path === shippedConfig(name)) return name;

@@ -100,5 +100,5 @@ export function hasState({ base }: Project): boolean {
 
 /** Removes the record, unless the project still has state. */
 export function forgetEmptyProject(project: Project): void {
-  if (!hasState(project)) rmSync(project.base, { recursive: true });
+  if (!hasState(project)) rmSync(project.base, { recursive: true, force: true });
 }

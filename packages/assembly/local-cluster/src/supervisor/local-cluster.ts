@@ -42,6 +42,7 @@ import { localSpec } from '../plan/local-spec.ts';
 import type { LocalSpec } from '../spec.ts';
 import { kubeconfigContextName } from '../state/context-name.ts';
 import { failWhenMoved } from '../state/moved-state.ts';
+import { removeNodeCopy } from '../machine/installation.ts';
 import { settleRuntime } from './choose-runtime.ts';
 import { prepareStart } from './prepare.ts';
 import { type Progress, type StatusFile, createStatusFile } from './status-file.ts';
@@ -125,6 +126,7 @@ export async function withLocalCluster(
     await unlessAborted(Promise.race([serve(cluster, whileUp), assembly.failed, moved()]), options.signal);
   } finally {
     ending.abort();
+    cluster.status.markStopping();
     await endAll([() => stopPodsIn(nodeDirectories(state), cluster), ...cluster.closeSteps]);
     stopFollowing();
   }
@@ -136,6 +138,8 @@ async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): 
   const state = stateDirectory(options.config.name, options.stateBase);
   const nodeChanges = resetsNodes ? noNodeChanges : readNodeChanges(state);
   const config = await prepareStart({ ...options, config: withNodes(options.config, nodeChanges.added) }, state);
+  // A cluster that was killed may have left one, of another version.
+  removeNodeCopy(state);
   if (resetsNodes) writeNodeChanges(state, nodeChanges);
   const startConfig = { ...config, kubelets: config.kubelets.slice(0, options.config.kubelets.length) };
   const { ranges, notices, release } = await claimRanges(config, state, options.randomness);
@@ -175,6 +179,7 @@ async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): 
     // A kubelet that was killed, or took too long to stop, has left its pods' Secrets there.
     () => (config.nodes.keepPods ? undefined : removeMemoryDirectoriesBelow(state.root)),
     release,
+    () => removeNodeCopy(state),
     () => removeRunning(state.running),
     () => closeSync(fd),
   ];

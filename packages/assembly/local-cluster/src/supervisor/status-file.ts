@@ -1,4 +1,5 @@
 /** Keeps `running.json` up to date, from which `status` learns what `up` shows in its terminal. */
+import { explainSystemError } from '@flotilla/base';
 import { type ProcessEvent, type RunningCluster, writeRunning } from '@flotilla/cluster';
 
 export type Progress =
@@ -24,6 +25,8 @@ export interface StatusFileOptions {
 
 export interface StatusFile {
   readonly save: () => void;
+  /** Tells the next `up` to wait for this supervisor's end. */
+  readonly markStopping: () => void;
   /** Records the progress, and passes it on. */
   readonly report: (progress: Progress) => void;
   /** Records a problem and passes it on. It stays until the same source reports undefined. */
@@ -37,13 +40,22 @@ export function createStatusFile({ file, first, current, onProgress, ended }: St
   writeRunning(file, record);
   return {
     save,
+    markStopping() {
+      record = { ...record, stopping: true };
+      try {
+        save();
+      } catch {
+        // The disk is full or the state is gone. Neither may keep the pods from stopping.
+      }
+    },
     report(progress) {
       if (progress.type === 'runtime') record = { ...record, pods: progress.summary };
       if (progress.type === 'ready') record = { ...record, ready: true };
       save();
       onProgress?.(progress);
     },
-    onProblem(source, problem) {
+    onProblem(source, reported) {
+      const problem = reported && explainSystemError(reported);
       if (ended.aborted || problems.get(source) === problem) return;
       record = { ...record, problems: [...problems.set(source, problem).values()].filter((one) => one !== undefined) };
       save();

@@ -96,10 +96,23 @@ export async function findLogoutProblem(): Promise<{ readonly cause: string; rea
   const linger = lingerCommand();
   if (place === 'user-manager' && !isLingering())
     return { cause: 'systemd stops your programs after your last logout', remedy: linger };
-  if (place !== 'session') return undefined;
-  const logind = ['org.freedesktop.login1', '/org/freedesktop/login1', 'org.freedesktop.login1.Manager'];
-  // A logind that does not answer kills nothing.
-  const [kills] = await Promise.allSettled([busctl('get-property', ...logind, 'KillUserProcesses')]);
-  if (kills.status === 'rejected' || kills.value !== 'b true') return undefined;
+  if (place !== 'session' || !(await isSetInLogind('KillUserProcesses'))) return undefined;
   return { cause: 'logind kills the programs of a session at its end', remedy: `${linger}; flotilla up --service` };
+}
+
+/** The first uid that is no system user's. systemd leaves the shared memory of those alone. */
+const firstRegularUid = 1000;
+
+/** True if a cluster outlives the user's last logout, at which systemd removes the user's files from /dev/shm. */
+export async function losesSharedMemoryAtLogout(): Promise<boolean> {
+  const isRegularUser = (process.getuid?.() ?? 0) >= firstRegularUid;
+  if (!isRegularUser || !hasSystemd() || ownPlace() !== 'elsewhere' || isLingering()) return false;
+  return isSetInLogind('RemoveIPC');
+}
+
+async function isSetInLogind(property: string): Promise<boolean> {
+  const logind = ['org.freedesktop.login1', '/org/freedesktop/login1', 'org.freedesktop.login1.Manager'];
+  // A logind that does not answer removes nothing.
+  const [answer] = await Promise.allSettled([busctl('get-property', ...logind, property)]);
+  return answer.status === 'fulfilled' && answer.value === 'b true';
 }

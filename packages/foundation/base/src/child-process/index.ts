@@ -14,6 +14,7 @@ import { assert } from '../assert.ts';
 import { type CommandOptions, needsWrapper, wrap } from './wrapper.ts';
 
 export type { ChildProcess, StdioOptions } from 'node:child_process';
+export { findNodeProgram, nodeCopyVariable } from './node-program.ts';
 export { readScript } from './script.ts';
 export { lookUpProgram } from './wrapper.ts';
 

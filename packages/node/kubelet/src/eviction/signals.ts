@@ -40,11 +40,16 @@ export function observeEvictionSignals({ machine, disk, imageDisk }: NodeTotals)
   const { memory, processes } = machine;
   return {
     'memory.available': memory,
-    'nodefs.available': disk,
+    ...bytesOf('nodefs.available', disk),
     ...filesOf('nodefs.inodesFree', disk),
-    ...(imageDisk && { 'imagefs.available': imageDisk, ...filesOf('imagefs.inodesFree', imageDisk) }),
+    ...(imageDisk && { ...bytesOf('imagefs.available', imageDisk), ...filesOf('imagefs.inodesFree', imageDisk) }),
     ...(processes && { 'pid.available': { available: processes.max - processes.current, capacity: processes.max } }),
   };
+}
+
+/** Some file systems, such as ramfs and many of FUSE, report no size. */
+function bytesOf(signal: Signal, disk: DiskUsage): Observations {
+  return disk.capacity === 0 ? {} : { [signal]: disk };
 }
 
 /** Some file systems have no limit on the number of files. */

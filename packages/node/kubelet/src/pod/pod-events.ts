@@ -1,11 +1,18 @@
 /** How the kubelet tells a pod's owner what it does to the pod: events, and the reason why it fails the pod. */
 import type { Pod } from '@flotilla/api';
 import type { EventDraft, EventRecorder } from '@flotilla/api-client';
+import { explainSystemError } from '@flotilla/base';
 
 export type RecordPodEvent = (pod: Pick<Pod, 'metadata'>, event: EventDraft) => void;
 
+/** The reasons of the events that report a failure of the node. Others may quote the errors of a pod's own programs. */
+const nodeFailures = new Set(['Failed', 'FailedCreatePodSandBox', 'FailedMount']);
+
 export function podEventRecorder(events: EventRecorder): RecordPodEvent {
-  return ({ metadata }, event) => events.record({ apiVersion: 'v1', kind: 'Pod', metadata }, event);
+  return ({ metadata }, event) => {
+    const message = nodeFailures.has(event.reason) ? explainSystemError(event.message) : event.message;
+    events.record({ apiVersion: 'v1', kind: 'Pod', metadata }, { ...event, message });
+  };
 }
 
 /** Why the kubelet rejects or kills a pod. It goes into an event and into the pod's status. */

@@ -28,7 +28,7 @@ import { type Pacer, createPacer, errorCodeOf, systemClock } from '@flotilla/bas
 import { removeTree } from '@flotilla/linux';
 import type { VolumeFiles } from './projection.ts';
 
-const dataLink = '..data';
+export const dataLink = '..data';
 
 export interface AtomicFilesOptions {
   readonly nowMs: number;

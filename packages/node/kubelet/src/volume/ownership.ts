@@ -1,5 +1,5 @@
 /** Sets the owners of volume files as the pod's `securityContext` says, if the runtime has more than one user. */
-import { readScript } from '@flotilla/base/child-process';
+import { findNodeProgram, readScript } from '@flotilla/base/child-process';
 import type { FileOwners } from '@flotilla/cri';
 import type { VolumeFiles } from './projection.ts';
 
@@ -18,7 +18,7 @@ export interface GroupGift {
 export async function giveToGroup(owners: FileOwners, gift: GroupGift): Promise<void> {
   const { path, group, readOnly, unlessGiven = false } = gift;
   const args = [String(group), path, readOnly ? '0o440' : '0o660', unlessGiven ? 'unless-given' : 'always'];
-  await owners.run([process.execPath, '-e', giveAll, '--', ...args], group);
+  await owners.run([findNodeProgram(), '-e', giveAll, '--', ...args], group);
 }
 
 /** Gives each file of `directory` to the user that it names. */

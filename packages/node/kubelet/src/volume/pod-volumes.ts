@@ -17,6 +17,7 @@ import type { NodeCsi } from './csi-volumes.ts';
 import { prepareEmptyDir } from './empty-dir.ts';
 import { type PrepareHostPath, createHostPaths } from './host-path.ts';
 import type { LocalMounts } from './local-mounts.ts';
+import { type MemoryVolumes, watchMemoryVolumes } from './memory-volumes.ts';
 import { type NfsOptions, mountNfs, nfsMountsName, unmountNfs } from './nfs.ts';
 import type { NodeDirectories } from './node-directories.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
@@ -28,7 +29,7 @@ import type { ResolvedVolume, VolumeMetrics } from './volume-metrics.ts';
 /** Volume name → host path. */
 export type VolumePaths = ReadonlyMap<string, string>;
 
-export interface PodVolumes {
+export interface PodVolumes extends Pick<MemoryVolumes, 'areFilesMissing' | 'takeLosses'> {
   /** Idempotent. @throws OperatingError `MOUNT_FAILED`, whose message names the volume */
   prepare(pod: Pod, signal: AbortSignal): Promise<VolumePaths>;
   /**
@@ -81,8 +82,9 @@ function isConfidential({ sources }: ProjectedVolumeSource): boolean {
 
 /** @param changed called when `refresh` has work to do */
 export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
-  const { client, csi, tokens, directories, fileOwners, ownUser, mountsImages, node, clock } = options;
+  const { client, csi, tokens, fileOwners, ownUser, mountsImages, node, clock } = options;
   const prepareHostPath = createHostPaths(options);
+  const { directories, expectFiles, ...losses } = watchMemoryVolumes(options.directories, clock);
   const objects = followConfigObjects(options, changed);
   /** Names of the volumes that were given to the pod's `fsGroup`. */
   const given = new Set<string>();
@@ -110,6 +112,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       token: async (wanted) => (await tokens.get(pod, wanted, signal)).text,
     });
     await writeOwnedFiles({ fileOwners, clock }, { pod, path, files });
+    if (inMemory !== undefined) expectFiles(name, path);
     return path;
   };
 
@@ -162,7 +165,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     async refresh(pod, signal) {
       if (!isWaiting) csi.refresh(pod);
       const untilRenewalMs = (): number => Math.max(0, tokens.renewAtMs() - clock.wallMs());
-      const isCurrent = pod === written && !objects.isAnyStale();
+      const isCurrent = pod === written && !objects.isAnyStale() && !losses.areFilesMissing();
       if (isWaiting || (isCurrent && untilRenewalMs() > 0)) return untilRenewalMs();
       spend = projectionBudget();
       for (const volume of pod.spec.volumes ?? []) {
@@ -172,13 +175,16 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       written = pod;
       return untilRenewalMs();
     },
-    async tearDown(pod) {
-      options.localMounts.release(pod);
-      await unmountNfs(nfsMountsOf(options, pod));
-      await csi.tearDown(podIdentityOf(pod).uid);
-    },
+    tearDown: (pod) => tearDownVolumes(options, pod),
+    ...losses,
     close: objects.close,
   };
+}
+
+async function tearDownVolumes(options: PodVolumesOptions, pod: Pod): Promise<void> {
+  options.localMounts.release(pod);
+  await unmountNfs(nfsMountsOf(options, pod));
+  await options.csi.tearDown(podIdentityOf(pod).uid);
 }
 
 function unsupportedKind(volume: Volume): OperatingError {

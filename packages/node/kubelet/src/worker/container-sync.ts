@@ -13,6 +13,7 @@ import { containerAttempts, readySandbox, type PodView } from '../pod/pod-view.t
 import type { Prober } from '../probe/prober.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 import type { PodVolumes, VolumePaths } from '../volume/pod-volumes.ts';
+import { lostVolumeFinder } from './lost-volumes.ts';
 import { planPod, type ContainerReplacement, type PodPlan } from './plan.ts';
 import { createRestartBackoff } from './restart-backoff.ts';
 
@@ -54,6 +55,7 @@ const reasons: Readonly<Record<ContainerReplacement['why'], string>> = {
   Liveness: 'failed liveness probe, will be restarted',
   Resize: 'resize requires restart',
   Startup: 'failed startup probe, will be restarted',
+  Volume: 'lost a volume, will be restarted',
 };
 
 /** The retry delay after a failure whose cause lies outside the kubelet. */
@@ -65,8 +67,10 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
   const backoff = createRestartBackoff();
   const waiting = new Map<string, Waiting>();
   const noteBackoff = backoffReporter(recordEvent, backoff, waiting);
+  const findWithLostVolumes = lostVolumeFinder(volumes, recordEvent);
   /** IDs of the containers that were stopped for a restart. The restart policy ignores their exit codes. */
   const replaced = new Set<string>();
+  const isReplaced = (id: string): boolean => replaced.has(id);
 
   /** In the background: a container that is slow to stop must not keep the worker from seeing the pod's deletion. */
   const replace = (pod: Pod, { view, why }: ContainerReplacement, podAddress: string): void => {
@@ -138,25 +142,19 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
   return {
     async run(pod, view) {
       const healthOf = (id: string) => prober.healthOf(id);
-      const plan = planPod({
-        pod,
-        view,
-        backoff,
-        healthOf,
-        isReplaced: (id) => replaced.has(id),
-        nowMs: clock.wallMs(),
-      });
+      const plan = planPod({ pod, view, backoff, healthOf, isReplaced, nowMs: clock.wallMs() });
       waiting.clear();
       if (plan.finished) return 'finished';
       noteBackoff(pod, plan, view);
-      for (const one of plan.stops) replace(pod, one, readySandbox(view)?.address ?? '');
-      const toRestart = await resizer.run(pod, view);
-      for (const one of toRestart) replace(pod, { view: one, why: 'Resize' }, readySandbox(view)?.address ?? '');
+      const address = readySandbox(view)?.address ?? '';
+      for (const one of plan.stops) replace(pod, one, address);
+      for (const one of findWithLostVolumes(pod, view)) replace(pod, { view: one, why: 'Volume' }, address);
+      for (const one of await resizer.run(pod, view)) replace(pod, { view: one, why: 'Resize' }, address);
       const blocked = await start(pod, admit(pod, plan), view);
       return { resyncMs: Math.min(blocked ? retryMs : Infinity, ...plan.waits.values()) };
     },
     waitingOf: (name) => waiting.get(name),
-    isReplaced: (id) => replaced.has(id),
+    isReplaced,
   };
 }
 

@@ -13,10 +13,10 @@ import type { ContainerHealth, FatalProbe } from '../probe/prober.ts';
 import { containerAttempts, readySandbox, type ContainerView, type PodView } from '../pod/pod-view.ts';
 import type { RestartBackoff } from './restart-backoff.ts';
 
-/** A running container that must be restarted: it failed a probe, or its image or resources changed. */
+/** A running container that must be restarted: it failed a probe, lost a volume, or its image or resources changed. */
 export interface ContainerReplacement {
   readonly view: ContainerView;
-  readonly why: FatalProbe | 'Image' | 'Resize';
+  readonly why: FatalProbe | 'Image' | 'Resize' | 'Volume';
 }
 
 export interface PlanInput {

@@ -109,6 +109,7 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
       await stopOrphans(options, wanted).catch((error: unknown) =>
         logger.warn('housekeeping failed', { reason: errorMessageOf(error) }),
       );
+      for (const { worker } of workers.values()) worker.checkVolumes();
       await sleep(clock, housekeepingMs, signal);
     }
   };

@@ -152,6 +152,11 @@ export class PodWorker {
     this.#nudge.abort();
   }
 
+  /** Wakes the worker if files of the pod's volumes have been removed. */
+  checkVolumes(): void {
+    if (this.#state.name === 'running' && this.#parts.volumes.areFilesMissing()) this.wake();
+  }
+
   /** Terminates the pod with phase Failed. Resolves like `terminated`. */
   kill(request: KillRequest): Promise<void> {
     this.#killRequest ??= request;

@@ -5,10 +5,10 @@
 import { once } from 'node:events';
 import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
-import { networkInterfaces, tmpdir } from 'node:os';
+import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { assert, endAfter, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { assert, endAfter, sleep, systemClock, timeoutSignal, findTemporaryDirectory } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
 import { isInstalled } from '@flotilla/linux';
 import { type ProviderChild, startChild } from './child.ts';
@@ -45,7 +45,7 @@ export const startSlirp: Provider = async (context) => {
 };
 
 export const startPasta: Provider = async (context) => {
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-pasta-'));
+  const directory = mkdtempSync(join(findTemporaryDirectory(), 'flotilla-pasta-'));
   const pidFile = join(directory, 'pid');
   try {
     const helper = await startHelper(context, 'pasta', [

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { Server } from 'node:net';
 import { createInterface } from 'node:readline';
 import { assert } from '@flotilla/base';
-import { type StdioOptions, readScript } from '@flotilla/base/child-process';
+import { type StdioOptions, findNodeProgram, readScript } from '@flotilla/base/child-process';
 import { type ProviderChild, startChild } from './child.ts';
 import type { Endpoints } from './packets.ts';
 import type { ProviderContext, RunningProvider } from './provider.ts';
@@ -46,7 +46,7 @@ const genericRecvmsgNumber = 212;
 export async function openTransparentListener(
   context: ProviderContext,
 ): Promise<{ readonly server: Server; readonly port: number }> {
-  const perl = startPerl(context, ['tcp', process.execPath, '-e', handOver], ['ignore', 'ignore', 'pipe', 'ipc']);
+  const perl = startPerl(context, ['tcp', findNodeProgram(), '-e', handOver], ['ignore', 'ignore', 'pipe', 'ipc']);
   const handed = once(perl.child, 'message') as Promise<[{ readonly port: number }, unknown]>;
   const [{ port }, server] = await perl.unlessEnded(handed);
   if (server instanceof Server) return { server, port };

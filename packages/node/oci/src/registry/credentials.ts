@@ -35,7 +35,7 @@ export function parseDockerConfig(text: string): Credentials | undefined {
 
 /** Credentials that `docker login` stored for the user who runs this process. */
 export function ownCredentials(): Credentials {
-  const path = join(process.env['DOCKER_CONFIG'] ?? join(homedir(), '.docker'), 'config.json');
+  const path = join(process.env['DOCKER_CONFIG'] || join(homedir(), '.docker'), 'config.json');
   return (existsSync(path) ? parseDockerConfig(readFileSync(path, 'utf8')) : undefined) ?? new Map();
 }
 

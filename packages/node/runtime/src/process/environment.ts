@@ -4,6 +4,7 @@
  */
 import { delimiter, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { findNodeProgram } from '@flotilla/base/child-process';
 import type { KeyValue } from '@flotilla/cri';
 import { userName } from '@flotilla/linux';
 
@@ -30,7 +31,7 @@ export function processEnvironment({ envs, marker, address, hostname, home }: Pr
     if (process.env[name] !== undefined) environment[name] = process.env[name];
   }
   // Node programs run wherever the kubelet does, however Node was installed.
-  environment['PATH'] = [environment['PATH'], dirname(process.execPath)].filter(Boolean).join(delimiter);
+  environment['PATH'] = [environment['PATH'], dirname(findNodeProgram())].filter(Boolean).join(delimiter);
   Object.assign(environment, { HOME: home, USER: userName(), HOSTNAME: hostname, CONTAINER_ROOT: home });
   if (address !== undefined) environment['POD_IP'] = address;
   for (const { key, value } of envs) environment[key] = value;

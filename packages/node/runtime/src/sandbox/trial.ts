@@ -3,9 +3,17 @@
  */
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type EndStep, errorCodeOf, endAfter, endAll, errorMessageOf, silentLogger, systemClock } from '@flotilla/base';
+import {
+  type EndStep,
+  errorCodeOf,
+  endAfter,
+  endAll,
+  errorMessageOf,
+  silentLogger,
+  systemClock,
+  findTemporaryDirectory,
+} from '@flotilla/base';
 import { hostImage, type RuntimeService } from '@flotilla/cri';
 import { missingPackages, registerCleanupHook } from '@flotilla/linux';
 import { abisOfMachine } from './init/syscalls.ts';
@@ -74,7 +82,7 @@ const removal = 'for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; don
 
 async function startTrialPod(namespaces: OwnedNamespaces): Promise<void> {
   // Register the cleanup before making the directory, so that a kill at any moment leaves no directory behind.
-  const directory = join(tmpdir(), `flotilla-trial-${randomUUID()}`);
+  const directory = join(findTemporaryDirectory(), `flotilla-trial-${randomUUID()}`);
   const cleanup = registerCleanupHook(removal, [directory]);
   const endings: EndStep[] = [() => cleanup.execute()];
   try {

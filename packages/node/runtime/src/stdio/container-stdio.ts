@@ -12,6 +12,7 @@ import type { Writable } from 'node:stream';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { LogLimits } from '@flotilla/cri';
+import { findTool } from '@flotilla/linux';
 import type { AwaitCapacity, LogClient, OutputFollower } from './log-client.ts';
 import { type PipePool, openReader, openWriter, pathOfPipe, writeToPipe } from './pipes.ts';
 
@@ -174,7 +175,7 @@ export class ContainerStdio {
   async #makeFifos(): Promise<readonly number[]> {
     const paths = this.#streams.map((stream) => resolve(this.#options.directory, stream));
     if (paths.length === 0) return [];
-    const { code, stderr } = await runProgram(['mkfifo', '-m', '600', ...paths]);
+    const { code, stderr } = await runProgram([findTool('mkfifo') ?? 'mkfifo', '-m', '600', ...paths]);
     if (code !== 0) throw new OperatingError('PIPE_FAILED', `failed to create the container's pipes: ${stderr.trim()}`);
     return paths.map(openReader);
   }

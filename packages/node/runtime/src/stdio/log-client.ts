@@ -7,7 +7,7 @@ import { Socket } from 'node:net';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Clock, type Logger, assert, errorMessageOf, sleep } from '@flotilla/base';
-import { spawn } from '@flotilla/base/child-process';
+import { findNodeProgram, spawn } from '@flotilla/base/child-process';
 import type { LogStream } from '@flotilla/cri';
 import { type ServiceOptions, connectIfListening, outsideService } from '@flotilla/linux';
 import type { LogReply, LogRequest, OpenLog } from './log-protocol.ts';
@@ -179,7 +179,7 @@ export class LogClient {
 }
 
 async function startLogProcess(options: LogClientOptions): Promise<Socket> {
-  const child = spawn(process.execPath, [...nodeFlags, programPath, resolve(options.directory, socketName)], {
+  const child = spawn(findNodeProgram(), [...nodeFlags, programPath, resolve(options.directory, socketName)], {
     // Some builds of Node need this to find their libraries.
     env: { LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] },
     ...outsideService(options),

@@ -1,8 +1,7 @@
 /** Runs Helm 3.13 or later, in a private directory that holds its credentials. A password is never an argument. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { OperatingError, errorMessageOf, redact } from '@flotilla/base';
+import { OperatingError, errorMessageOf, redact, findTemporaryDirectory } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { ChartSpec } from '../kinds/objects.ts';
 
@@ -30,7 +29,7 @@ export async function withHelm<T>(
   signal: AbortSignal,
   use: (helm: Helm) => Promise<T>,
 ): Promise<T> {
-  const cwd = await mkdtemp(join(tmpdir(), 'flotilla-helm-'));
+  const cwd = await mkdtemp(join(findTemporaryDirectory(), 'flotilla-helm-'));
   const files = { KUBECONFIG: join(cwd, '.kubeconfig'), HELM_REGISTRY_CONFIG: join(cwd, '.registry.json') };
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('HELM_'));
   const env = {

@@ -14,6 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
+import { findNodeProgram } from '@flotilla/base/child-process';
 import type { ContainerConfig, Mount } from '@flotilla/cri';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
@@ -99,7 +100,7 @@ function mountHostPath(path: string, root: string, volumes: readonly Mount[]): S
 
 /** Mounts only the program file: its directory may be a user's home. */
 function mountRunningNode(): Step[] {
-  const source = process.execPath;
+  const source = findNodeProgram();
   if (defaultPath.split(':').some((directory) => source === join(directory, 'node'))) return [];
   return [['mount_bind', realpathSync(source), join(nodeDirectory, 'node'), readOnly]];
 }

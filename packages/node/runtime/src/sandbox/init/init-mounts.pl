@@ -66,11 +66,17 @@ sub open_in_root {
 sub make_directory { open_in_root($_[0]) }
 sub make_link { symlink $_[1], "root$_[0]" or die "failed to create $_[0]: $!\n" }
 
+# Without extended attributes (EOPNOTSUPP, 95) an overlay mounts, but can't remove or replace a directory of the image. A copy of the
+# image is better then, unless its programs could not be executed.
+sub is_copy_better {
+  !try_call('getxattr', 'upper', 'user.overlay.opaque', 0, 0) && $! == 95 && !grep { $_ eq 'noexec' } flags_of('upper');
+}
+
 # Enters a directory and makes its ./root a mount: an overlay if that is asked for and works, or else what the command copies there.
 sub mount_root {
   my ($directory, $overlay, @copy) = @_;
   chdir $directory or die "$directory: $!\n";
-  return if length $overlay && try_mount('overlay', 'root', 'overlay', "nodev,$overlay");
+  return if length $overlay && !is_copy_better() && try_mount('overlay', 'root', 'overlay', "nodev,$overlay");
   if (@copy) {
     open(my $copying, '-|', @copy) or die "$copy[0]: $!\n";
     my $output = join '', <$copying>;
@@ -85,7 +91,7 @@ sub mount_kept_root {
   my ($directory, $overlay, $layer, @copy) = @_;
   chdir $directory or die "$directory: $!\n";
   my $is_copied = -e "$layer/copied";
-  return if !$is_copied && length $overlay && try_mount('overlay', 'root', 'overlay', "nodev,$overlay");
+  return if !$is_copied && length $overlay && !is_copy_better() && try_mount('overlay', 'root', 'overlay', "nodev,$overlay");
   mkdir "$layer/root" or $! == 17 or die "failed to create $layer/root: $!\n";
   must_mount("$layer/root", 'root', '', 'bind');
   mount_root('.', '', $is_copied ? () : @copy);

@@ -25,6 +25,7 @@ const syscalls: readonly Syscall[] = [
   'close_range',
   'dup3',
   'execve',
+  'getxattr',
   'keyctl',
   'mknodat',
   'mount',

@@ -65,6 +65,7 @@ const numbers = {
   fsopen: [430, 430, 430, 430],
   fspick: [433, 433, 433, 433],
   get_mempolicy: [239, 275, 236, 320],
+  getxattr: [191, 229, 8, 229],
   init_module: [175, 128, 105, 128],
   io_uring_enter: [426, 426, 426, 426],
   io_uring_register: [427, 427, 427, 427],

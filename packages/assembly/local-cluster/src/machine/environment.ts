@@ -1,0 +1,47 @@
+/** Keeps the variables of a developer's shell from changing how a cluster's processes run. */
+import { tmpdir } from 'node:os';
+import { resolve } from 'node:path';
+import { findTemporaryDirectory } from '@flotilla/base';
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** These are meant for the developer's own programs. Node reads most of them only at its start. */
+const ignoredVariables = [
+  'NODE_DEBUG',
+  'NODE_DEBUG_NATIVE',
+  'NODE_PENDING_DEPRECATION',
+  'NODE_PRESERVE_SYMLINKS',
+  'NODE_PRESERVE_SYMLINKS_MAIN',
+  'NODE_REDIRECT_WARNINGS',
+  'NODE_TLS_REJECT_UNAUTHORIZED',
+  'NODE_USE_ENV_PROXY',
+  'UV_THREADPOOL_SIZE',
+  'UV_USE_IO_URING',
+];
+
+/** The options that choose the certificates to trust, and those through which Yarn's Plug'n'Play finds our dependencies. */
+const keptOptions =
+  /(?<=^|\s)(?:--use[-_](?:system|openssl|bundled)[-_]ca|--(?:require|experimental-loader) (?:"[^"]*\.pnp\.[\w.]+"|\S*\.pnp\.[\w.]+))(?=\s|$)/g;
+
+/** Returns the environment of a cluster's processes. `FLOTILLA_NODE_OPTIONS` takes the place of `NODE_OPTIONS`. */
+export function clusterEnvironment(env: Environment): Environment {
+  const { NODE_OPTIONS: inherited = '', ...others } = env;
+  const options = env['FLOTILLA_NODE_OPTIONS'] ?? (inherited.match(keptOptions) ?? []).join(' ');
+  const kept = Object.entries(others).filter(([name]) => !ignoredVariables.includes(name));
+  return { ...Object.fromEntries(kept), ...(options !== '' && { NODE_OPTIONS: options }) };
+}
+
+/** True if a process that was started with this environment may be a cluster's supervisor. */
+export function isClusterEnvironment(env: Environment): boolean {
+  const wanted = clusterEnvironment(env);
+  return ['NODE_OPTIONS', ...ignoredVariables].every((name) => (env[name] ?? '') === (wanted[name] ?? ''));
+}
+
+const pathVariables = ['DOCKER_CONFIG', 'NODE_EXTRA_CA_CERTS', 'SSL_CERT_FILE'];
+
+/** Makes the paths in this process's environment absolute, and replaces a `TMPDIR` that is not usable. */
+export function settlePathVariables(): void {
+  for (const name of pathVariables) if (process.env[name]) process.env[name] = resolve(process.env[name]);
+  const directory = findTemporaryDirectory();
+  if (directory !== tmpdir()) process.env['TMPDIR'] = directory;
+}

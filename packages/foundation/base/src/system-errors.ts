@@ -1,0 +1,41 @@
+/** Adds the usual cause and its remedy to a message that names only an errno. */
+
+/** The first match counts. Node's errors have the code, and the programs that we run print the C library's text. */
+const explanations: readonly (readonly [RegExp, string])[] = [
+  [/ENOSPC.*file watchers/s, 'the limit of watched files is reached: raise the sysctl fs.inotify.max_user_watches'],
+  [/EMFILE.*\bwatch\b/s, 'too many programs watch files: raise the sysctl fs.inotify.max_user_instances'],
+  [/\bENOSPC\b|No space left on device/, 'the disk is full, or has no inodes left: `df -h` and `df -i` show which'],
+  [
+    /\bEDQUOT\b|[Ss]ystem error -122\b|Disk quota exceeded/,
+    'your disk quota is used up: delete files, or ask for more',
+  ],
+  [
+    /\bEROFS\b/,
+    'the file system is read-only: `findmnt` shows how it is mounted, and `dmesg` whether errors have caused that',
+  ],
+  [
+    /\bEFBIG\b|File too large/,
+    'a file has reached the limit of `ulimit -f`, or the largest size that its file system allows',
+  ],
+  [/\bEMFILE\b|Too many open files(?! in)/, 'the limit of open files is reached: raise `ulimit -Hn`'],
+  [/\bENFILE\b|Too many open files in system/, 'the machine has too many open files: raise the sysctl fs.file-max'],
+  [
+    /spawn.* EAGAIN\b|fork(?: failed)?: Resource temporarily/,
+    "the limit of processes is reached: raise `ulimit -u`, or systemd's TasksMax",
+  ],
+  [/\bENOMEM\b/, 'the machine has no free memory, or `ulimit -v` or `ulimit -d` is too low'],
+  [/\bESTALE\b|[Ss]ystem error -116\b|ENOTCONN: .*'\//, 'the file system has lost its server: mount it again'],
+  [/\bEIO\b/, 'the disk or the file system has failed: `dmesg` shows how'],
+  [/\bENAMETOOLONG\b/, 'the file system allows no name or path of this length: choose a shorter one'],
+  [/ENOENT.*\buv_cwd\b/s, 'the working directory was removed: change to one that exists'],
+  [
+    /\b(?:EADDRNOTAVAIL|ENETUNREACH)\b.* 127\.0\.0\.1\b/,
+    'the loopback interface is down: `ip link set lo up` brings it up',
+  ],
+];
+
+/** Returns the message with an explanation at its end, or unchanged if none is known or it has one already. */
+export function explainSystemError(message: string): string {
+  const [, explanation = ''] = explanations.find(([pattern]) => pattern.test(message)) ?? [];
+  return message.includes(explanation) ? message : `${message}; ${explanation}`;
+}

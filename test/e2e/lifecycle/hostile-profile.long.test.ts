@@ -1,0 +1,37 @@
+/**
+ * The laptop's end-to-end tests once more, under the hostile profile. Their homes and states are on ramfs, which has no extended
+ * attributes, no `fallocate` and no size. `hostile-shell.long.test.ts` is the scenario of this profile that CI runs.
+ */
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import t from 'tap';
+import { prepareCommands } from '../../runner/spawn-tests.ts';
+
+const files = [
+  'compose/compose',
+  'lifecycle/daily-clusters',
+  'lifecycle/dev-loop',
+  'lifecycle/graceful-stop',
+  'lifecycle/project-state',
+  'lifecycle/second-day',
+  'networking/machine-access',
+].map((name) => `test/e2e/${name}.long.test.ts`);
+
+const onRamfs = `export TMPDIR=$(mktemp -d) XDG_STATE_HOME
+trap 'umount --lazy "$TMPDIR"; rmdir "$TMPDIR"' EXIT
+mount -t ramfs -o mode=1777,nosuid,nodev none "$TMPDIR"
+XDG_STATE_HOME=$TMPDIR/state
+mkdir -p -m 777 "$XDG_STATE_HOME/flotilla/clusters" "$XDG_STATE_HOME/flotilla/projects"
+"$@"`;
+
+const preload = `NODE_OPTIONS=--import=${new URL('../support/hostile-preload.js', import.meta.url).href}`;
+const skip = fullSizeOnly.skip || (process.getuid?.() !== 0 && 'only root can mount the file system');
+
+await t.test("the laptop's tests pass under a hostile profile", { skip }, async (t) => {
+  for (const file of files) {
+    const command = (await prepareCommands([file]))(file);
+    // The command begins with `env` and the variables that it unsets.
+    const hostile = command.toSpliced(command.lastIndexOf('-u') + 2, 0, preload);
+    const env = { ...process.env, SIZE: 'small', TAP_GREP: undefined };
+    await t.spawn('unshare', ['--mount', 'sh', '-ec', onRamfs, 'sh', ...hostile], { env }, file);
+  }
+});
