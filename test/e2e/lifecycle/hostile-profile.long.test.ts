@@ -5,6 +5,7 @@
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { prepareCommands } from '../../runner/spawn-tests.ts';
+import { runCommand } from '../support/cluster.ts';
 
 const files = [
   'compose/compose',
@@ -31,7 +32,12 @@ await t.test("the laptop's tests pass under a hostile profile", { skip }, async 
     const command = (await prepareCommands([file]))(file);
     // The command begins with `env` and the variables that it unsets.
     const hostile = command.toSpliced(command.lastIndexOf('-u') + 2, 0, preload);
-    const env = { ...process.env, SIZE: 'small', TAP_GREP: undefined };
-    await t.spawn('unshare', ['--mount', 'sh', '-ec', onRamfs, 'sh', ...hostile], { env }, file);
+    const env = { ...process.env, SIZE: 'small', TAP_GREP: undefined, TAP_TIMEOUT: '0' };
+    await t.test(file, async (t) => {
+      const args = ['--mount', 'sh', '-ec', onRamfs, 'sh', ...hostile];
+      const { code, stdout, stderr } = await runCommand('unshare', args, { env });
+      t.equal(code, 0, 'all its tests pass', { output: stdout + stderr });
+      t.match(stdout, /^# \{ total: \d+, pass: [1-9]/m);
+    });
   }
 });
