@@ -50,7 +50,7 @@ export function translate(given: Project, { sharesFiles, node }: Pick<Context, '
   const sharedVolumes = new Map<string, SharedVolume>();
   const usedNetworks = new Map<string, ProjectNetwork>();
   const warn: Context['warn'] = (path, message) => void warnings.add(located(given.positionOf(path), message));
-  const project = withInheritedVolumes(given, warn);
+  const project = withInheritedVolumes(withKeptIds(given, sharesFiles ? process.getuid?.() : undefined), warn);
   const context: Context = {
     project,
     isLocal: sharesFiles && node === undefined,
@@ -80,7 +80,7 @@ export function translate(given: Project, { sharesFiles, node }: Pick<Context, '
     return [name, object] as const;
   });
   return {
-    services: withKeptIds(new Map(translated), sharesFiles ? process.getuid?.() : undefined),
+    services: new Map(translated),
     objects: [...objects.values()],
     externals,
     sharedVolumes: [...sharedVolumes.values()],

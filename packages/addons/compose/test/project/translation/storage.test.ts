@@ -1,7 +1,8 @@
 /** Volumes, bind mounts, secrets and configs, with the objects behind them and the node that they tie a service to. */
 import t from 'tap';
+import { selectServices, translate } from '@flotilla/compose/project';
 import { withKeptIds } from '../../../dist/project/translation/keep-id.js';
-import { type TranslationSetup, describeRefusal, translateFile, web } from '../../support/projects.ts';
+import { type TranslationSetup, describeRefusal, load, translateFile, web } from '../../support/projects.ts';
 import { asJson } from '../../support/results.ts';
 
 const mebibyte = 2 ** 20;
@@ -250,18 +251,27 @@ await t.test('on several machines, a service that needs the machine of the comma
 await t.test(
   "the services that share a volume with one that writes the user's files keep the user's ids",
   async (t) => {
-    const [bind, a, b] = [{ type: 'bind' }, { type: 'volume', source: 'a' }, { type: 'volume', source: 'b' }];
-    const tasks = {
-      web: { environment: { PUID: '1000' }, mounts: [bind, a] },
-      worker: { mounts: [a, b] },
-      backup: { mounts: [b] },
-      alone: { user: '1000:1000', mounts: [bind] },
-      other: { environment: { LIMIT: '1000' }, mounts: [bind, { type: 'volume', source: 'c' }] },
-      beside: { user: '1000', mounts: [{ type: 'volume', source: 'c' }] },
+    const { project } = load(`
+services:
+  web: {image: i, environment: {PUID: "1000"}, volumes: [".:/app", "a:/a"]}
+  worker: {image: i, volumes: ["a:/a", "b:/b"]}
+  backup: {image: i, volumes: ["b:/b"]}
+  heir: {image: i, volumes_from: [backup]}
+  alone: {image: i, user: "1000:1000", volumes: [".:/app"]}
+  other: {image: i, environment: {LIMIT: "1000"}, volumes: [".:/app", "c:/c"]}
+  beside: {image: i, user: "1000", volumes: ["c:/c"]}
+volumes: {a: , b: , c: }`);
+    const keeping = (uid: number, ...names: string[]) => {
+      const selected = withKeptIds(selectServices(project, names, { dependencies: false }), uid);
+      return [...translate(selected, { sharesFiles: false }).services]
+        .flatMap(([name, { spec }]) => (spec.task.labels?.['flotilla.dev/keep-id'] === 'true' ? name : []))
+        .sort();
     };
-    const services = new Map(Object.entries(tasks).map(([name, task]) => [name, { spec: { task } } as never]));
-    const keeping = (uid: number) =>
-      [...withKeptIds(services, uid)].flatMap(([name, { spec }]) => (spec.task.labels ? name : []));
-    t.strictSame([keeping(1000), keeping(1001), keeping(0)], [['web', 'worker', 'backup'], [], []]);
+    t.strictSame([keeping(1000), keeping(1001), keeping(0)], [['backup', 'heir', 'web', 'worker'], [], []]);
+    t.strictSame(
+      [keeping(1000, 'web'), keeping(1000, 'backup', 'beside')],
+      [['web'], ['backup']],
+      'a command for some of the services gives them the same annotation, so it does not recreate them',
+    );
   },
 );
