@@ -17,6 +17,13 @@ const filesOfLabel = 'compose.flotilla.dev/files-of';
 /** The pod of a command that was killed ends by itself after this long. */
 const lifetimeSeconds = 6 * 3600;
 const pollMs = 100;
+/** The annotations of a replica that decide which files it sees, and with which owners. */
+const keptAnnotations: readonly string[] = [
+  dockerAnnotations.keptLayer,
+  dockerAnnotations.user,
+  dockerAnnotations.fillVolumes,
+  dockerAnnotations.keepId,
+];
 
 /**
  * Returns the pod that has the files of a replica.
@@ -36,8 +43,12 @@ export function buildFilesPod({ object, pods: ended }: ServiceState, index: numb
   const template = buildPodTemplate(subject, slot);
   const { volumes, affinity, securityContext, imagePullSecrets } = template.spec ?? {};
   const own = template.spec?.containers[0];
-  const kept: readonly string[] = [dockerAnnotations.keptLayer, dockerAnnotations.user, dockerAnnotations.fillVolumes];
-  const annotations = Object.entries(template.metadata?.annotations ?? {}).filter(([key]) => kept.includes(key));
+  const annotations = Object.entries(template.metadata?.annotations ?? {}).filter(([key]) =>
+    keptAnnotations.includes(key),
+  );
+  // The pod runs the image's programs, which must not get a network that their service is kept from.
+  if (spec.task.networkMode === 'loopback' || spec.task.networkMode === 'service')
+    annotations.push([dockerAnnotations.options, JSON.stringify({ network: 'loopback' })]);
   return {
     apiVersion: 'v1',
     kind: 'Pod',

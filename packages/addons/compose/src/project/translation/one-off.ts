@@ -6,7 +6,7 @@ import type { StackService } from '../../stack-service/stack-service.ts';
 import { type Position, newBudget } from '../loader/document.ts';
 import { readDotenv } from '../loader/dotenv.ts';
 import { type Project, requireService, withServices } from '../loader/project.ts';
-import type { Service } from '../loader/schema.ts';
+import type { Mount, Service } from '../loader/schema.ts';
 import { type Reading, buildDictionary } from '../loader/shapes.ts';
 import { parseMount, parsePorts, splitWords } from '../loader/short-syntax.ts';
 import { nameAnnotation } from './service.ts';
@@ -46,7 +46,7 @@ export function overrideService(project: Project, name: string, flags: ServiceOv
     }
   };
   const entrypoint = flags.entrypoint === undefined ? undefined : parse('--entrypoint', flags.entrypoint, splitWords);
-  const mounts = (flags.volume ?? []).map((spec) => parse('--volume', spec, parseMount));
+  const mounts = (flags.volume ?? []).map((spec) => withVolumeKey(parse('--volume', spec, parseMount), project));
   const isReplaced = (target: string): boolean => mounts.some((mount) => mount.target === target);
   const changed: Service = {
     ...service,
@@ -77,6 +77,13 @@ export function overrideService(project: Project, name: string, flags: ServiceOv
     ...withServices(project, (other, key) => (key === name ? changed : other)),
     volumes: buildDictionary<Project['volumes'][string]>([...typed, ...Object.entries(project.volumes)]),
   };
+}
+
+/** A volume of the file may also be given by its name in Docker, such as `shop_data` for the key `data`. */
+function withVolumeKey(mount: Mount, { volumes }: Project): Mount {
+  const { type, source } = mount;
+  if (type !== 'volume' || !source || source in volumes) return mount;
+  return { ...mount, source: Object.keys(volumes).find((key) => volumes[key]?.name === source) ?? source };
 }
 
 /** `--env` wins over `--env-from-file`. A name without a value takes that of the shell or of `.env`, if there is one. */

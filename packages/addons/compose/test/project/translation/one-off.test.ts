@@ -1,13 +1,15 @@
 /** The container of `compose run`: what the flags change, and what the plan makes of it. */
 import t from 'tap';
+import { dockerAnnotations } from '@flotilla/api';
 import {
   type ServiceOverrides,
+  buildFilesPod,
   findNewerImageId,
   overrideService,
   toOneOff,
   translate,
 } from '@flotilla/compose/project';
-import type { StackService } from '@flotilla/compose';
+import type { StackService, Task } from '@flotilla/compose';
 import { findRemovalMs } from '../../../dist/plan/one-off.js';
 import { planStackService } from '../../../dist/plan/plan.js';
 import { buildPodTemplate } from '../../../dist/plan/pod-template.js';
@@ -71,6 +73,7 @@ void t.test('the flags change the service as in Docker Compose', async (t) => {
     oneOff({ volume }).spec.task.mounts?.map(({ source, target }) => `${source}:${target}`);
   t.strictSame(mounts('./x:/data:ro', 'data:/again'), [`${shell.directory}/x:/data`, 'data:/again']);
   t.match(mounts('other:/other'), ['data:/data', /^other\S*:\/other$/]);
+  t.strictSame(mounts('shop_data:/again'), ['data:/data', 'data:/again'], "Docker's name means the project's volume");
   const ports = (flags: Partial<ServiceOverrides>) => oneOff(flags).spec.ports?.map(({ published }) => published);
   t.strictSame(
     [ports({}), ports({ servicePorts: true }), ports({ publish: ['9000:80'] })],
@@ -153,6 +156,16 @@ void t.test(
     );
   },
 );
+
+void t.test("the pod for a stopped service's files keeps its ids, and gets no network that it lacks", async (t) => {
+  const annotationsFor = (task: Partial<Task>) =>
+    buildFilesPod({ object: stackService(spec(task), { currentSpec: spec(task) }), pods: [] }, 1).metadata.annotations;
+  const [usual, keepId] = [{ 'flotilla.dev/stop-timeout': '0' }, { 'flotilla.dev/keep-id': 'true' }];
+  t.strictSame(annotationsFor({ labels: { ...keepId, other: 'x' }, init: true }), { ...usual, ...keepId });
+  const offline = { ...usual, [dockerAnnotations.options]: '{"network":"loopback"}' };
+  t.strictSame(annotationsFor({ networkMode: 'loopback' }), offline);
+  t.strictSame(annotationsFor({ networkMode: 'service', networkService: 'vpn' }), offline);
+});
 
 void t.test('an image is newer only if a replica is known to run another', async (t) => {
   const newer = (running: string, stored: string | undefined, pulled?: string) => {
