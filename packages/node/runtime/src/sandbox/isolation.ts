@@ -226,8 +226,7 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
         accounts: readAccounts(context, first),
         hasOtherUsers,
       });
-      const { uid, groups } = containerUserOf(config);
-      if (hasOtherUsers) options.users.checkIds([uid, ...groups]);
+      if (hasOtherUsers) checkIds(config, options);
       return programForExec({ ...context, config }, command, entry);
     },
     resized: writeCgroupFiles,

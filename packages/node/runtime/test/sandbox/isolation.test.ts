@@ -1,4 +1,5 @@
 /** These tests check what the sandbox does for a pod, with links, images and namespaces that only record their calls. */
+import { spawn } from 'node:child_process';
 import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -8,6 +9,7 @@ import type { Images } from '@flotilla/oci';
 import type { ClusterNamespaces } from '../../dist/namespaces/cluster-namespaces.js';
 import { openAddressPool, parseCidr } from '../../dist/process/address-pool.js';
 import { readKeptImage } from '../../dist/sandbox/container/image-root.js';
+import { withUserNamespace } from '../../dist/sandbox/init/process-steps.js';
 import { sandboxIsolation } from '../../dist/sandbox/isolation.js';
 import { pluginLinks, routedLinks } from '../../dist/sandbox/pod/pod-links.js';
 import { enterNodeProcesses } from '../../dist/sandbox/pod/pod-processes.js';
@@ -281,3 +283,31 @@ t.test("a container enters its pod's namespaces, or the node's", onLinux, async 
     );
   t.throws(exec, { code: 'CONTAINER_NOT_RUNNING', message: 'the container main is not running' });
 });
+
+t.test(
+  "a command's user must exist in the container's user namespace, and not in the cluster's",
+  onLinux,
+  async (t) => {
+    const { isolation, calls, prepare } = openIsolation(t);
+    const child = spawn('cat');
+    t.teardown(() => void child.kill());
+    const map = [{ container_id: 70_000, host_id: 0, length: 1 }];
+    const context = await prepare({});
+    const config = withUserNamespace(context.config, { uids: map, gids: map });
+    // With hostPID, the first child of the leader counts as the container's first process.
+    const pod = { ...context.pod, config: { ...context.pod.config, ...withNamespaces({ pid: 'NODE' }) } };
+    const execAs = (user: string) =>
+      isolation.programForExec(
+        { ...context, config, pod },
+        { argv: ['id'], tty: false, user },
+        identifyChild(process.pid),
+      );
+    calls.length = 0;
+    execAs('70000:70000');
+    t.strictSame(calls, []);
+    t.throws(() => execAs('70001:70000'), {
+      code: 'INVALID_CONTAINER',
+      message: /^user or group 70001 does not exist/,
+    });
+  },
+);
