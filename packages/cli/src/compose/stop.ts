@@ -2,6 +2,7 @@
 import { OperatingError, unlessAborted } from '@flotilla/base';
 import {
   type FollowedState,
+  type ProjectState,
   type ServiceState,
   followState,
   hasExited,
@@ -51,6 +52,7 @@ export async function start(session: Session): Promise<void> {
     throw new OperatingError('COMPOSE_NOT_UP', `${problem}: run \`compose up\``);
   }
   const ended = new Map(existing.filter(([, service]) => service.object.spec.stopped === true || hasExited(service)));
+  checkDependenciesExist(ended, state);
   const objects = new Map([...ended].map(([name, { object }]) => [name, object]));
   if (session.isLocal) await checkLocalPorts(objects, state);
   const followed = await followState(session, session.group);
@@ -69,7 +71,19 @@ export async function restart(session: Session, flags: StopFlags & { readonly de
   }
   if (chosen.size === 0)
     throw new OperatingError('COMPOSE_NOT_UP', 'nothing to restart: `compose up` starts the services');
+  checkDependenciesExist(chosen, state);
   await restartAndWait(session, chosen, await followState(session, session.group), flags);
+}
+
+/** A service would wait for ever for a dependency that `rm` or `down` has removed. @throws OperatingError `COMPOSE_NOT_UP` */
+function checkDependenciesExist(services: ProjectState, state: ProjectState): void {
+  const existing = new Set([...state.values()].map(({ object }) => object.metadata.name));
+  for (const [name, { object }] of services) {
+    const missing = object.spec.dependsOn?.find(({ service, optional }) => !optional && !existing.has(service));
+    if (!missing) continue;
+    const message = `service ${name} depends on ${missing.service}, which has been removed: run \`compose up ${name}\``;
+    throw new OperatingError('COMPOSE_NOT_UP', message);
+  }
 }
 
 export async function restartAndWait(

@@ -3,6 +3,7 @@ import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { readFileSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import t from 'tap';
+import { pods } from '@flotilla/api';
 import { pack } from 'tar-stream';
 import { serveProject } from '../support/compose.ts';
 import { emptyHome, write } from '../support/home.ts';
@@ -104,6 +105,29 @@ void t.test(
     );
   },
 );
+
+void t.test('a stop without a timeout removes the one that an earlier command has left on a pod', async (t) => {
+  const { api } = await serveProject(t, { db: shop.db }, volumes);
+  await output('compose up -d');
+  const body = { metadata: { annotations: { 'flotilla.dev/stop-timeout': '0' } } };
+  await api.client
+    .resource(pods)
+    .patch({ namespace: 'shop', name: 'db-p1' }, { type: 'application/merge-patch+json', body });
+  api.requests.length = 0;
+  await output('compose stop');
+  t.match(JSON.stringify(api.requests), /stop-timeout\\?":null/);
+});
+
+void t.test('start and restart refuse a service whose dependency has been removed', async (t) => {
+  const { exit } = await serveProject(t, { migrate: {}, web: { depends_on: ['migrate'] } });
+  await output('compose up -d');
+  await exit('migrate', 0);
+  await output('compose rm -f');
+  const refusal = /^service web depends on migrate, which has been removed: run `compose up web`/;
+  t.match(await failure('compose restart'), refusal);
+  await output('compose stop');
+  t.match(await failure('compose start'), refusal);
+});
 
 void t.test('pull and push skip what Docker Compose skips, and report each failure', async (t) => {
   const image = '127.0.0.1:1/app:1';

@@ -1,5 +1,5 @@
 /** `--timeout` of the commands that stop services. A workload deletes its pods without a grace period of its own, so the pods carry it. */
-import { type Pod, dockerAnnotations, isFinished, isTerminating, pods } from '@flotilla/api';
+import { type Pod, dockerAnnotations, isFinished, isTerminating, pods, stopTimeoutSeconds } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, isRecord } from '@flotilla/base';
 import type { ServiceState, Site } from './project-state.ts';
@@ -14,8 +14,13 @@ export async function withStopTimeout<T>(
   { service, seconds }: { readonly service: ServiceState; readonly seconds: number | undefined },
   stop: () => Promise<T>,
 ): Promise<T> {
-  if (seconds === undefined) return stop();
   const running = service.pods.filter((pod) => !isFinished(pod));
+  if (seconds === undefined) {
+    // A restart that was interrupted while it waited for a dependency has left its timeout on the pods.
+    const marked = running.filter((pod) => !isTerminating(pod) && stopTimeoutSeconds(pod) !== undefined);
+    await Promise.all(marked.map((pod) => unlessNotFound(annotate(site, pod, null))));
+    return stop();
+  }
   try {
     await Promise.all(running.map((pod) => unlessNotFound(setTimeoutOf(site, pod, seconds))));
     return await stop();
