@@ -6,6 +6,27 @@ import { dockerAnnotations } from '@flotilla/api';
 import { type Project, withServices } from '../loader/project.ts';
 import type { Mount, Service } from '../loader/schema.ts';
 
+const withAnnotation = (service: Service): Service => ({
+  ...service,
+  annotations: { ...service.annotations, [dockerAnnotations.keepId]: 'true' },
+});
+
+const hasAnnotation = ({ annotations, labels }: Service): boolean =>
+  ({ ...annotations, ...labels })[dockerAnnotations.keepId] === 'true';
+
+/**
+ * Gives the annotation to the services with `userns_mode: keep-id`. As in Podman, they also run as the user unless they have a `user`:
+ * the files of their root would belong to a subordinate id.
+ * @param user `UID:GID`; undefined unless the nodes are an ordinary user's, on this machine
+ */
+export function applyUserNamespaceMode(project: Project, user: string | undefined): Project {
+  return withServices(project, (service) =>
+    service.userns_mode === 'keep-id'
+      ? withAnnotation({ ...service, ...(user && !service.user && { user }) })
+      : service,
+  );
+}
+
 /** A user's name, and the image's own user, are known only to the node. */
 function runsAs({ user = '', environment = {} }: Service, uid: number): boolean {
   const variables = Object.entries(environment).filter(([name]) => /(UID|USER_?ID)$/i.test(name));
@@ -34,14 +55,12 @@ export function withKeptIds(project: Project, uid: number | undefined): Project 
   const services = Object.values(all);
   const sharers = (service: Service): readonly Service[] =>
     services.filter((other) => other !== service && volumesOf(other).some((name) => volumesOf(service).includes(name)));
-  const keeping = new Set(
-    services.filter((service) => runsAs(service, uid) && mountsOf(service).some(isBind) && sharers(service).length > 0),
-  );
+  const keepsIds = (service: Service): boolean =>
+    service.userns_mode === 'keep-id' ||
+    hasAnnotation(service) ||
+    (runsAs(service, uid) && mountsOf(service).some(isBind));
+  const keeping = new Set(services.filter((service) => keepsIds(service) && sharers(service).length > 0));
   // The iteration also visits the entries that it adds.
   for (const service of keeping) for (const other of sharers(service)) keeping.add(other);
-  return withServices(project, (service) =>
-    keeping.has(service)
-      ? { ...service, annotations: { ...service.annotations, [dockerAnnotations.keepId]: 'true' } }
-      : service,
-  );
+  return withServices(project, (service) => (keeping.has(service) ? withAnnotation(service) : service));
 }

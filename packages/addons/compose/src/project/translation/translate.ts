@@ -8,7 +8,7 @@ import { mapValues } from '../loader/shapes.ts';
 import { findBuildLimits } from './build.ts';
 import type { Context, External, ProjectNetwork, SharedVolume } from './context.ts';
 import { ignoredKeys } from './honored.ts';
-import { withKeptIds } from './keep-id.ts';
+import { applyUserNamespaceMode, withKeptIds } from './keep-id.ts';
 import { pinnedServices } from './pinning.ts';
 import { translateService } from './service.ts';
 import { withInheritedVolumes } from './storage.ts';
@@ -50,7 +50,9 @@ export function translate(given: Project, { sharesFiles, node }: Pick<Context, '
   const sharedVolumes = new Map<string, SharedVolume>();
   const usedNetworks = new Map<string, ProjectNetwork>();
   const warn: Context['warn'] = (path, message) => void warnings.add(located(given.positionOf(path), message));
-  const project = withInheritedVolumes(withKeptIds(given, sharesFiles ? process.getuid?.() : undefined), warn);
+  const uid = sharesFiles ? process.getuid?.() : undefined;
+  const user = uid ? `${uid}:${process.getgid?.()}` : undefined;
+  const project = withInheritedVolumes(applyUserNamespaceMode(withKeptIds(given, uid), user), warn);
   const context: Context = {
     project,
     isLocal: sharesFiles && node === undefined,

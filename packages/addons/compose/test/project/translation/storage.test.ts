@@ -1,7 +1,7 @@
 /** Volumes, bind mounts, secrets and configs, with the objects behind them and the node that they tie a service to. */
 import t from 'tap';
 import { selectServices, translate } from '@flotilla/compose/project';
-import { withKeptIds } from '../../../dist/project/translation/keep-id.js';
+import { applyUserNamespaceMode, withKeptIds } from '../../../dist/project/translation/keep-id.js';
 import { type TranslationSetup, describeRefusal, load, translateFile, web } from '../../support/projects.ts';
 import { asJson } from '../../support/results.ts';
 
@@ -275,3 +275,21 @@ volumes: {a: , b: , c: }`);
     );
   },
 );
+
+await t.test("userns_mode: keep-id keeps the user's ids, and runs as the user unless the file names one", async (t) => {
+  const { project } = load(`
+services:
+  web: {image: i, userns_mode: keep-id, volumes: ["a:/a"]}
+  worker: {image: i, volumes: ["a:/a"]}
+  admin: {image: i, userns_mode: keep-id, user: root}
+  annotated: {image: i, annotations: {flotilla.dev/keep-id: "true"}, volumes: ["b:/b"]}
+  backup: {image: i, volumes: ["b:/b"]}
+  plain: {image: i, userns_mode: host}
+volumes: {a: , b: }`);
+  const { services } = applyUserNamespaceMode(withKeptIds(project, 1000), '1000:100');
+  const users = Object.entries(services).flatMap(([name, { annotations, user = '' }]) =>
+    annotations?.['flotilla.dev/keep-id'] === 'true' ? [[name, user] as const] : [],
+  );
+  t.strictSame(Object.fromEntries(users), { web: '1000:100', worker: '', admin: 'root', annotated: '', backup: '' });
+  t.strictSame(translateFile(web('userns_mode: keep-id')).task?.labels, { 'flotilla.dev/keep-id': 'true' });
+});
