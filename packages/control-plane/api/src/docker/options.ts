@@ -51,7 +51,8 @@ export interface DockerOptions {
   readonly hostsFrom?: string | undefined;
   /**
    * The containers do not use the pod's network. With `loopback` each has only a loopback interface. With labels, they have the network
-   * and the name resolution of a running pod of this namespace and node that has these labels, and wait until there is one.
+   * and the name resolution of a running pod of this namespace and node that has these labels, and wait until there is one. A pod with
+   * `hostNetwork` or `hostUsers: false` does not count.
    */
   readonly network?: 'loopback' | StringMap | undefined;
 }

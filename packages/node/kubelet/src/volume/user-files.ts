@@ -10,7 +10,11 @@ function asksToKeepIds({ metadata }: Pod): boolean {
   return metadata.annotations?.[dockerAnnotations.keepId] === 'true';
 }
 
-/** True if the pod asks for it, or has a hostPath and a variable that may hold the user's uid, such as PUID. */
+/**
+ * True if the pod's network should belong to the user namespace of the containers that keep the user's ids, so that their NET_RAW and
+ * NET_ADMIN count. The kernel then gives both to every root container outside that namespace, because its uid has created the namespace. So
+ * this needs something that Pod Security denies a tenant: a hostPath, or one of those capabilities.
+ */
 export function mayKeepIds(pod: Pod, uid: number): boolean {
   const mayNameUser = ({ env = [], envFrom = [] }: Container): boolean =>
     envFrom.length > 0 ||
@@ -18,7 +22,13 @@ export function mayKeepIds(pod: Pod, uid: number): boolean {
       ({ value, valueFrom }) => value === String(uid) || (valueFrom?.configMapKeyRef ?? valueFrom?.secretKeyRef),
     );
   const hasHostPath = pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined) === true;
-  return asksToKeepIds(pod) || (hasHostPath && allContainers(pod).some(mayNameUser));
+  if (asksToKeepIds(pod)) return hasHostPath || allContainers(pod).some(asksForNetworkRights);
+  return hasHostPath && allContainers(pod).some(mayNameUser);
+}
+
+function asksForNetworkRights({ securityContext }: Container): boolean {
+  const added = securityContext?.capabilities?.add ?? [];
+  return securityContext?.privileged === true || added.some((name) => /^(CAP_)?(ALL|NET_ADMIN|NET_RAW)$/i.test(name));
 }
 
 interface VolumePlaces {

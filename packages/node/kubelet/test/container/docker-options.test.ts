@@ -6,6 +6,7 @@ import t from 'tap';
 import { fitLimits, mayShareNetwork, withDevices } from '../../dist/container/config/docker-options.js';
 import { podNames } from '../../dist/container/config/host-names.js';
 import { findForbiddenSysctl } from '../../dist/pod/sysctls.js';
+import { mayKeepIds } from '../../dist/volume/user-files.js';
 
 function podWith(options: unknown, spec: Partial<PodSpec> = {}, metadata: Partial<Pod['metadata']> = {}): Pod {
   const annotations = { [dockerAnnotations.options]: typeof options === 'string' ? options : JSON.stringify(options) };
@@ -63,8 +64,27 @@ await t.test('a pod shares only the own network of a pod of its namespace', asyn
   t.notOk(shares(podWith({}, {}, { namespace: 'other' })), 'another namespace');
   t.notOk(shares(podWith({}, {}, { labels: { app: 'web' } })), 'other labels');
   t.notOk(shares(podWith({}, { hostNetwork: true })), "the node's network");
+  t.notOk(shares(podWith({}, { hostUsers: false })), 'a network in which root would have every capability');
   t.notOk(shares(podWith({ network: 'loopback' })), 'a network that the pod itself does not use');
   t.notOk(shares(podWith({}, {}, { deletionTimestamp: '2026-01-01T00:00:00Z' })), 'a pod that is being deleted');
+});
+
+await t.test("the network of a tenant's pod never belongs to the namespace with the user's ids", async (t) => {
+  const asking = { annotations: { [dockerAnnotations.keepId]: 'true' } };
+  const volumes = [{ name: 'v', hostPath: { path: '/home/ann' } }];
+  const adding = (name: string) => [{ name: 'main', securityContext: { capabilities: { add: [name] } } }];
+  const containers = [{ name: 'main', env: [{ name: 'PUID', value: '1000' }] }];
+  const cases: readonly (readonly [Partial<PodSpec>, Partial<Pod['metadata']>, boolean])[] = [
+    [{}, asking, false],
+    [{ containers: adding('NET_BIND_SERVICE') }, asking, false],
+    [{ containers }, {}, false],
+    [{ volumes }, {}, false],
+    [{ containers: adding('NET_ADMIN') }, asking, true],
+    [{ volumes }, asking, true],
+    [{ volumes, containers }, {}, true],
+  ];
+  for (const [spec, metadata, expected] of cases)
+    t.equal(mayKeepIds(podWith({}, spec, metadata), 1000), expected, JSON.stringify([spec, metadata]));
 });
 
 await t.test('only a whole hostPath volume becomes a device', async (t) => {

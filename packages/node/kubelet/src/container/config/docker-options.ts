@@ -50,13 +50,17 @@ export async function findOtherNetwork(pod: Pod, context: DockerOptionsContext):
   throw new OperatingError('NETWORK_OWNER_ABSENT', `waiting for the network of a running pod with ${labels.join()}`);
 }
 
-/** A pod never gets the network of another namespace or of the node in this way. */
+/**
+ * A pod never gets the network of another namespace or of the node in this way. Nor does it get that of a pod with `hostUsers: false`: the
+ * node's root has created that pod's user namespace, so the kernel would give a root container every capability in the network.
+ */
 export function mayShareNetwork(owner: Pod, pod: Pod, labels: StringMap): boolean {
   const options = parseDockerOptions(owner);
   return (
     owner.metadata.namespace === pod.metadata.namespace &&
     Object.entries(labels).every(([key, value]) => owner.metadata.labels?.[key] === value) &&
     owner.spec.hostNetwork !== true &&
+    owner.spec.hostUsers !== false &&
     typeof options !== 'string' &&
     options.network === undefined &&
     !isTerminating(owner)
