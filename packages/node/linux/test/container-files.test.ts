@@ -1,5 +1,6 @@
 /** Kept ids, and the walks that change or remove files by their owner. Root needs no user namespace for those, and owns id 0 itself. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -84,6 +85,37 @@ t.test('the archive of such a volume has the owners that its containers see', as
   t.equal(await list(), before);
   await removeVolumeTree(path);
   t.equal(readExchangeRecord(path), undefined);
+});
+
+t.test("an archive has only ids that the cluster can unpack, even if the user's are larger", asRoot, async (t) => {
+  const { directory, sh } = openDirectory(t, 'mkdir v; touch v/root');
+  const large = { own: 700_000, partner: 65_535 };
+  await exchangeOwners(join(directory, 'v'), { user: large, group: large });
+  sh('touch v/user');
+  writeFileSync(join(directory, 'v.tar'), await buffer(packTree(join(directory, 'v'), signal)));
+  t.match(sh('tar --numeric-owner -tvf v.tar'), / 0\/0 .*root\n.* 65535\/65535 .*user\n/);
+});
+
+t.test('an archive fails if the owners are exchanged while it is read', asRoot, async (t) => {
+  const { directory } = openDirectory(t, volume);
+  const chunks = packTree(join(directory, 'v'), signal);
+  await chunks.next();
+  await exchangeOwners(join(directory, 'v'), ids);
+  await t.rejects(buffer(chunks), /owners were converted/);
+});
+
+t.test('a file whose group the cluster does not map is converted too', asRoot, async (t) => {
+  const { directory, sh } = openDirectory(t, 'mkdir v; touch v/root v/user; chgrp 70000 v/*; chown 1000 v/user');
+  const module = JSON.stringify(new URL('../dist/container-files/kept-ids.js', import.meta.url));
+  const program = `import(${module}).then((m) => m.exchangeOwners(process.cwd() + '/v', ${JSON.stringify(ids)}))`;
+  // The child says when it has its namespace, and goes on when that has its maps.
+  const script = 'echo; read -r line; exec "$0" -e "$1"';
+  const child = spawn('unshare', ['--user', 'sh', '-c', script, process.execPath, program], { cwd: directory });
+  await once(child.stdout, 'data');
+  for (const map of ['uid_map', 'gid_map']) writeFileSync(`/proc/${child.pid}/${map}`, '0 0 65536');
+  child.stdin.end('\n');
+  const [messages] = await Promise.all([buffer(child.stderr), once(child, 'exit')]);
+  t.equal(sh('stat -c %u v/root v/user'), '1000\n0\n', { messages: String(messages) });
 });
 
 t.test('only the files of subordinate ids are removed, and no link leads elsewhere', asRoot, async (t) => {

@@ -64,7 +64,15 @@ sub walk_subordinate {
   print "$matching $others\n";
 }
 
-sub give_to_user { chown 0, 0, $_[0]{pinned} or die "failed to change the owner of $_[0]{shown}: $!\n" }
+# Root has no power over a file whose group is not mapped, as in a directory with the setgid bit. The file's owner can replace that group.
+sub change_owner {
+  my ($file, $uid, $gid) = @_;
+  return 1 if chown $uid, $gid, $file->{pinned};
+  if ($file->{gid} == $overflow_id) { local $> = $file->{uid}; chown -1, 0, $file->{pinned} }
+  chown $uid, $gid, $file->{pinned} or die "failed to change the owner of $file->{shown}: $!\n";
+}
+
+sub give_to_user { change_owner($_[0], 0, 0) }
 
 # A directory that still has other files goes to the user, who could not remove those otherwise.
 sub remove_file {
@@ -92,7 +100,7 @@ sub replace_ids {
     my ($uid, $gid) = ($file->{uid} == $from_uid ? $to_uid : -1, $file->{gid} == $from_gid ? $to_gid : -1);
     return if $uid == -1 && $gid == -1;
     return if $file->{uid} == $overflow_id && !is_subordinate($file);
-    chown $uid, $gid, $file->{pinned} or die "failed to change the owner of $file->{shown}: $!\n";
+    change_owner($file, $uid, $gid);
     # The kernel has cleared setuid and setgid.
     chmod $file->{mode}, $file->{pinned} if $file->{mode} & 06000;
   });

@@ -71,6 +71,9 @@ async function* pack(
     tar.stdin.end();
     yield* tar.stdout as AsyncIterable<Buffer>;
     const { code, messages } = await tar.ended;
+    // The archive would have a mix of the old owners, the new ones and the spare id.
+    if (owners.flags === '' && readExchangeRecord(directory))
+      throw failure("the volume's owners were converted for a new container while it was read: try again");
     if (code === 0) return '';
     // GNU tar exits with 1 for a file that changed.
     if (code === 1 && isLinux) return messages;
@@ -80,12 +83,15 @@ async function* pack(
   }
 }
 
-/** The containers of a volume whose owners are exchanged see other ids than the cluster does. `input` gives `tar` the two maps. */
+/**
+ * Undoes the exchange of a volume's owners in its archive. `input` gives `tar` the two maps. A user's id that is too large for the cluster
+ * could not be unpacked, so the archive has its partner, which the next exchange turns into the user's id again.
+ */
 async function prepareOwnerMaps(directory: string, signal: AbortSignal): Promise<{ flags: string; input: string }> {
   const record = readExchangeRecord(directory);
   if (!record) return { flags: '', input: '' };
   await exchangeOwners(directory, record, signal);
-  const maps = [record.user, record.group].map(({ own, partner }) => `+0 +${own}\n+${partner} +0\nEND\n`);
+  const maps = [record.user, record.group].map(({ partner }) => `+0 +${partner}\n+${partner} +0\nEND\n`);
   return { flags: '--owner-map=/dev/fd/3 --group-map=/dev/fd/4', input: `3<<END 4<<END\n${maps.join('')}` };
 }
 
