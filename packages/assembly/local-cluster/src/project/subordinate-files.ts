@@ -45,7 +45,9 @@ function storageDirectories(): readonly string[] {
   const dataHome = dirname(dirname(defaultImageDirectory()));
   // Podman, Docker and nerdctl keep their files here.
   const engines = ['containers', 'docker', 'containerd', 'nerdctl'].map((name) => join(dataHome, name));
-  return [stateHome(), ...listedClusters().map(({ root }) => root), defaultImageDirectory(), ...engines]
+  // A cluster's directory of volumes may be a link to another disk.
+  const clusters = listedClusters().flatMap(({ root, volumes }) => [root, volumes]);
+  return [stateHome(), ...clusters, defaultImageDirectory(), ...engines]
     .filter((path) => existsSync(path))
     .map((path) => realpathSync(path));
 }
