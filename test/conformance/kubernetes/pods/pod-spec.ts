@@ -217,10 +217,13 @@ export const wishRules: readonly Rule[] = [
   },
   {
     name: 'a pod that asks for users of its own is not run with those of the node',
-    manifest: pod('hostUsers: false'),
+    manifest: pod('hostUsers: false', '', 'cat /proc/self/uid_map; exec sleep 3600'),
+    // It depends on the runtime, its version and the user whether the pod gets its own range or is refused.
     steps: [
-      ['kubectl get pod target', / 0\/1 +FieldsRefused /],
-      ['kubectl events --for pod/target', /FieldsRefused[^]*spec\.hostUsers/],
+      [
+        'kubectl logs target; kubectl events --for pod/target',
+        /^ *0 +[1-9]\d* +65536$|FieldsRefused[^]*spec\.hostUsers/m,
+      ],
     ],
   },
   {
