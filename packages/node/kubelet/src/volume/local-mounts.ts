@@ -8,7 +8,7 @@
  * has written the hold. So each mount either sees the hold, or is among the users.
  */
 import { chmodSync, mkdirSync, realpathSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import {
   type PersistentVolume,
   type Pod,
@@ -19,6 +19,7 @@ import {
   nodeOfVolume,
   persistentVolumes,
   readHold,
+  sharedVolumeLabel,
 } from '@flotilla/api';
 import { type ApiClient, keyOf, nameKey } from '@flotilla/api-client';
 import { type Clock, OperatingError, sleep, syncDirectory } from '@flotilla/base';
@@ -29,6 +30,8 @@ import type { BoundClaim, ClaimedPath } from './claims.ts';
 export interface LocalMounts {
   /** @throws OperatingError `MOUNT_FAILED` */
   mount(pod: Pod, bound: BoundClaim, signal: AbortSignal): Promise<ClaimedPath>;
+  /** `relocateSharedVolume` for this node. */
+  relocate(volume: PersistentVolume): PersistentVolume;
   /** Called when none of the pod's containers runs any more. */
   release(pod: Pod): void;
   /** The uids of the pods that may be using a claim on this node. */
@@ -73,6 +76,16 @@ export function decideMount(volume: PersistentVolume, { nodeName, root, exists }
   return refuse(
     `has lost its data: the directory ${path} is missing. If its disk is not mounted, mount it. Otherwise ${remedy}`,
   );
+}
+
+/**
+ * Returns a volume that shares the directory of a provisioned one with that directory's present path, and any other volume unchanged.
+ * The stored path is out of date once the state directory was moved. In a copy of a cluster, it would lead to the original's data.
+ */
+export function relocateSharedVolume(volume: PersistentVolume, root: string | undefined): PersistentVolume {
+  const { hostPath } = volume.spec;
+  if (!hostPath || root === undefined || volume.metadata.labels?.[sharedVolumeLabel] === undefined) return volume;
+  return { ...volume, spec: { ...volume.spec, hostPath: { ...hostPath, path: join(root, basename(hostPath.path)) } } };
 }
 
 const recordPollMs = 100;
@@ -121,6 +134,7 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
       const text = `the provisioner has not yet recorded the new directory of claim ${keyOf(bound.claim)}`;
       throw new OperatingError('MOUNT_FAILED', text);
     },
+    relocate: (volume) => relocateSharedVolume(volume, root),
     release: (pod) => void granted.delete(podIdentityOf(pod).uid),
     async usersOf(claim) {
       await Promise.allSettled(attempts);

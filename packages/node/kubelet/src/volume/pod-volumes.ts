@@ -268,6 +268,6 @@ async function prepareBound(
   signal: AbortSignal,
 ) {
   return volumeDirectoryName(bound.persistentVolume) === undefined
-    ? prepareClaimedPath(bound.persistentVolume, (source) => prepareHostPath(pod, source))
+    ? prepareClaimedPath(localMounts.relocate(bound.persistentVolume), (source) => prepareHostPath(pod, source))
     : localMounts.mount(pod, bound, signal);
 }

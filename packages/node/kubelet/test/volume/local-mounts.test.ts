@@ -5,10 +5,11 @@ import {
   holdAnnotation,
   localProvisioner,
   provisionedByAnnotation,
+  sharedVolumeLabel,
   volumeNodeLabel,
 } from '@flotilla/api';
 import t from 'tap';
-import { decideMount } from '../../dist/volume/local-mounts.js';
+import { decideMount, relocateSharedVolume } from '../../dist/volume/local-mounts.js';
 
 interface Case {
   /** Default: all nodes share the directory. */
@@ -92,3 +93,19 @@ for (const [title, { home, record, isHeld, has, expected }] of Object.entries(ca
     t.match(decideMount(volume, { nodeName: 'a', root: '/v', exists }), expected);
   });
 }
+
+void t.test("a volume that shares another one's directory follows a state directory that was moved", async (t) => {
+  const locate = (labels: Record<string, string>, root: string | undefined) => {
+    const spec = { hostPath: { path: '/elsewhere/pv_1', type: 'Directory' } };
+    const volume: PersistentVolume = {
+      apiVersion: 'v1',
+      kind: 'PersistentVolume',
+      metadata: { name: 'link', labels },
+      spec,
+    };
+    return relocateSharedVolume(volume, root).spec.hostPath;
+  };
+  t.strictSame(locate({ [sharedVolumeLabel]: 'pv' }, '/v'), { path: '/v/pv_1', type: 'Directory' });
+  t.equal(locate({}, '/v')?.path, '/elsewhere/pv_1', 'any other volume keeps its path');
+  t.equal(locate({ [sharedVolumeLabel]: 'pv' }, undefined)?.path, '/elsewhere/pv_1', 'the node keeps no volumes');
+});
