@@ -51,7 +51,8 @@ function isClaimOfVolume({ metadata }: PersistentVolumeClaim, name: string): boo
   const { namespace, labels = {}, annotations = {} } = metadata;
   if (sharedVolumeLabel in labels || anonymousVolumeLabel in labels) return false;
   if (volumeNameAnnotation in annotations) return annotations[volumeNameAnnotation] === name;
-  if (!(projectLabel in labels)) return namespace === 'default' && metadata.name === toObjectName(name);
+  // Any other claim belongs to some Kubernetes workload, whose data a file must not get by choosing a name such as `data`.
+  if (!(projectLabel in labels)) return false;
   // The default name is PROJECT_KEY, and both parts may have underscores.
   return [...name.matchAll(/_/g)].some(
     ({ index }) =>

@@ -87,7 +87,7 @@ function namesOf({ service, warn, refuse }: Subject): Partial<Task> {
   };
 }
 
-/** Any other `network_mode` is the name of a network in Docker. `bridge` is the one that all projects share. */
+/** Any other `network_mode` is the name of a network in Docker. */
 function attachmentByMode(mode: string, subject: Subject): NetworkAttachment {
   const { project, addNetwork } = subject.context;
   if (mode.includes(':')) subject.refuse('network_mode', `${mode} is not supported`);
@@ -96,13 +96,8 @@ function attachmentByMode(mode: string, subject: Subject): NetworkAttachment {
   if (key !== undefined) return attachmentOf(key, subject);
   // A key of the file may be the same word, and mean another network.
   const ownName = toObjectName(name in project.networks ? `${name}.mode` : name);
-  addNetwork({
-    name,
-    ownName,
-    naming: name === 'bridge' ? 'default' : 'external',
-    isInternal: false,
-    wantsIpv6: false,
-  });
+  // Each project has a `bridge` of its own. On a shared one, the name `db` would also lead to the databases of other projects.
+  if (name !== 'bridge') addNetwork({ name, ownName, naming: 'external', isInternal: false, wantsIpv6: false });
   return { name: ownName, aliases: aliasesOf([], subject) };
 }
 

@@ -90,6 +90,26 @@ await t.test("neither a tenant's claim nor another project's own volume is taken
   await t.rejects(cluster.up('two', withVolume('external: true')), /run `flotilla volume create data -n two`/);
 });
 
+await t.test('a claim that Compose has not created is never taken for a volume of the same name', async (t) => {
+  const cluster = openCluster();
+  await cluster.up('default', web());
+  await cluster.api.resource(persistentVolumeClaims).create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { namespace: 'default', name: 'data' },
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+  });
+  await cluster.bind('default', 'data');
+  await cluster.up('one', withVolume('name: data'));
+  t.strictSame(await cluster.listPaths(), ['/volumes/pv_a'], 'the project gets no link to its directory');
+});
+
+await t.test('projects in the network mode bridge do not resolve the names of each other', async (t) => {
+  const cluster = openCluster();
+  await cluster.up('one', web('network_mode: bridge'));
+  t.strictSame(listDockerNetworks(await cluster.api.resource(namespaces).get({ name: 'one' })), []);
+});
+
 await t.test('a volume of `flotilla volume create` moves to the project that uses it first', async (t) => {
   const cluster = openCluster();
   await cluster.up('one', web());
