@@ -106,5 +106,6 @@ export { startTimer, timeoutSignal } from './time/long-timer.ts';
 export { type ManualClock, createManualClock } from './time/manual-clock.ts';
 export { untilSharedMoment } from './time/timer-coalescing.ts';
 export { decodeUtf8 } from './utf8.ts';
+export { homeDirectory } from './disk/home-directory.ts';
 export { findTemporaryDirectory } from './disk/temporary-directory.ts';
 export { explainSystemError } from './system-errors.ts';

@@ -1,8 +1,7 @@
 /** Lists, names, adds and removes the images of a machine. Unpacking them is the runtime's job. */
 import { accessSync, constants, mkdirSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
-import { type Clock, type TargetCheck, OperatingError } from '@flotilla/base';
+import { type Clock, type TargetCheck, OperatingError, homeDirectory } from '@flotilla/base';
 import type { AuthConfig, Image, SharedSource } from '@flotilla/cri';
 import { isRootOfMachine, nodeArchitecture, nodeOperatingSystem } from '@flotilla/linux';
 import { type ArchiveSource, loadImages } from './image-archive.ts';
@@ -93,7 +92,7 @@ export function defaultImageDirectory(): string {
   if (isRootOfMachine()) return '/var/lib/flotilla/images';
   const given = process.env['XDG_DATA_HOME'] ?? '';
   // The XDG specification says to ignore an empty or a relative path.
-  return join(isAbsolute(given) ? given : join(homedir(), '.local/share'), 'flotilla/images');
+  return join(isAbsolute(given) ? given : join(homeDirectory(), '.local/share'), 'flotilla/images');
 }
 
 /** If the kubelet's user has no home, images go into the runtime's directory. */

@@ -3,9 +3,8 @@
  * ones are tried in turn, longest key first.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { isRecord } from '@flotilla/base';
+import { isRecord, homeDirectory } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 import { dockerHub, type ImageName } from '../format/image-name.ts';
 
@@ -35,7 +34,7 @@ export function parseDockerConfig(text: string): Credentials | undefined {
 
 /** Credentials that `docker login` stored for the user who runs this process. */
 export function ownCredentials(): Credentials {
-  const path = join(process.env['DOCKER_CONFIG'] || join(homedir(), '.docker'), 'config.json');
+  const path = join(process.env['DOCKER_CONFIG'] || join(homeDirectory(), '.docker'), 'config.json');
   return (existsSync(path) ? parseDockerConfig(readFileSync(path, 'utf8')) : undefined) ?? new Map();
 }
 
