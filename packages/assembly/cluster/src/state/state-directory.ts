@@ -144,9 +144,9 @@ export function stateDirectoryAt(root: string): StateDirectory {
   };
 }
 
-/** Whether `up` has prepared the directory. */
-export function isLocalCluster({ storePki, logs, machine }: StateDirectory): boolean {
-  return existsSync(storePki) && existsSync(logs) && !existsSync(machine);
+/** Whether `up` has prepared the directory. Its user may have deleted the logs since. */
+export function isLocalCluster({ storePki, logs, lastStart, machine }: StateDirectory): boolean {
+  return existsSync(storePki) && (existsSync(logs) || existsSync(lastStart)) && !existsSync(machine);
 }
 
 const credentialDirectories = ({ root, pki, storePki }: StateDirectory) => [pki, storePki, join(root, 'kubeconfigs')];

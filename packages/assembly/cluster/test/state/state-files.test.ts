@@ -95,6 +95,9 @@ void t.test('a state directory is private, ignored by Git, and refused if others
     );
     chmodSync(path, 0o700);
   }
+  writeFileSync(state.lastStart, '');
+  rmSync(state.logs, { recursive: true });
+  t.ok(cluster.isLocalCluster(state), 'a cluster whose logs were deleted is still found');
   writeFileSync(state.machine, '');
   t.notOk(cluster.isLocalCluster(state));
   t.match(
