@@ -34,8 +34,12 @@ const explanations: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
+/** An event may quote a megabyte of a pod's spec, and the time of a search grows with the square of the length. */
+const maxSearchedLength = 4096;
+
 /** Returns the message with an explanation at its end, or unchanged if none is known or it has one already. */
 export function explainSystemError(message: string): string {
-  const [, explanation = ''] = explanations.find(([pattern]) => pattern.test(message)) ?? [];
+  const searched = message.slice(0, maxSearchedLength);
+  const [, explanation = ''] = explanations.find(([pattern]) => pattern.test(searched)) ?? [];
   return message.includes(explanation) ? message : `${message}; ${explanation}`;
 }

@@ -27,6 +27,14 @@ t.test('an errno gets its usual cause, once', async (t) => {
     t.equal(explainSystemError(message), message);
 });
 
+t.test("a message that quotes a megabyte of a pod's spec is not searched in quadratic time", async (t) => {
+  // A quadratic search would take minutes for each of these.
+  for (const word of ['spawn', 'ENOSPCs', 'EMFILEs', 'ENOENT', 'ENOTCONN: ', 'ENETUNREACH ']) {
+    const message = word.repeat(200_000);
+    t.ok(explainSystemError(message) === message, word);
+  }
+});
+
 t.test('a TMPDIR that is not usable is passed over', async (t) => {
   const own = t.testdir({ file: '' });
   const given = tmpdir();
