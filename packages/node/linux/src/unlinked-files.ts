@@ -13,6 +13,8 @@ export interface UnlinkedFile {
   readonly bytes: number;
   /** True on a tmpfs, and for a memfd. */
   readonly isInMemory: boolean;
+  /** True for an attached System V segment. */
+  readonly isSegment: boolean;
   /** Its last path, as the process saw it. */
   readonly path: string;
   /** The process's mount through which it was opened. Undefined for a memfd. */
@@ -68,11 +70,13 @@ async function originOf(pid: number, link: string): Promise<Omit<UnlinkedFile, '
   const file = await open(link, O_PATH);
   try {
     const id = Number(/^mnt_id:\s*(\d+)/m.exec(await readFile(`/proc/self/fdinfo/${file.fd}`, 'utf8'))?.[1]);
-    return {
-      isInMemory: (await statfs(link)).type === tmpfsMagic,
-      path: (await ifPossible(readlink(link))) ?? '',
-      mount: parseMounts(await readFile(`/proc/${pid}/mountinfo`, 'utf8')).find((mount) => mount.id === id),
-    };
+    const { type, blocks } = await statfs(link);
+    const path = (await ifPossible(readlink(link))) ?? '';
+    const mount = parseMounts(await readFile(`/proc/${pid}/mountinfo`, 'utf8')).find((one) => one.id === id);
+    const isInMemory = type === tmpfsMagic;
+    // Any file can get a segment's name. A segment lies on the kernel's own tmpfs, which has no size and is mounted nowhere.
+    const isSegment = isInMemory && blocks === 0 && mount === undefined && /^\/SYSV[\da-f]{8} \(deleted\)$/.test(path);
+    return { isInMemory, isSegment, path, mount };
   } finally {
     await file.close();
   }

@@ -35,7 +35,16 @@ t.test('each deleted file that processes hold open is listed once, with its size
   const files = await findUnlinkedFiles([pid, 4_194_303]);
   t.strictSame(
     files.map((file) => ({ ...file, mount: file.mount?.type })),
-    [{ id: `${dev}:${ino}`, bytes: 8192, isInMemory: true, path: `${name} (deleted)`, mount: 'tmpfs' }],
+    [
+      {
+        id: `${dev}:${ino}`,
+        bytes: 8192,
+        isInMemory: true,
+        isSegment: false,
+        path: `${name} (deleted)`,
+        mount: 'tmpfs',
+      },
+    ],
   );
   t.equal(readdirSync('/proc/self/fd').length, descriptors);
 });
@@ -66,3 +75,30 @@ t.test("files are found in a thread's own descriptor table, and by root also in 
     names.map((name) => ({ path: `/memfd:${name} (deleted)`, bytes: 4096, isInMemory: true, mount: undefined })),
   );
 });
+
+/** A file on a tmpfs that was unmounted has the path of a segment, and no mount either. */
+const imitateSegment = `import ctypes, os, sys
+libc = ctypes.CDLL(None)
+segment = libc.shmget(0, ctypes.c_size_t(4096), 0o600)
+libc.shmat(segment, None, 0)
+libc.shmctl(segment, 0, None)
+os.system('mount -t tmpfs none /dev/shm')
+fd = os.open('/dev/shm/SYSV00000000', os.O_CREAT | os.O_WRONLY)
+os.write(fd, b'x' * 4096)
+os.system('rm /dev/shm/SYSV00000000; umount --lazy /dev/shm')
+print(flush=True)
+sys.stdin.read()`;
+
+t.test(
+  'a file with the name of a System V segment is not taken for one',
+  { skip: skip || (!isRootOfMachine() && 'needs root') },
+  async (t) => {
+    const env = { ...process.env, PROGRAM: imitateSegment };
+    const { pid } = await startScript(t, 'exec unshare --mount python3 -c "$PROGRAM"', { env });
+    const path = '/SYSV00000000 (deleted)';
+    t.match(await findUnlinkedFiles([pid]), [
+      { path, bytes: 4096, isSegment: false },
+      { path, bytes: 0, isSegment: true },
+    ]);
+  },
+);

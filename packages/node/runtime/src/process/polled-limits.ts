@@ -177,8 +177,9 @@ async function unmappedBytesOf(one: Watched, { pids, init, pod }: ContainerProce
   const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await segmentBytesOf(init) : 0);
   const ofOthers = sum(pod, (other) => (other === one ? 0 : memoryLimitOf(other)));
   // An attached System V segment looks like an unlinked file too.
-  const isSegment = (path: string): boolean => hasOwnIpc && path.startsWith('/SYSV');
-  const unlinked = (await findUnlinkedFiles(pids)).filter(({ isInMemory, path }) => isInMemory && !isSegment(path));
+  const unlinked = (await findUnlinkedFiles(pids)).filter(
+    ({ isInMemory, isSegment }) => isInMemory && !(hasOwnIpc && isSegment),
+  );
   return sum(unlinked, ({ bytes }) => bytes) + Math.max(0, ofPod - ofOthers);
 }
 
