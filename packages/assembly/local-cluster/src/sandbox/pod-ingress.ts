@@ -1,6 +1,6 @@
 /** The ingress controller's listeners in the cluster network, at which pods reach Ingresses. */
 import type { Server, Socket } from 'node:net';
-import { type EndStep, type Logger, endAfter, errorMessageOf } from '@flotilla/base';
+import { type EndStep, type Logger, endAfter, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { Shared } from '@flotilla/cluster';
 import type { Accept } from '@flotilla/ingress';
 import type { LocalhostSpec } from '../spec.ts';
@@ -39,7 +39,13 @@ export async function listenForPods(accept: Accept, options: PodIngressOptions):
       server.on('connection', (socket: Socket) => accept(socket, scheme));
     }
     const localhostPorts = [ingressPorts.http, ingressPorts.https];
-    await network.routeIngress({ clusterAddress: host, machineAddress: ingressAddress, localhostPorts });
+    await network
+      .routeIngress({ clusterAddress: host, machineAddress: ingressAddress, localhostPorts })
+      .catch((error: unknown) => {
+        // One pod's network must not cut the other pods off.
+        if (errorCodeOf(error) !== 'ROUTES_INCOMPLETE') throw error;
+        logger.warn("some pods can't reach Ingresses at their localhost URLs", { reason: errorMessageOf(error) });
+      });
     return close;
   } catch (error) {
     return await endAfter(error, [close]);

@@ -35,7 +35,3 @@ probe="table ip flotilla-ingress {
 if echo "$probe" | nft --check -f - 2>/dev/null; then echo "$probe" >> $rules.new; fi
 # From now on, each new pod and each new node loads the file itself.
 mv $rules.new $rules
-for network in /run/netns/*; do
-  # A namespace that is just being created or deleted can't be entered.
-  if nsenter --net="$network" true 2>/dev/null; then nsenter --net="$network" nft -f $rules || [ ! -e "$network" ]; fi
-done

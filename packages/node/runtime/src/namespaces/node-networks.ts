@@ -3,7 +3,7 @@
  * network namespace connects them and is their default gateway, and each node has a route to every other node's pod
  * CIDR.
  */
-import { type IpRange, ipText, parseIpRange } from '@flotilla/base';
+import { type IpRange, ipText, parseIpRange, OperatingError, errorMessageOf } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
 import type { NodeIpv6 } from '@flotilla/network';
 import type { OwnedNamespaces } from './cluster-namespaces.ts';
@@ -99,10 +99,24 @@ export interface IngressRoutes {
   readonly localhostPorts: readonly number[];
 }
 
-/** Lets all present and future pods reach the ingress controller where the machine does. Call `routeLoadBalancers` first. */
-export function routeIngress(namespaces: OwnedNamespaces, routes: IngressRoutes): Promise<void> {
+/** Tries every network, and fails at the end if one has refused. One that is just being created or deleted can't be entered. */
+const loadIngressRules = `refused=
+for network in /run/netns/*; do
+  nsenter --net="$network" true 2>/dev/null || continue
+  nsenter --net="$network" nft -f /run/ingress.nft || [ ! -e "$network" ] || refused="$refused $(basename "$network")"
+done
+[ -z "$refused" ] || { echo "the rules are missing in the networks$refused" >&2; exit 1; }`;
+
+/**
+ * Lets all present and future pods reach the ingress controller where the machine does. Call `routeLoadBalancers` first.
+ * @throws OperatingError `ROUTES_INCOMPLETE` if some present networks have refused the rules; all others have them then
+ */
+export async function routeIngress(namespaces: OwnedNamespaces, routes: IngressRoutes): Promise<void> {
   const { clusterAddress, machineAddress, localhostPorts } = routes;
-  return namespaces.run(ingressScript, [clusterAddress, machineAddress, localhostPorts.join()]);
+  await namespaces.run(ingressScript, [clusterAddress, machineAddress, localhostPorts.join()]);
+  await namespaces.run(loadIngressRules, []).catch((cause: unknown) => {
+    throw new OperatingError('ROUTES_INCOMPLETE', errorMessageOf(cause), { cause });
+  });
 }
 
 /** Arguments: `ip` commands; the names of the nodes' network namespaces. */

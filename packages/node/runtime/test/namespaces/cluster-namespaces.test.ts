@@ -27,6 +27,7 @@ import {
   keepNamespaces,
   nodeNetwork,
   openClusterNamespaces,
+  routeIngress,
   routeLoadBalancers,
   serviceRangeRoutes,
 } from '@flotilla/runtime';
@@ -146,6 +147,18 @@ t.test(
     await t.test('load balancers', { skip: !isInstalled('nft') && 'needs nft' }, async (t) => {
       await routeLoadBalancers(namespaces, ipv4Only.nodes, '127.30.0.0/16');
       t.ok(routesIn(namespaces, 'n2').includes('local 127.30.0.0/16'));
+      // A file that is named like a network, and a `nsenter` that fails to load the rules there.
+      await namespaces.run(
+        `: >/run/netns/a-pod; mount -t tmpfs none /usr/local/sbin
+        printf %s "$1" >/usr/local/sbin/nsenter; chmod +x /usr/local/sbin/nsenter`,
+        ['#!/bin/sh\ncase $1 in *a-pod) [ $2 = true ];; *) exec /usr/bin/nsenter "$@";; esac'],
+      );
+      const routes = { clusterAddress: '10.243.0.9', machineAddress: '127.30.0.1', localhostPorts: [8080] };
+      await t.rejects(routeIngress(namespaces, routes), { code: 'ROUTES_INCOMPLETE', message: /a-pod$/ });
+      await t.resolves(
+        namespaces.run('nsenter --net=/run/netns/node-n2 nft list table ip flotilla-ingress', []),
+        'a network that refuses the rules for Ingresses does not keep them from the others',
+      );
     });
   },
 );
