@@ -1,9 +1,10 @@
 /** Tests the environment, the limits and the file system of a local cluster, and the lock by which commands take turns. */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
-import { existsSync, readdirSync, renameSync } from 'node:fs';
+import { chownSync, existsSync, readdirSync, renameSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
 import { stateDirectory } from '@flotilla/cluster';
+import { isRootOfMachine } from '@flotilla/linux';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { clusterEnvironment, isClusterEnvironment } from '../dist/machine/environment.js';
@@ -70,6 +71,14 @@ void t.test('a file system is refused or named for what it lacks', onOwnMachine(
   } finally {
     sh(`umount ${base}/*`);
   }
+});
+
+void t.test("no probe runs in another user's directory", { skip: !isRootOfMachine() && 'needs root' }, async (t) => {
+  const base = createDirectory(t, {});
+  chownSync(base, 1234, 1234);
+  utimesSync(base, 0, 0);
+  await requireUsableFileSystem(join(base, 'state'), { mayUseSandbox: true });
+  t.equal(statSync(base).mtimeMs, 0);
 });
 
 void t.test('commands take turns at one cluster, and the lock of a killed one holds nobody up', async (t) => {

@@ -20,7 +20,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { makeDirectory } from '@flotilla/cluster';
@@ -191,6 +191,8 @@ export async function requireUsableFileSystem(
     );
   const isNew = !existsSync(root);
   try {
+    // That user could replace the probe's files by links. The start refuses such a directory.
+    if ([dirname(root), root].some(belongsToOtherUser)) return;
     makeDirectory(root);
     accessSync(root, constants.W_OK);
   } catch (cause) {
@@ -202,6 +204,10 @@ export async function requireUsableFileSystem(
   if (isNew && readdirSync(root).length === 0) rmdirSync(root);
   if (isHidden) throw refuse("because the cluster's nodes have a /run of their own");
   if (missing.length > 0) throw refuse(`because its file system lacks ${missing.map(({ name }) => name).join('; ')}`);
+}
+
+function belongsToOtherUser(path: string): boolean {
+  return ![undefined, 0, process.getuid?.()].includes(statSync(path, { throwIfNoEntry: false })?.uid);
 }
 
 /** Says what the file system of an existing directory lacks. @param variables those that move what is kept there */
