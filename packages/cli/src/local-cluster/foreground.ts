@@ -168,9 +168,14 @@ function leaveProject({ state, config }: StartRequest): void {
 
 /** Returns a sentence for each limit that is tight, and for each file system that lacks features. */
 async function listMachineWarnings({ state }: LocalCluster): Promise<readonly string[]> {
-  return Object.values(await checkLimitsAndFileSystems(state.root)).flatMap(({ found, lack }) =>
-    lack ? `${found}. ${lack.cost}${lack.remedy.map((line) => `\n    ${line}`).join('')}` : [],
-  );
+  try {
+    return Object.values(await checkLimitsAndFileSystems(state.root)).flatMap(({ found, lack }) =>
+      lack ? `${found}. ${lack.cost}${lack.remedy.map((line) => `\n    ${line}`).join('')}` : [],
+    );
+  } catch (error) {
+    // The cluster is running by now, and a failed check must not stop it.
+    return [`the limits and file systems could not be checked: ${errorMessageOf(error)}`];
+  }
 }
 
 /** Gets the cgroups that a login session lacks. @returns the warnings for the user */

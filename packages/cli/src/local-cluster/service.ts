@@ -27,7 +27,8 @@ import { detachedVariable } from './detached.ts';
 import type { StartFlags } from './request.ts';
 
 /** A service has none of the shell's variables. These affect a cluster. */
-const keptVariables = /^(PATH|(HTTPS?|NO)_PROXY|NODE_EXTRA_CA_CERTS|DOCKER_CONFIG|XDG_\w+_HOME)$/i;
+const keptVariables =
+  /^(PATH|(HTTPS?|NO)_PROXY|NODE_EXTRA_CA_CERTS|SSL_CERT_(FILE|DIR)|FLOTILLA_NODE_OPTIONS|DOCKER_CONFIG|XDG_\w+_HOME)$/i;
 const pollMs = 250;
 const flagsFile = ({ root }: StateDirectory): string => join(root, 'service-flags.json');
 

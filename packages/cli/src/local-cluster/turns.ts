@@ -1,11 +1,12 @@
 /** Makes a command wait for another one that is starting, stopping or destroying the same local cluster. */
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { sleep, systemClock } from '@flotilla/base';
 import { type StateDirectory, readRunning } from '@flotilla/cluster';
 import { describeHolder, findLockHolders, findProjectClusters, lockCluster } from '@flotilla/local-cluster';
 import type { Command } from 'commander';
 import type { KubeconfigChoice } from '../cluster-choice/choose-cluster.ts';
 import { projectPath } from '../cluster-choice/project.ts';
 import type { ProgramContext } from '../terminal/context.ts';
+import { explainsItself } from '../terminal/failure-text.ts';
 
 type Waiting = Pick<ProgramContext, 'signal' | 'waits'>;
 
@@ -76,8 +77,8 @@ function findBase(stateDir: string): string | undefined {
     const { match } = findProjectClusters(path);
     return match.type === 'own' ? match.project.base : undefined;
   } catch (error) {
-    // The command reports a damaged record itself, if it needs a cluster.
-    if (error instanceof OperatingError) return undefined;
+    // The command reports a damaged record or an unreadable directory itself, if it needs a local cluster.
+    if (explainsItself(error)) return undefined;
     throw error;
   }
 }

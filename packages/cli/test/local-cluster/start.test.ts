@@ -280,6 +280,8 @@ void t.test('a service runs a plain `up` in the project, with only the variables
     NO_PROXY: 'c',
     NODE_EXTRA_CA_CERTS: 'd',
     DOCKER_CONFIG: 'e',
+    FLOTILLA_NODE_OPTIONS: '--use-system-ca',
+    SSL_CERT_FILE: '/ca.pem',
     XDG_STATE_HOME: 'f',
   };
   const state = addCluster('a', recordProject('/project'));
