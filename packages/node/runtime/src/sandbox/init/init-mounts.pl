@@ -67,8 +67,10 @@ sub make_directory { open_in_root($_[0]) }
 sub make_link { symlink $_[1], "root$_[0]" or die "failed to create $_[0]: $!\n" }
 
 # Without extended attributes (EOPNOTSUPP, 95) an overlay mounts, but can't remove or replace a directory of the image. A copy of the
-# image is better then, unless its programs could not be executed.
+# image is better then, unless its programs could not be executed, or it would hide files that a container has written to the overlay.
 sub is_copy_better {
+  opendir my $upper, 'upper' or return 0;
+  return 0 if grep { $_ ne '.' && $_ ne '..' } readdir $upper;
   !try_call('getxattr', 'upper', 'user.overlay.opaque', 0, 0) && $! == 95 && !grep { $_ eq 'noexec' } flags_of('upper');
 }
 
