@@ -52,6 +52,10 @@ async function openSandbox({ directory, archive }: Containerd): Promise<NodeRunt
 }
 
 async function checkLogs(t: Test, bench: KubeletBench): Promise<void> {
+  const listLogs = (): readonly string[] =>
+    ['/var/log/pods', '/var/log/containers'].filter(existsSync).flatMap((directory) => readdirSync(directory));
+  // The kubelet of the other runtime may have left logs, which this one must keep.
+  const foreignLogs = listLogs();
   const files = '/var/log/pods/default_collector_*/main/0.log /var/log/containers/collector_default_main-*.log';
   const collector = script(
     `echo hello; until [ "$(cat ${files} 2>&- | grep -c 'stdout F hello')" = 2 ]; do sleep 0.05; done`,
@@ -66,7 +70,8 @@ async function checkLogs(t: Test, bench: KubeletBench): Promise<void> {
   t.equal(readlinkSync(link), `/var/log/pods/default_collector_${metadata.uid}/main/0.log`);
   await bench.deletePod('collector', 1);
   await bench.podGone('collector');
-  await until(() => readdirSync('/var/log/pods').length + readdirSync('/var/log/containers').length === 0);
+  await until(() => !listLogs().some((name) => name.includes('collector')));
+  t.strictSame(listLogs(), foreignLogs);
 }
 
 async function checkHostPaths(t: Test, bench: KubeletBench): Promise<void> {
