@@ -160,7 +160,7 @@ await t.test('pods on machines of their own reach each other', { skip: await obs
     const node = (await admin.resource(nodes).list()).items.find(({ metadata }) => metadata.name === name);
     return node?.status?.conditions?.find(({ type }) => type === 'Ready');
   };
-  t.match(await until(() => readiness('n1')), { status: 'False', message: /permission to list and watch nodes/ });
+  t.match(await until(() => readiness('n1')), { status: 'False', message: /may list and watch nodes/ });
   const apiGroup = 'rbac.authorization.k8s.io';
   const head = { apiVersion: `${apiGroup}/v1`, metadata: { name: 'node-reader' } } as const;
   const rules = [{ apiGroups: [''], resources: ['nodes'], verbs: ['list', 'watch'] }];
