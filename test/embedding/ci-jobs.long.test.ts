@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { parse } from 'yaml';
+import { writeNodeWithoutNamespaces } from '../e2e/support/no-namespaces.ts';
 import { missingTools } from '../e2e/support/tools.ts';
 import { installPackage, repository } from './installed-package.ts';
 
@@ -64,8 +65,9 @@ await t.test('the job for GitHub Actions', { skip: missingTools('unshare', 'kube
 
 await t.test('the job for GitLab', { skip: fullSizeOnly.skip || missingTools('unshare', 'curl') }, async (t) => {
   const { before_script, script, after_script } = ((await readJobFile('gitlab-ci.yml')) as GitLabFile).cluster;
-  // A runner without privileges has no sandbox for pods. Here the trial pod finds no temporary directory.
-  const commands = ['export TMPDIR=/dev/null', ...before_script, ...script];
+  // A runner without privileges has no sandbox for pods.
+  writeNodeWithoutNamespaces(directory);
+  const commands = [`export PATH=${directory}:$PATH`, ...before_script, ...script];
   const printed = await runJob('gitlab', { commands, cleanUp: after_script });
   t.match(printed, /pods are plain processes[^]*service\/web created[^]*cluster single is down/);
 });

@@ -1,6 +1,10 @@
 /** `flotilla up` where the trial pod does not start. */
+import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import t from 'tap';
 import { flotillaCommand, runCommand, startCluster } from '../support/cluster.ts';
+import { writeNodeWithoutNamespaces } from '../support/no-namespaces.ts';
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
@@ -8,9 +12,11 @@ t.test(
   'up, status and the nodes say which runtime there is, and what would help',
   { skip: missingTools('kubectl') },
   async (t) => {
-    // The trial pod needs a temporary directory.
-    const env = { TMPDIR: '/nonexistent' };
-    const cluster = await startCluster(t, { processes: 'one', brains: 1, apiServers: 1, kubelets: 1, env });
+    const programs = mkdtempSync(join(tmpdir(), 'flotilla-no-sandbox-'));
+    t.teardown(() => rmSync(programs, { recursive: true }));
+    chmodSync(programs, 0o755);
+    const node = writeNodeWithoutNamespaces(programs);
+    const cluster = await startCluster(t, { processes: 'one', brains: 1, apiServers: 1, kubelets: 1, node });
 
     const sentence = /images will not run, .* a sandbox did not start .* `flotilla doctor` shows what to do/;
     const { stdout } = await runCommand(process.execPath, [flotillaCommand, 'status'], { cwd: cluster.directory });

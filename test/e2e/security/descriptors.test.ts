@@ -20,6 +20,7 @@ import { errorCodeOf } from '@flotilla/base';
 import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
+import { writeNodeWithoutNamespaces } from '../support/no-namespaces.ts';
 import { stateBaseOfProject } from '../support/project-state.ts';
 import { missingTools } from '../support/tools.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
@@ -99,14 +100,9 @@ for (const [config = '', runtime, userName] of all) {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-fds-'));
     const user = userName === 'root' ? {} : unprivilegedUser(flotillaCommand);
     give(directory, user);
-    // Without a temporary directory the sandbox's trial pod fails, and `up` falls back to the process runtime.
-    const env = {
-      ...process.env,
-      HOME: directory,
-      XDG_STATE_HOME: '',
-      KUBECONFIG: '',
-      ...(runtime === 'process' && { TMPDIR: '/nonexistent' }),
-    };
+    // Without namespaces `up` falls back to the process runtime.
+    const node = runtime === 'process' ? writeNodeWithoutNamespaces(directory) : process.execPath;
+    const env = { ...process.env, HOME: directory, XDG_STATE_HOME: '', KUBECONFIG: '' };
     const options = { ...user, cwd: directory, env };
     const kubectl = async (args: readonly string[], input = ''): Promise<string> => {
       const { code, stdout, stderr } = await runCommand('kubectl', args, { ...options, input });
@@ -123,7 +119,7 @@ for (const [config = '', runtime, userName] of all) {
     const secretFile = join(directory, 'secret');
     const secret = openSync(secretFile, 'w');
     const inherited = Array.from({ length: 298 }, (_, index) => ([7, 300].includes(index + 3) ? secret : 'ignore'));
-    const up = spawn(process.execPath, [flotillaCommand, 'up', '--detach', ...flags], {
+    const up = spawn(node, [flotillaCommand, 'up', '--detach', ...flags], {
       ...options,
       stdio: ['ignore', 'ignore', 'pipe', ...inherited],
     });
