@@ -80,7 +80,9 @@ await t.test('a cluster of machines', { ...onOwnSystem, timeout: 600_000 }, asyn
       settings,
       tlsSans: ['k8s.example'],
       initialCluster: 'one=https://192.0.2.1:2380',
+      setUpAtMs: record.setUpAtMs,
     });
+    t.type(record.setUpAtMs, 'number');
     t.strictSame(one.said(), ['using the address 192.0.2.1 of eth0, as --address says', 'node one is Ready', alone]);
     t.equal(statSync(one.state.root).mode & 0o777, 0o700);
     t.equal((await labelsOn('one'))['node-role.kubernetes.io/control-plane'], '');
