@@ -225,7 +225,7 @@ t.test(
     process.env['TMPDIR'] = directory;
     t.strictSame([await trySandbox(), readdirSync(directory)], [{ works: true }, []]);
     process.env['TMPDIR'] = join(directory, 'missing');
-    t.match(await trySandbox(), { works: false, reason: /^ENOENT/, remedy: remedyFor(readSetting) });
+    t.strictSame(await trySandbox(), { works: true }, 'a missing temporary directory is replaced by a usual one');
     const untried = await tryClusterNamespaces({ startsPod: false });
     t.ok(untried.works && isRunning(untried.namespaces.identity));
     if (untried.works) await untried.namespaces.close();
