@@ -107,13 +107,15 @@ t.test('the log process', async (t) => {
     rmSync(logPath, { recursive: true });
     writeFileSync(logPath, 'cut');
     await write('back\n');
-    t.equal(entries(logPath), 'cut\nstdout F back\n');
+    const gap =
+      'stdout F [flotilla] Lines are missing here: the log could not be written, because of a file system error.';
+    t.equal(entries(logPath), `cut\n${gap}\nstdout F back\n`);
     rmSync(logPath);
     await write(`${'x'.repeat(100)}\n`);
     t.equal(lines.splice(0).length, 1, 'the rotation fails');
     writeFileSync(logPath, 'whole\n');
     await write('again\n');
-    t.equal(entries(logPath), 'whole\nstdout F again\n');
+    t.equal(entries(logPath), `whole\n${gap}\nstdout F again\n`);
   });
 
   await t.test("holds a container's stdin open until it is told otherwise", async (t) => {
