@@ -1,10 +1,7 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { readFileSync, readdirSync, statSync } from 'node:fs';
-import { setTimeout } from 'node:timers/promises';
+import { readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import t from 'tap';
 import { isRootOfMachine, mountNamespacePeers, findUnlinkedFiles } from '@flotilla/linux';
-import { createDirectory, idleScript, startScript } from './support/bench.ts';
+import { createDirectory, idleScript, startScript, until } from './support/bench.ts';
 
 const outliveMainThread = `import ctypes, sys, tempfile, threading
 held = tempfile.TemporaryFile(buffering=0)
@@ -13,14 +10,24 @@ threading.Thread(target=sys.stdin.read).start()
 print('ready', flush=True)
 ctypes.CDLL(None).pthread_exit(None)`;
 
+function isOpenHere(path: string): boolean {
+  const links = readdirSync('/proc/self/fd').map((fd) => `/proc/self/fd/${fd}`);
+  // The descriptor of the listing itself is closed by now.
+  return links.some((link) => {
+    try {
+      return readlinkSync(link) === path;
+    } catch {
+      return false;
+    }
+  });
+}
+
 const skip = process.platform !== 'linux' && 'needs Linux';
 
 t.test('a process whose main thread has exited is found, and so are its unlinked files', { skip }, async (t) => {
-  const child = spawn('python3', ['-c', outliveMainThread], { stdio: ['pipe', 'pipe', 'inherit'] });
-  t.teardown(() => void child.kill('SIGKILL'));
-  await once(child.stdout, 'data');
-  const { pid = 0 } = child;
-  while (!readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ')) await setTimeout(10);
+  const env = { ...process.env, PROGRAM: outliveMainThread };
+  const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env });
+  await until(() => readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z '));
   t.ok(mountNamespacePeers()(process.pid).includes(pid));
   t.ok((await findUnlinkedFiles([pid])).some(({ bytes }) => bytes === 65_536));
 });
@@ -31,7 +38,6 @@ t.test('each deleted file that processes hold open is listed once, with its size
   const cwd = createDirectory(t, { kept: 'has a name', 'gone/': '' });
   const { pid } = await startScript(t, `${script}; ${idleScript}`, { cwd });
   const { dev, ino } = statSync(`/proc/${pid}/fd/3`);
-  const descriptors = readdirSync('/proc/self/fd').length;
   const files = await findUnlinkedFiles([pid, 4_194_303]);
   t.strictSame(
     files.map((file) => ({ ...file, mount: file.mount?.type })),
@@ -46,7 +52,7 @@ t.test('each deleted file that processes hold open is listed once, with its size
       },
     ],
   );
-  t.equal(readdirSync('/proc/self/fd').length, descriptors);
+  t.notOk(isOpenHere(`${name} (deleted)`), 'the search leaves the file closed');
 });
 
 /** `unshare(CLONE_FILES)` gives a thread a descriptor table of its own. */
