@@ -20,7 +20,7 @@ const prelude = `
 flotilla() { command=$1; shift; node ${flotillaCommand} $command "$@" --state-dir ${home}/state; }
 hostile() (
   cd ${home}/project; umask ${hostileUmask}; exec 7<${home}/project
-  exec perl -MPOSIX -e '$SIG{$_} = "IGNORE" for qw(INT TERM CHLD USR2); sigprocmask SIG_BLOCK, POSIX::SigSet->new(SIGTERM, SIGCHLD); exec @ARGV' \\
+  exec perl -MPOSIX -e '$SIG{$_} = "IGNORE" for qw(INT TERM CHLD USR2 RTMIN); sigprocmask SIG_BLOCK, POSIX::SigSet->new(SIGTERM, SIGCHLD); exec @ARGV' \\
     prlimit ${hostileLimits.join(' ')} env ${Object.entries(hostileVariables)
       .map((pair) => pair.join('='))
       .join(' ')} \\

@@ -128,6 +128,10 @@ sub close_descriptors {
   try_call('close', $_) for $first .. 1023;
 }
 
+# A program inherits the signals that are ignored. Node.js resets those up to 31 for its children, but Perl then ignores SIGFPE (8).
+# The higher ones come from whatever started the cluster: `make` ignores 32 and 33, which only the system call itself can reset.
+sub reset_ignored_signals { try_call('rt_sigaction', $_, "\0" x 32, 0, 8) for 8, 32 .. 64 }
+
 # Makes `execute` read one byte of stdin after it has reported the start. On a terminal, Ctrl-D ends that read.
 sub use_start_gate { $has_start_gate = 1 }
 
@@ -142,8 +146,7 @@ sub execute {
   defined $program or fail(127, "\"$argv[0]\": executable file not found in the container\n");
   my @environment;
   push @environment, $ENV{ 'V' . @environment } while exists $ENV{ 'V' . @environment };
-  # Perl ignores SIGFPE, and the program would inherit that.
-  $SIG{FPE} = 'DEFAULT';
+  reset_ignored_signals();
   syswrite $report, "\0" if $report;
   sysread STDIN, my $byte, 1 if $has_start_gate;
   try_call('execve', $program, pack('p*', @argv, undef), pack('p*', @environment, undef));

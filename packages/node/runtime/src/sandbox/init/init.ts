@@ -36,6 +36,7 @@ const syscalls: readonly Syscall[] = [
   'pivot_root',
   'prctl',
   'prlimit64',
+  'rt_sigaction',
   'seccomp',
   'setfsgid',
   'setfsuid',

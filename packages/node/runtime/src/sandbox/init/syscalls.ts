@@ -99,6 +99,7 @@ const numbers = {
   quotactl_fd: [443, 443, 443, 443],
   reboot: [169, 88, 142, 88],
   request_key: [249, 287, 218, 310],
+  rt_sigaction: [13, 174, 134, 174],
   seccomp: [317, 354, 277, 383],
   set_mempolicy: [238, 276, 237, 321],
   set_mempolicy_home_node: [450, 450, 450, 450],
