@@ -4,8 +4,6 @@
  * `restoreMember` makes the data directory of a new cluster's member from a snapshot file, as `etcdctl snapshot save` or the Snapshot call
  * got it from a member or from etcd. Every member of the new cluster is made from the same file, with the flags that it will be started with.
  */
-import { createWriteStream } from 'node:fs';
-import { pipeline } from 'node:stream/promises';
 import {
   type Logger,
   OperatingError,
@@ -14,6 +12,7 @@ import {
   endAll,
   systemClock,
   systemRandomness,
+  writeFileDurably,
 } from '@flotilla/base';
 import {
   type OpenedState,
@@ -143,7 +142,7 @@ function writeSnapshot(opened: OpenedState, file: string): Promise<void> {
   async function* content(): AsyncGenerator<Uint8Array> {
     for await (const { blob } of snapshotBlobs(opened)) yield Buffer.from(blob);
   }
-  return pipeline(content, createWriteStream(file, { mode: 0o600 }));
+  return writeFileDurably(file, content(), { temporary: `${file}.part` });
 }
 
 async function rejectPopulated(directory: string): Promise<void> {

@@ -12,7 +12,7 @@ import { createStore, snapshotOfStopped } from '../backup/new-store.ts';
 import { snapshotFile } from '../backup/snapshot-files.ts';
 import { findServer } from '../clients/clients.ts';
 import type { MachineContext } from '../context.ts';
-import { refuse } from '../set-up/preflight.ts';
+import { throwOnProblems } from '../set-up/preflight.ts';
 import { ownMember, resumedCluster } from '../supervisor/read-spec.ts';
 import { awaitNode, awaitProcesses } from '../supervisor/readiness.ts';
 import { type MachineService, stopMachine } from '../supervisor/service.ts';
@@ -39,7 +39,7 @@ type Recovering = MachineContext & { readonly service: MachineService };
 export async function recoverCluster({ snapshot, force }: RecoverRequest, context: Recovering): Promise<Recovered> {
   const { state, clock, service, report } = context;
   const record = requireMember(state);
-  refuse([...service.problems(), ...(force ? [] : await servingProblems(record, context))]);
+  throwOnProblems([...service.problems(), ...(force ? [] : await servingProblems(record, context))]);
   if (snapshot !== undefined) await snapshotStatus(snapshot);
   report('stopping Flotilla on this machine; its pods keep running');
   await stopMachine(context);
@@ -79,8 +79,7 @@ async function servingProblems(record: MachineRecord, context: MachineContext): 
 async function saveOwnData(data: string, { state, clock }: MachineContext): Promise<string> {
   const file = snapshotFile(state.snapshots, clock.wallMs());
   try {
-    await snapshotOfStopped(data, `${file}.part`);
-    renameSync(`${file}.part`, file);
+    await snapshotOfStopped(data, file);
     return file;
   } catch (cause) {
     const advice =
