@@ -1,5 +1,6 @@
 /** Whether an object is ready, as `kubectl rollout status` and `kubectl wait` see it, and if not, why. Pure. */
 import { type JsonObject, isRecord, recordsInList, stringOrEmpty } from '@flotilla/base';
+import { isReady } from './conditions.ts';
 
 export type Readiness =
   | { readonly state: 'ready' }
@@ -75,7 +76,7 @@ function job(object: JsonObject): Readiness {
 
 function pod(object: JsonObject): Readiness {
   const status = part(object, 'status');
-  if (status['phase'] === 'Succeeded' || conditionOf(object, 'Ready')?.['status'] === 'True') return ready;
+  if (status['phase'] === 'Succeeded' || isReady(object)) return ready;
   const why = podTrouble(object) ?? `it is ${stringOrEmpty(status['phase'])}`;
   return status['phase'] === 'Failed' ? { state: 'failed', why } : waiting(why);
 }

@@ -2,7 +2,7 @@
  * ServiceCIDR: marks each range Ready, and keeps a deleted one until no IPAddress depends on it. kube-apiserver relies on this;
  * Flotilla's API server does the same by itself, usually first.
  */
-import { type ServiceCIDR, ipAddresses, serviceCidrs, timestamp } from '@flotilla/api';
+import { type ServiceCIDR, findCondition, ipAddresses, serviceCidrs, timestamp } from '@flotilla/api';
 import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import { isInRanges } from '@flotilla/base';
 import type { Caches } from '../caches/caches.ts';
@@ -36,9 +36,8 @@ export const serviceCidrController: ControllerDefinition = {
     enqueueOn(ipAddresses, deleted);
 
     const report = async (range: ServiceCIDR, condition: typeof ready, signal: AbortSignal): Promise<void> => {
-      const known = range.status?.conditions ?? [];
-      if (known.some(({ type, status }) => type === 'Ready' && status === condition.status)) return;
-      const others = known.filter(({ type }) => type !== 'Ready');
+      if (findCondition(range, 'Ready')?.status === condition.status) return;
+      const others = (range.status?.conditions ?? []).filter(({ type }) => type !== 'Ready');
       const conditions = [...others, { ...condition, lastTransitionTime: timestamp(clock.wallMs()) }];
       await unlessNotFound(resource.updateStatus({ ...range, status: { conditions } }, { signal }));
     };

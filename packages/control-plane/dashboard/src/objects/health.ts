@@ -1,5 +1,6 @@
 /** How an object is doing: a word for it, and the reason where it is pending or blocked. */
 import type { ContainerStatus, Job, KubeObject, Node, Pod } from '@flotilla/api';
+import { isReady } from '@flotilla/api/conditions';
 import { serviceProblem } from '@flotilla/api/urls';
 import { isKind } from './kinds.ts';
 
@@ -94,7 +95,7 @@ function podHealth(pod: Pod): Health {
     if (terminated?.exitCode) return failing({ ...terminated, message: howItEnded(name, terminated) });
   }
   if (phase === 'Failed') return failing({ message });
-  if (conditionOf(pod, 'Ready', 'True')) return { tone: 'good', word: 'Running' };
+  if (isReady(pod)) return { tone: 'good', word: 'Running' };
   return {
     tone: 'waiting',
     word: phase === 'Running' ? 'Not ready' : phase,
@@ -133,7 +134,7 @@ function nodeHealth(node: Node): Health {
   // For every condition except Ready, the status True means a problem.
   const trouble = conditionsOf(node).find(({ type, status }) => (type === 'Ready') !== (status === 'True'));
   if (trouble) return { ...failing(trouble), word: trouble.type === 'Ready' ? 'Not ready' : (trouble.type ?? '') };
-  if (!conditionOf(node, 'Ready', 'True')) return { tone: 'waiting', word: 'Unknown' };
+  if (!isReady(node)) return { tone: 'waiting', word: 'Unknown' };
   return node.spec?.unschedulable ? { tone: 'waiting', word: 'Cordoned' } : { tone: 'good', word: 'Ready' };
 }
 
