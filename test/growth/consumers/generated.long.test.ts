@@ -3,7 +3,7 @@
  * map of those kinds is grown, so a new watch or a new field is covered without a change here.
  */
 import type { Kind, KubeObject } from '@flotilla/api';
-import { memoized } from '@flotilla/base';
+import { memoizeRecent } from '@flotilla/base';
 import { sampled, sampledTests } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { admitObject, growObject } from '../grow-object.ts';
@@ -62,7 +62,7 @@ for (const [[name, subject], sample] of sampledTests(ordered, 8)) {
     t.same(admitObject(subject.kind, base as KubeObject).errors, [], 'the small object is valid');
     const shapes = generateShapes(subject.kind, { base }).filter((shape) => isChosen(shape, subject.kind));
     for (const shape of sampled(shapes, 32)) {
-      const admit = memoized(8, (size: number) => admitObject(subject.kind, growObject(shape, size, base)));
+      const admit = memoizeRecent(8, (size: number) => admitObject(subject.kind, growObject(shape, size, base)));
       const validSize = [1, 2, 4, 8, 16]
         .map((divisor) => largeSize / divisor)
         .find((size) => admit(size).errors.length === 0);

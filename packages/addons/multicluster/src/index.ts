@@ -13,7 +13,13 @@ export {
 export { agentAddon, hubApis, parentAddon, socketPath } from './clusters/names.ts';
 export { startParentController } from './hub/controller.ts';
 export { startHub } from './hub/hub.ts';
-export { controllerRules, definitions, electionName, hubRegistration, installation } from './hub/installation.ts';
+export {
+  controllerRules,
+  definitions,
+  electionName,
+  hubRegistration,
+  hubInstallationObjects,
+} from './hub/installation.ts';
 export { type JoinOptions, deregister, forgetParent, joinParent, untilConnected } from './membership/child.ts';
 export { accessAt, createInvitation, parseInvitation } from './membership/invitation.ts';
 export { type Membership, readMembership } from './membership/membership.ts';

@@ -16,7 +16,7 @@ export {
   type Shared,
   adminApi,
   daemonOptions,
-  provided,
+  requireProvided,
   startComponent,
 } from './manager/component.ts';
 export type { ProcessEvent } from './manager/supervised-process.ts';
@@ -45,7 +45,14 @@ export {
   peerName,
 } from './pki/store-certificates.ts';
 export { addonControllers, addonEntries, addons } from './plan/addons.ts';
-export { type Addition, type Catalog, type CatalogEntry, entry, extendEntry, loadComponent } from './plan/catalog.ts';
+export {
+  type Addition,
+  type Catalog,
+  type CatalogEntry,
+  defineCatalogEntry,
+  extendEntry,
+  loadComponent,
+} from './plan/catalog.ts';
 export type { PlannedControllersOptions, PlannedMemberOptions } from './plan/control-plane.ts';
 export type {
   PlannedDnsOptions,
@@ -62,7 +69,7 @@ export {
   adminClient,
   apiClient,
   listApiServers,
-  certificate,
+  clusterCertificateFiles,
   componentPorts,
   finishesItsStart,
   componentKubeconfigPath,
@@ -138,7 +145,7 @@ export {
   type WaitMonitor,
   findLastingProblem,
   showWhile,
-  uninterrupted,
+  withoutInterruption,
   waitFor,
   waitUntil,
 } from './wait-until.ts';

@@ -148,7 +148,9 @@ export async function waitFor<T>(
 }
 
 /** Returns a context for a step that must not be cut short, such as a cleanup. Only a lack of progress ends its waits. */
-export function uninterrupted<Context extends Omit<WaitContext, 'signal'>>(context: Context): Context & WaitContext {
+export function withoutInterruption<Context extends Omit<WaitContext, 'signal'>>(
+  context: Context,
+): Context & WaitContext {
   const { waits } = context;
   return { ...context, signal: new AbortController().signal, waits: waits && { ...waits, hasTimeout: false } };
 }

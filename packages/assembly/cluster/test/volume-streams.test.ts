@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { type VolumeFrame, createMemoryServer, encodeVolumeFrame } from '@flotilla/api-client';
 import { systemClock, systemRandomness } from '@flotilla/base';
 import t from 'tap';
-import { download } from '../dist/volumes/kubelet-calls.js';
+import { downloadVolume } from '../dist/volumes/kubelet-calls.js';
 
 const frame = (type: VolumeFrame['type'], content: string): Buffer =>
   encodeVolumeFrame({ type, content: Buffer.from(content) });
@@ -22,7 +22,7 @@ function archiveFrom(response: readonly Buffer[]): AsyncIterable<Buffer> {
   const post = () => Readable.from(response);
   const api = { ...client, transport: { ...client.transport, post } };
   const context = { api, clock: systemClock, signal: new AbortController().signal };
-  return download(context, { node: 'a', directory: 'pv_data' }, () => undefined);
+  return downloadVolume(context, { node: 'a', directory: 'pv_data' }, () => undefined);
 }
 
 void t.test('a whole response gives the archive', async (t) => {

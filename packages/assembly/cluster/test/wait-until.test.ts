@@ -6,7 +6,7 @@ import {
   type Check,
   type WaitMonitor,
   findLastingProblem,
-  uninterrupted,
+  withoutInterruption,
   waitFor,
   waitUntil,
 } from '../dist/wait-until.js';
@@ -99,7 +99,7 @@ void t.test('an interrupt, and an error that is not retried, end a wait at once'
 void t.test('a cleanup ignores the interrupt and --timeout, and still gives up', async (t) => {
   const { context, interrupt, secondsOf } = setUp({ hasTimeout: true });
   interrupt.abort();
-  const seconds = await secondsOf(waitUntil(uninterrupted(context), stuck, { stallMs }));
+  const seconds = await secondsOf(waitUntil(withoutInterruption(context), stuck, { stallMs }));
   t.ok(seconds >= 10 && seconds < 12);
 });
 

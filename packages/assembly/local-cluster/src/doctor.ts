@@ -29,7 +29,7 @@ import {
 import { controlPlanePorts } from './config/cluster-config.ts';
 import { loadClusterConfig } from './config/load.ts';
 import { takenPorts } from './config/ports.ts';
-import { type Finding, lacking } from './machine/finding.ts';
+import { type Finding, findingOfLack } from './machine/finding.ts';
 import { enterUserScope, findLogoutProblem, hasOnlyCgroupV2, isInUserManager } from './user/login-session.ts';
 
 export interface Diagnosis {
@@ -52,7 +52,7 @@ export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
       ...(process.platform === 'linux' && {
         'subordinate ids': subordinateIds(namespaces),
         cgroups: cgroups(namespaces, scope.type === 'refused' ? scope.reason : undefined),
-        ...(logout && { logout: lacking(logout.cause, 'A cluster stops when you log out.', [logout.remedy]) }),
+        ...(logout && { logout: findingOfLack(logout.cause, 'A cluster stops when you log out.', [logout.remedy]) }),
         ...(await networkFindings(namespaces)),
         'ports below 1024': privilegedPorts(),
       }),
@@ -107,7 +107,7 @@ function withoutSandbox({ reason, remedy }: SandboxUnavailable): Finding {
   ];
   const cost =
     "Images do not run. Pods with `image: none` are plain processes that share this machine's ports and files.";
-  return lacking(reason, cost, commands.length > 0 ? commands : [`# ${remedy}`.replace(/^# run: /, '')]);
+  return findingOfLack(reason, cost, commands.length > 0 ? commands : [`# ${remedy}`.replace(/^# run: /, '')]);
 }
 
 function subordinateIds(namespaces: OwnedNamespaces | undefined): Finding {
@@ -116,10 +116,11 @@ function subordinateIds(namespaces: OwnedNamespaces | undefined): Finding {
   const cost =
     "Images that switch to another user, as nginx's and PostgreSQL's do, fail unless the pod sets runAsUser.";
   const range = hasSubordinateRanges() ? [] : [usermodCommand()];
-  if (!isInstalled('newuidmap')) return lacking('newuidmap is not installed', cost, [install('uidmap'), ...range]);
-  if (range.length > 0) return lacking('you have no range in /etc/subuid and /etc/subgid', cost, range);
+  if (!isInstalled('newuidmap'))
+    return findingOfLack('newuidmap is not installed', cost, [install('uidmap'), ...range]);
+  if (range.length > 0) return findingOfLack('you have no range in /etc/subuid and /etc/subgid', cost, range);
   if (!namespaces) return { found: 'configured, but not tried' };
-  return lacking('unshare does not map them', cost, [
+  return findingOfLack('unshare does not map them', cost, [
     'unshare --map-root-user --map-auto true    # says why; it needs util-linux 2.38',
   ]);
 }
@@ -137,10 +138,10 @@ function cgroups(namespaces: OwnedNamespaces | undefined, scopeRefusal: string |
   const why = scopeRefusal === undefined ? '' : ` (your systemd gave no scope: ${scopeRefusal})`;
   const found = `not delegated to you: ${missing.join(', ')}${why}`;
   if (!hasSystemd())
-    return lacking(found, cost, [
+    return findingOfLack(found, cost, [
       'sudo flotilla up    # without systemd only root has them; a container needs --privileged',
     ]);
-  return lacking(found, cost, delegationRemedy(missing));
+  return findingOfLack(found, cost, delegationRemedy(missing));
 }
 
 function delegationRemedy(missing: readonly string[]): readonly string[] {
@@ -175,20 +176,20 @@ async function networkFindings(namespaces: OwnedNamespaces | undefined): Promise
 
 async function nftables(namespaces: OwnedNamespaces | undefined): Promise<Finding> {
   const cost = 'Pods reach nothing outside the cluster, NetworkPolicies are not enforced, and Services are slower.';
-  if (!isInstalled('nft')) return lacking('not installed', cost, [install('nftables')]);
+  if (!isInstalled('nft')) return findingOfLack('not installed', cost, [install('nftables')]);
   if (!namespaces) return untried;
   try {
     await namespaces.run('nft "add table ip trial; add chain ip trial nat { type nat hook output priority 0; }"', []);
     return { found: 'rules can be loaded' };
   } catch (error) {
-    return lacking(errorMessageOf(error), cost, ['sudo modprobe -a nf_tables nft_chain_nat']);
+    return findingOfLack(errorMessageOf(error), cost, ['sudo modprobe -a nf_tables nft_chain_nat']);
   }
 }
 
 async function egress(namespaces: OwnedNamespaces | undefined): Promise<Finding> {
   const cost = "Egress goes through a built-in proxy, so pods can't ping hosts outside the cluster.";
   const candidates = (['slirp4netns', 'pasta'] as const).filter(isInstalled);
-  if (candidates.length === 0) return lacking('neither is installed', cost, [install('slirp4netns')]);
+  if (candidates.length === 0) return findingOfLack('neither is installed', cost, [install('slirp4netns')]);
   if (!namespaces) return untried;
   try {
     const running = await startEgress({
@@ -204,7 +205,7 @@ async function egress(namespaces: OwnedNamespaces | undefined): Promise<Finding>
     const remedy = candidates.includes('slirp4netns')
       ? 'sudo modprobe tun; sudo chmod 666 /dev/net/tun'
       : install('slirp4netns');
-    return lacking(`neither starts (${errorMessageOf(error)})`, cost, [remedy]);
+    return findingOfLack(`neither starts (${errorMessageOf(error)})`, cost, [remedy]);
   }
 }
 
@@ -212,7 +213,9 @@ function privilegedPorts(): Finding {
   const first = isRootOfMachine() ? 0 : Number(readSetting('net/ipv4/ip_unprivileged_port_start') ?? 1024);
   if (first <= 80) return { found: 'you may listen on 80 and 443' };
   const cost = 'Load balancers and Ingresses add 8000 to such a port: 80 becomes 8080.';
-  return lacking(`only root may listen below ${first}`, cost, [setSysctl('net.ipv4.ip_unprivileged_port_start=80')]);
+  return findingOfLack(`only root may listen below ${first}`, cost, [
+    setSysctl('net.ipv4.ip_unprivileged_port_start=80'),
+  ]);
 }
 
 async function fixedPorts(): Promise<Finding> {
@@ -224,7 +227,7 @@ async function fixedPorts(): Promise<Finding> {
     process.platform === 'linux'
       ? `ss -ltnp '${taken.map((port) => `sport = ${port}`).join(' or ')}'`
       : `lsof -nP -sTCP:LISTEN -iTCP:${taken.join()}`;
-  return lacking(`in use: ${taken.join(', ')}`, cost, [`sudo ${command}    # shows what to stop`]);
+  return findingOfLack(`in use: ${taken.join(', ')}`, cost, [`sudo ${command}    # shows what to stop`]);
 }
 
 const proxyTimeoutMs = 5_000;
@@ -243,12 +246,12 @@ async function httpProxy(env: Environment): Promise<Finding> {
     if (!proxyFor(new URL('http://web.localhost'), env))
       return { found: proxy ? `images are pulled through ${proxy.host}` : 'none is used' };
   } catch (error) {
-    return lacking(errorMessageOf(error), "Images can't be pulled.", [
+    return findingOfLack(errorMessageOf(error), "Images can't be pulled.", [
       'export HTTPS_PROXY=http://HOST:PORT    # or: unset HTTPS_PROXY https_proxy',
     ]);
   }
   const exceptions = '"${no_proxy:-$NO_PROXY},localhost,.localhost,127.0.0.0/8"';
-  return lacking('NO_PROXY does not cover this machine', "curl asks the proxy for the cluster's URLs.", [
+  return findingOfLack('NO_PROXY does not cover this machine', "curl asks the proxy for the cluster's URLs.", [
     `no_proxy=${exceptions}; export no_proxy NO_PROXY="$no_proxy"`,
   ]);
 }

@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { promisify } from 'node:util';
 import { systemClock } from '@flotilla/base';
-import { planComponents, provided, stateDirectoryAt } from '@flotilla/cluster';
+import { planComponents, requireProvided, stateDirectoryAt } from '@flotilla/cluster';
 import { componentContext } from '@flotilla/cluster/test/support/bench';
 import { describeFailure, override } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
@@ -46,8 +46,8 @@ void t.test(
       close,
     } = await clusterNamespaces.start(plan('network: { hostPorts: [7000, 7001] }', state.root), componentContext());
     const [namespaces, network] = [
-      provided(outputs?.namespaces, 'the output'),
-      provided(shared.clusterNetwork, 'the network'),
+      requireProvided(outputs?.namespaces, 'the output'),
+      requireProvided(shared.clusterNetwork, 'the network'),
     ];
     const run = (enter: readonly string[], script: string) =>
       promisify(execFile)('nsenter', [...enter, 'bash', '-c', script]).then(

@@ -3,7 +3,7 @@ import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, readFileSync } from 'node:fs';
 import { configMaps, ingressClasses, nodes, revokedNodeKeys, storageClasses } from '@flotilla/api';
 import { systemClock as clock, systemRandomness } from '@flotilla/base';
-import { provided, readRunning, stateDirectory } from '@flotilla/cluster';
+import { requireProvided, readRunning, stateDirectory } from '@flotilla/cluster';
 import { eventually } from '@flotilla/cluster/test/support/bench';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
@@ -62,7 +62,7 @@ async function checkStart(
 }
 
 async function checkNodes(t: Test, { state, admin: { api }, processes }: LocalCluster): Promise<void> {
-  const [running, reports] = [provided(readRunning(state.running), 'the record'), [] as string[]];
+  const [running, reports] = [requireProvided(readRunning(state.running), 'the record'), [] as string[]];
   const context = { api, running, clock, signal, kill: signal, report: (text: string) => void reports.push(text) };
   const add = (name: string | undefined, more = {}, record = running) =>
     addLocalNode({ name, labels: {}, taints: [], ...more }, { ...context, running: record });

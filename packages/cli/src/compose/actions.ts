@@ -37,7 +37,10 @@ export interface Actions {
   readonly hasOwnMachines: (flags: ClusterFlags) => boolean;
 }
 
-export const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
+export const collectRepeatedFlag = (value: string, before: readonly string[] = []): readonly string[] => [
+  ...before,
+  value,
+];
 
 export function parsePositiveInteger(value: string): number {
   if (!/^[1-9]\d*$/.test(value)) throw new InvalidArgumentError('It must be a positive integer.');

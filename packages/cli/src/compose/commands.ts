@@ -4,7 +4,7 @@ import {
   type Actions,
   type ClusterFlags,
   createComposeActions,
-  gather,
+  collectRepeatedFlag,
   parsePositiveInteger,
   pullOption,
   quietPullOption,
@@ -61,14 +61,18 @@ export function addComposeCommands(program: Command, context: ProgramContext): v
     .command('compose')
     .description('build and run the project of a compose.yaml')
     .configureOutput({ outputError: writeUsageError })
-    .option('-f, --file <file>', 'compose file; may be repeated (default: the nearest compose.yaml)', gather)
+    .option(
+      '-f, --file <file>',
+      'compose file; may be repeated (default: the nearest compose.yaml)',
+      collectRepeatedFlag,
+    )
     .option(
       '-p, --project-name <name>',
       "project name, and its namespace (default: the directory's name); the commands that only act on what exists then need no file",
     )
     .option('--project-directory <directory>', "base of relative paths (default: the first file's directory)")
-    .option('--env-file <file>', 'variables for interpolation; may be repeated (default: .env)', gather)
-    .option('--profile <name>', 'enable the services of a profile; may be repeated', gather);
+    .option('--env-file <file>', 'variables for interpolation; may be repeated (default: .env)', collectRepeatedFlag)
+    .option('--profile <name>', 'enable the services of a profile; may be repeated', collectRepeatedFlag);
   const actions = createComposeActions(group, context);
   addUpCommands(group, actions);
   addLifecycleCommands(group, actions);
@@ -107,7 +111,7 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
       ]),
     )
     .option('--remove-orphans', 'remove services that are not in the file')
-    .option('--scale <service=replicas>', 'override the number of replicas; may be repeated', gather)
+    .option('--scale <service=replicas>', 'override the number of replicas; may be repeated', collectRepeatedFlag)
     .addOption(foregroundOnly('-w, --watch', 'sync or rebuild when files change, as develop.watch says'))
     .addOption(foregroundOnly('--abort-on-container-exit', 'stop all services when one exits'))
     .addOption(foregroundOnly('--abort-on-container-failure', 'stop all services when one fails'))
@@ -193,7 +197,7 @@ function addInspectionCommands(group: Command, { inSessionByName: inSession, inv
     .option(
       '--filter <name=pattern>',
       'only the projects whose name matches a regular expression; may be repeated',
-      gather,
+      collectRepeatedFlag,
     )
     .addOption(new Option('--format <format>', 'output format').choices(['table', 'json']).default('table'));
   withCluster(ls).action(async (flags: LsFlags & ClusterFlags) =>
@@ -206,7 +210,11 @@ function addInspectionCommands(group: Command, { inSessionByName: inSession, inv
     .option('-a, --all', 'include those that have exited or are stopped, and the containers of `run`')
     .option('-q, --quiet', "print only the pods' names")
     .option('--services', "print only the services' names")
-    .option('--status <status>', 'only created, running, restarting, removing or exited; may be repeated', gather)
+    .option(
+      '--status <status>',
+      'only created, running, restarting, removing or exited; may be repeated',
+      collectRepeatedFlag,
+    )
     .addOption(new Option('--format <format>', 'output format').choices(['table', 'json']).default('table'));
   withCluster(ps).action((services: string[], flags: PsFlags & ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('./ps.ts')).ps(session, flags)),
@@ -242,7 +250,7 @@ function addImageCommands(group: Command, { invocation, images, inSession, hasOw
   const build = group
     .command('build [services...]')
     .description("build the services' images; the next `up` rolls them out")
-    .option('--build-arg <name=value>', 'set a build argument; may be repeated', gather)
+    .option('--build-arg <name=value>', 'set a build argument; may be repeated', collectRepeatedFlag)
     .option('--no-cache', 'run all steps again')
     .option('--pull', 'pull newer base images')
     .option('-q, --quiet', "don't print progress")

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import {
   type Actions,
   type ClusterFlags,
-  gather,
+  collectRepeatedFlag,
   parsePositiveInteger,
   pullOption,
   quietPullOption,
@@ -21,7 +21,7 @@ const hidden = (flags: string): Option => new Option(flags).hideHelp();
 const withProcessFlags = (command: Command): Command =>
   command
     .passThroughOptions()
-    .option('-e, --env <name=value>', 'set a variable; may be repeated', gather)
+    .option('-e, --env <name=value>', 'set a variable; may be repeated', collectRepeatedFlag)
     .option('-u, --user <user>', 'USER[:GROUP], each a name in the container or a number')
     .option('-w, --workdir <directory>', 'working directory')
     .option('-T, --no-tty', 'allocate no terminal (default: one if standard input and output are terminals)')
@@ -40,14 +40,14 @@ export function addContainerCommands(group: Command, { inSession, inSessionByNam
     .option('-d, --detach', "return when the container has started, and print its pod's name")
     .option('--name <name>', 'name of the container, by which the others reach it')
     .option('--entrypoint <command>', "replace the image's entrypoint, and discard the service's command")
-    .option('--env-from-file <file>', 'set the variables of a file; may be repeated', gather)
-    .option('-l, --label <name=value>', 'set a label; may be repeated', gather)
-    .option('-v, --volume <source:target>', 'mount a path or a volume; may be repeated', gather)
-    .option('-p, --publish <host:container>', 'publish a port; may be repeated', gather)
+    .option('--env-from-file <file>', 'set the variables of a file; may be repeated', collectRepeatedFlag)
+    .option('-l, --label <name=value>', 'set a label; may be repeated', collectRepeatedFlag)
+    .option('-v, --volume <source:target>', 'mount a path or a volume; may be repeated', collectRepeatedFlag)
+    .option('-p, --publish <host:container>', 'publish a port; may be repeated', collectRepeatedFlag)
     .addOption(new Option('-P, --service-ports', "publish the service's ports").conflicts('publish'))
     .option('--use-aliases', "also answer to the service's names")
-    .option('--cap-add <capability>', 'add a Linux capability; may be repeated', gather)
-    .option('--cap-drop <capability>', 'drop a Linux capability; may be repeated', gather)
+    .option('--cap-add <capability>', 'add a Linux capability; may be repeated', collectRepeatedFlag)
+    .option('--cap-drop <capability>', 'drop a Linux capability; may be repeated', collectRepeatedFlag)
     .option('--no-deps', "don't start or wait for the service's dependencies")
     .option('--build', 'build the images even if they exist')
     .option('--quiet-build', "don't print the progress of builds")

@@ -17,7 +17,7 @@ import {
   withoutUnusedResources,
 } from '@flotilla/compose/project';
 import { askYesOrNo } from '../terminal/ask.ts';
-import { printable } from '../terminal/text-table.ts';
+import { blankControlCharacters } from '../terminal/text-table.ts';
 import { awaitsRemoval, chosenServices, findOrphanServices, isStopped, oneOffsIn } from './selection.ts';
 import { type Session, reportService } from './session.ts';
 import { type StopFlags, stop } from './stop.ts';
@@ -109,7 +109,7 @@ export async function rm(session: Session, flags: RmFlags): Promise<void> {
   const listed = stoppedIn(await readState(session));
   if (listed.length === 0) return session.report('No stopped containers');
   const lost = flags.volumes ? 'outside named volumes and bind mounts' : 'outside volumes and bind mounts';
-  const plan = printable(`Going to remove ${describe(listed)}, with the files ${lost}`);
+  const plan = blankControlCharacters(`Going to remove ${describe(listed)}, with the files ${lost}`);
   if (flags.force) session.print(plan);
   else if (!(await askYesOrNo(plan))) return session.report('Nothing was removed; --force does not ask');
 

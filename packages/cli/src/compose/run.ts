@@ -24,7 +24,7 @@ import {
   translate,
   withServices,
 } from '@flotilla/compose/project';
-import { printable } from '../terminal/text-table.ts';
+import { blankControlCharacters } from '../terminal/text-table.ts';
 import { type Images, ensureImages } from './build.ts';
 import { remove } from './down.ts';
 import { runKubeletCommand, runningPods, signalPod, wantsTerminal } from './exec.ts';
@@ -78,7 +78,7 @@ export async function run(loud: Session, flags: RunFlags, images: Images): Promi
     await discard(session, oneOff);
     const lacksShell = !flags.detach && message.includes('"/bin/sh"');
     const advice = lacksShell ? '; with containerd, `run` needs /bin/sh in the image, or --detach' : '';
-    session.report(`flotilla: the container could not start: ${printable(message)}${advice}`);
+    session.report(`flotilla: the container could not start: ${blankControlCharacters(message)}${advice}`);
     return /not found|no such file/i.test(message) ? 127 : 126;
   }
   if (flags.detach) {
@@ -177,7 +177,9 @@ async function awaitContainer(session: Session, { key, written, followed }: OneO
     shown = text;
     return false;
   });
-  const hide = session.waits?.show(() => `the container has not started (${printable(shown || 'Starting')})`);
+  const hide = session.waits?.show(
+    () => `the container has not started (${blankControlCharacters(shown || 'Starting')})`,
+  );
   await unlessAborted(started, session.signal).finally(hide);
   return found as Pod;
 }

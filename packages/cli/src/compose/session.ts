@@ -24,7 +24,7 @@ import {
   requireService,
 } from '@flotilla/compose/project';
 import type { Interrupts } from '../terminal/pod-wait.ts';
-import { printable } from '../terminal/text-table.ts';
+import { blankControlCharacters } from '../terminal/text-table.ts';
 import type { CommandWaits } from '../terminal/waits.ts';
 import { type Invocation, loadInvokedProject } from './load.ts';
 
@@ -118,7 +118,7 @@ export function enableAddon(context: Pick<Session, 'api' | 'signal' | 'waits'>):
 /** @param name of a service, or the key of a one-off container */
 export function reportService({ report }: Invocation, name: string, text: string): void {
   const container = oneOffNameOf(name);
-  report(` ${container === undefined ? `Service ${name}` : `Container ${container}`}  ${printable(text)}`);
+  report(` ${container === undefined ? `Service ${name}` : `Container ${container}`}  ${blankControlCharacters(text)}`);
 }
 
 interface WaitOptions {
@@ -151,7 +151,7 @@ export async function awaitServices(
     }
     return signal.aborted || pending.size === 0;
   });
-  const describe = (name: string): string => `${name} (${printable(reported.get(name) || 'not started')})`;
+  const describe = (name: string): string => `${name} (${blankControlCharacters(reported.get(name) || 'not started')})`;
   const hide = session.waits?.show(
     () => `these services are not ready: ${[...pending.keys()].map(describe).join(', ')}`,
   );

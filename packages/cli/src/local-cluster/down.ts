@@ -11,7 +11,7 @@ import {
   processIdentity,
   readRunning,
   stateDirectoryAt,
-  uninterrupted,
+  withoutInterruption,
 } from '@flotilla/cluster';
 import { uninstallService } from '@flotilla/local-cluster';
 import {
@@ -59,7 +59,7 @@ async function waitForSupervisor(
     return `cluster ${cluster} has not stopped; its supervisor is process ${pid}`;
   };
   const pids = () => [pid, ...processes.flatMap((one) => one.pid ?? [])];
-  const problem = await findLastingProblem(uninterrupted(podWait), whatRuns, {
+  const problem = await findLastingProblem(withoutInterruption(podWait), whatRuns, {
     stallMs,
     pollMs: 20,
     pids,

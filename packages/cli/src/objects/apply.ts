@@ -5,7 +5,7 @@ import {
   discoverResources,
   findKind,
   resourcePath,
-  successful,
+  bodyOrThrow,
   stringOrEmpty,
 } from '@flotilla/cluster/kube';
 import type { Manifest } from '@flotilla/cluster/manifests';
@@ -39,16 +39,16 @@ async function applyOne(
   if (present.status === 404) {
     const collection = resourcePath(resource, { namespace });
     const body = { type: 'application/json', value: object };
-    successful(await connection.send({ method: 'POST', path: collection + query, body }));
+    bodyOrThrow(await connection.send({ method: 'POST', path: collection + query, body }));
     return 'created';
   }
-  const before = versionOf(successful(present));
+  const before = versionOf(bodyOrThrow(present));
   if (onlyCreates) return undefined;
   const patch = (type: string) =>
     connection.send({ method: 'PATCH', path: path + query, body: { type, value: object } });
   const strategic = await patch('application/strategic-merge-patch+json');
   // A custom resource takes no strategic patch.
-  const after = successful(strategic.status === 415 ? await patch('application/merge-patch+json') : strategic);
+  const after = bodyOrThrow(strategic.status === 415 ? await patch('application/merge-patch+json') : strategic);
   return versionOf(after) === before ? 'unchanged' : 'configured';
 }
 

@@ -6,7 +6,7 @@ import {
   discoverResources,
   findKind,
   recordsInList,
-  successful,
+  bodyOrThrow,
   stringOrEmpty,
 } from '@flotilla/cluster/kube';
 import type { Manifest } from '@flotilla/cluster/manifests';
@@ -58,7 +58,7 @@ export async function deleteObjects(
     const answer = await connection.send({ method: 'DELETE', path: targetPath(object), body });
     if (answer.status === 404 && ignoreNotFound) continue;
     try {
-      successful(answer);
+      bodyOrThrow(answer);
       tell(`${qualifiedKind(object.resource)} "${object.name}" deleted`);
     } catch (error) {
       failures.push(errorMessageOf(error));
@@ -70,7 +70,7 @@ export async function deleteObjects(
 async function objectsOf(connection: KubeConnection, target: Target) {
   const { resource, namespace, name } = target;
   if (name !== undefined) return [{ resource, namespace, name }];
-  const { items } = successful(await connection.send({ method: 'GET', path: targetPath(target) })) as Fields;
+  const { items } = bodyOrThrow(await connection.send({ method: 'GET', path: targetPath(target) })) as Fields;
   return recordsInList(items).map((object) => ({
     resource,
     namespace,

@@ -5,7 +5,7 @@ import {
   type KubeConnection,
   discoverResources,
   recordsInList,
-  successful,
+  bodyOrThrow,
   stringOrEmpty,
 } from '@flotilla/cluster/kube';
 import { stringify } from 'yaml';
@@ -36,7 +36,7 @@ export async function getObjects(
   const results = await Promise.allSettled(
     targets.map(async (target): Promise<Found> => {
       const request = { method: 'GET', path: targetPath(target), ...(isTable && { accept: tableAccept }) } as const;
-      return { ...target, body: successful(await connection.send(request)) as Fields };
+      return { ...target, body: bodyOrThrow(await connection.send(request)) as Fields };
     }),
   );
   const found = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []));

@@ -2,7 +2,7 @@
 import { type LabelSelector, type Pod, labelSelectorText, compileLabelSelector } from '@flotilla/api';
 import { restPath, restQuery } from '@flotilla/api-client/rest';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
-import { type KubeConnection, discoverResources, findResource, successful } from '@flotilla/cluster/kube';
+import { type KubeConnection, discoverResources, findResource, bodyOrThrow } from '@flotilla/cluster/kube';
 import { type Target, targetPath, resolveTargets } from './targets.ts';
 
 export interface LogsOptions {
@@ -41,7 +41,7 @@ function defaultContainer({ metadata, spec }: Pod): string | undefined {
 }
 
 async function podOf(connection: KubeConnection, { of, namespace }: LogsOptions): Promise<Pod> {
-  const get = async (target: Target) => successful(await connection.send({ method: 'GET', path: targetPath(target) }));
+  const get = async (target: Target) => bodyOrThrow(await connection.send({ method: 'GET', path: targetPath(target) }));
   const resources = await discoverResources(connection);
   const pods = findResource(resources, 'pods');
   const [target] = resolveTargets(resources, [of.includes('/') ? of : `pods/${of}`], { namespace }) as [Target];

@@ -10,7 +10,7 @@ import {
   systemClock,
   timeoutSignal,
 } from '@flotilla/base';
-import { type KubeConnection, successful } from '@flotilla/cluster/kube';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/cluster/kube';
 import { ingressLine, serviceLine } from '../view/urls.ts';
 
 /** An address that does not answer within this time is not served on this machine. */
@@ -62,7 +62,7 @@ async function withBalancerPorts(
   const answer = await connection.send({ method: 'GET', path: '/api/v1/services' });
   // A user who may read only one namespace gets the URLs that the status gives.
   if (answer.status === 403) return { ingress };
-  const served = (successful(answer) as { readonly items: readonly Service[] }).items
+  const served = (bodyOrThrow(answer) as { readonly items: readonly Service[] }).items
     .filter(({ spec }) => spec.ports?.some(({ port }) => port === 80))
     .flatMap((service) => serviceUrls(service).map((url) => new URL(url)))
     .filter(({ hostname }) => hostname === ip);
@@ -178,5 +178,5 @@ async function list<T>(
 ): Promise<readonly T[]> {
   const group = resource === 'ingresses' ? '/apis/networking.k8s.io/v1' : '/api/v1';
   const path = `${group}/namespaces/${encodeURIComponent(namespace)}/${resource}?fieldSelector=${encodeURIComponent(selector)}`;
-  return (successful(await connection.send({ method: 'GET', path })) as { readonly items: readonly T[] }).items;
+  return (bodyOrThrow(await connection.send({ method: 'GET', path })) as { readonly items: readonly T[] }).items;
 }

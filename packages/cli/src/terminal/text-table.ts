@@ -7,7 +7,7 @@ export function textTable(rows: readonly (readonly string[])[]): string {
   return rows
     .map((row) =>
       row
-        .map((cell, i) => printable(cell).padEnd(widths[i] ?? 0))
+        .map((cell, i) => blankControlCharacters(cell).padEnd(widths[i] ?? 0))
         .join('   ')
         .trimEnd(),
     )
@@ -15,7 +15,7 @@ export function textTable(rows: readonly (readonly string[])[]): string {
 }
 
 /** For text from the cluster, whose control characters could rewrite the terminal. The length stays. */
-export function printable(text: string): string {
+export function blankControlCharacters(text: string): string {
   return text.replace(/\p{Cc}/gu, ' ');
 }
 

@@ -2,7 +2,7 @@
 import { type ElectionStatus, electionProblem } from '@flotilla/api';
 import type { RunningProcess } from '@flotilla/cluster';
 import type { ClusterView } from '@flotilla/cluster/observe';
-import { printable, textTable } from '../terminal/text-table.ts';
+import { blankControlCharacters, textTable } from '../terminal/text-table.ts';
 
 /** Returns the elections of a view. The supervisor may know of a holder's death before the API server does. */
 export function currentElections(
@@ -16,7 +16,7 @@ export function currentElections(
 export function electionProblems(view: ClusterView, processes: readonly RunningProcess[]): readonly string[] {
   return currentElections(view, processes)
     .flatMap((election) => electionProblem(election) ?? [])
-    .map(printable);
+    .map(blankControlCharacters);
 }
 
 export function leaderText({ holder, state }: ElectionStatus): string {

@@ -1,6 +1,6 @@
 /** Findings as text: each cause, and below it what to do. */
 import type { Finding } from '@flotilla/api';
-import { printable } from '../terminal/text-table.ts';
+import { blankControlCharacters } from '../terminal/text-table.ts';
 
 export interface ShownStatus {
   readonly findings: readonly Finding[];
@@ -16,7 +16,7 @@ export function renderFindings(findings: readonly Finding[]): string {
   return findings
     .map(
       ({ code, cause, remedy }) =>
-        `${code === 'not-checked' ? '?' : '!'} ${printable(cause)}\n  To do: ${printable(remedy)}`,
+        `${code === 'not-checked' ? '?' : '!'} ${blankControlCharacters(cause)}\n  To do: ${blankControlCharacters(remedy)}`,
     )
     .join('\n');
 }

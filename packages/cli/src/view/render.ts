@@ -1,6 +1,6 @@
 /** A cluster's view as text: whole for `flotilla status`, and as lines of changes for `flotilla up` without a terminal. */
 import type { RunningProcess } from '@flotilla/cluster';
-import { printable, textTable } from '../terminal/text-table.ts';
+import { blankControlCharacters, textTable } from '../terminal/text-table.ts';
 import type { ClusterView, PodView } from '@flotilla/cluster/observe';
 import { currentElections, electionTable, leaderText } from './elections.ts';
 
@@ -78,7 +78,11 @@ export function renderChanges(before: ClusterView, after: ClusterView): readonly
   // The lines of the members already tell who leads the store.
   for (const election of after.elections.filter(({ method }) => method !== 'raft')) {
     const was = before.elections.find(({ name }) => name === election.name);
-    note(was && leaderText(was), leaderText(election), printable(`${election.name} is led by ${leaderText(election)}`));
+    note(
+      was && leaderText(was),
+      leaderText(election),
+      blankControlCharacters(`${election.name} is led by ${leaderText(election)}`),
+    );
   }
   for (const kind of ['nodes', 'pods'] as const) {
     const [was, is] = [before.counted?.[kind], after.counted?.[kind]];

@@ -10,7 +10,7 @@ import {
   resetClaim,
 } from '@flotilla/cluster/volumes';
 import { createNamedVolume } from '@flotilla/compose/project';
-import { printable, textTable } from '../terminal/text-table.ts';
+import { blankControlCharacters, textTable } from '../terminal/text-table.ts';
 import { sizeText, timeText } from '../terminal/units.ts';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
@@ -75,7 +75,7 @@ export function formatClaims(
     ),
   ]);
   const table = textTable([['NAMESPACE', 'CLAIM', 'NODE', 'STATE', 'USED', 'LAST BACKUP'], ...rows]);
-  return [table, ...(notes.length === 0 ? [] : [notes.map(printable).join('\n')])].join('\n\n');
+  return [table, ...(notes.length === 0 ? [] : [notes.map(blankControlCharacters).join('\n')])].join('\n\n');
 }
 
 function claimJson({ lastBackupMs, ...claim }: ClaimInfo): object {

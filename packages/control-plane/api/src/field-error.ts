@@ -53,15 +53,15 @@ function detailed(prefix: string, detail: string): string {
   return detail === '' ? prefix : `${prefix}: ${detail}`;
 }
 
-export function missing(field: string, detail = ''): FieldError {
+export function requiredField(field: string, detail = ''): FieldError {
   return { type: 'FieldValueRequired', field, message: detailed('Required value', detail) };
 }
-export function invalid(field: string, value: unknown, detail: string): FieldError {
+export function invalidField(field: string, value: unknown, detail: string): FieldError {
   return { type: 'FieldValueInvalid', field, message: detailed(`Invalid value: ${shown(value)}`, detail) };
 }
-/** As `invalid`, for a value of another type than the schema of a custom resource wants. */
+/** Like `invalidField`, for a value of another type than the schema of a custom resource wants. */
 export function wrongType(field: string, value: unknown, detail: string): FieldError {
-  return { ...invalid(field, value, detail), type: 'FieldValueTypeInvalid' };
+  return { ...invalidField(field, value, detail), type: 'FieldValueTypeInvalid' };
 }
 export function notSupported(field: string, value: unknown, supported: readonly string[]): FieldError {
   const values = supported.map(quoteLikeGo).join(', ');
@@ -71,7 +71,7 @@ export function notSupported(field: string, value: unknown, supported: readonly 
     message: `Unsupported value: ${shown(value)}: supported values: ${values}`,
   };
 }
-export function duplicate(field: string, value: unknown, detail = ''): FieldError {
+export function duplicateField(field: string, value: unknown, detail = ''): FieldError {
   return { type: 'FieldValueDuplicate', field, message: detailed(`Duplicate value: ${shown(value)}`, detail) };
 }
 export function forbidden(field: string, detail: string): FieldError {

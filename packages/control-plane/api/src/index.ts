@@ -39,11 +39,11 @@ export type { ApiVersions, ApiGroup, ApiResource } from './discovery/legacy.ts';
 export { humanDuration, age } from './units/duration.ts';
 export {
   fieldErrorText,
-  missing as requiredField,
-  invalid as invalidField,
+  requiredField,
+  invalidField,
   forbidden as forbiddenField,
   notSupported as unsupportedField,
-  duplicate as duplicateField,
+  duplicateField,
 } from './field-error.ts';
 export type { FieldErrorType, FieldError } from './field-error.ts';
 export { parsePercent, scaledValue } from './int-or-percent.ts';
@@ -278,7 +278,7 @@ export {
   alreadyExists,
   badRequest,
   conflict,
-  deleted,
+  deletedStatus,
   expired,
   forbidden,
   generateNameConflict,
@@ -314,9 +314,9 @@ export type * from './store-members.ts';
 export * from './elections.ts';
 export { type Finding, type FindingCode, type StatusReport, findingCodes, statusPath } from './findings.ts';
 export { formatDate, microTimestamp, timestamp } from './units/time.ts';
-export { checkDeleteOptions, deletion, isTerminating, livesOn } from './write/deletion.ts';
+export { checkDeleteOptions, decideDeletion, isTerminating, livesOn } from './write/deletion.ts';
 export type { Deletion } from './write/deletion.ts';
-export { addressed, checkPreconditions, newUid } from './write/metadata.ts';
+export { matchToRequestUrl, checkPreconditions, newUid } from './write/metadata.ts';
 export { objectWrite } from './write/object-write.ts';
 export type { ObjectWrite, Settled, WriteDependencies, WriteRequest } from './write/object-write.ts';
 export { groupResourceOf } from './write/target.ts';

@@ -317,7 +317,7 @@ export function internalError(cause: unknown): ApiError {
 }
 
 /** The response to a delete that removed the object. */
-export function deleted({ group, resource }: GroupResource, name: string, uid: string): Status {
+export function deletedStatus({ group, resource }: GroupResource, name: string, uid: string): Status {
   return {
     kind: 'Status',
     apiVersion: 'v1',

@@ -1,6 +1,6 @@
 import {
   decodeObject,
-  deletion,
+  decideDeletion,
   endpointSlices,
   events,
   fieldErrorText,
@@ -177,7 +177,7 @@ void t.test('kinds are updated and deleted as their registries in Kubernetes say
 
 void t.test('no finalizer holds an event for its dependents', (t) => {
   const event = created(events, { involvedObject: {} });
-  t.equal(deletion(events.resource, event, { propagationPolicy: 'Foreground' }, 0).type, 'delete');
+  t.equal(decideDeletion(events.resource, event, { propagationPolicy: 'Foreground' }, 0).type, 'delete');
   t.end();
 });
 

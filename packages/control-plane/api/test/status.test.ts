@@ -4,7 +4,7 @@ import {
   alreadyExists,
   badRequest,
   conflict,
-  deleted,
+  deletedStatus,
   expired,
   forbidden,
   internalError,
@@ -95,7 +95,7 @@ void t.test('details tell clients how to go on', (t) => {
     details: { retryAfterSeconds: 1, causes: [{ reason: 'ResourceVersionTooLarge' }] },
   });
   t.match(expired('too old', 'token').status, { reason: 'Expired', code: 410, metadata: { continue: 'token' } });
-  t.match(deleted(pods, 'x', 'u'), { status: 'Success', details: { name: 'x', kind: 'pods', uid: 'u' } });
+  t.match(deletedStatus(pods, 'x', 'u'), { status: 'Success', details: { name: 'x', kind: 'pods', uid: 'u' } });
   t.end();
 });
 

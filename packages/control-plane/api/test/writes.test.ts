@@ -10,7 +10,7 @@ import {
   configMaps,
   customKinds,
   definitionSource,
-  deletion,
+  decideDeletion,
   isConflict,
   objectWrite,
   secrets,
@@ -347,7 +347,7 @@ t.test('the name of a certificate request is a path segment', async (t) => {
 });
 
 t.test('a pod that is deleted at once is returned as marked', async (t) => {
-  t.match(deletion(kindOf(pod).resource, created(pod), {}, 0), {
+  t.match(decideDeletion(kindOf(pod).resource, created(pod), {}, 0), {
     type: 'delete',
     object: { metadata: { deletionTimestamp: '1970-01-01T00:00:00Z', deletionGracePeriodSeconds: 0, generation: 2 } },
   });

@@ -57,7 +57,7 @@ export {
   type Opaque,
   type Value,
   type ValueMap,
-  failure,
+  createFailure,
   hasKind,
   createList,
   none,

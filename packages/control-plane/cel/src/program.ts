@@ -9,7 +9,7 @@ import { parseExpression } from './syntax/parser.ts';
 import { type Checked, checkExpression, type Scope } from './checker/check.ts';
 import { literalIssues } from './checker/literals.ts';
 import { type CelType, dyn } from './types/type.ts';
-import { failure, type Value } from './values/value.ts';
+import { createFailure, type Value } from './values/value.ts';
 
 /** Looks up a variable. @returns undefined if it is unbound. */
 export type Variables = (name: string) => Value | undefined;
@@ -71,7 +71,7 @@ export function compileExpression(source: string, scope: Scope): Compiled {
           return { value, cost: meter.cost, touched: meter.touched };
         } catch (error) {
           if (error instanceof LimitExceeded)
-            return { value: failure(error.message), cost: meter.cost, touched: meter.touched };
+            return { value: createFailure(error.message), cost: meter.cost, touched: meter.touched };
           throw error;
         }
       },

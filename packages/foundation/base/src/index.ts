@@ -8,7 +8,7 @@ export { type Pacer, createPacer } from './async/pacer.ts';
 export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
 export { answerProgressProbes, hungAfterMs, watchProgress } from './async/progress-watchdog.ts';
 export { unlessAborted } from './async/unless-aborted.ts';
-export { type BoundedMap, createBoundedMap, memoized, memoizedWeakly } from './cache/bounded-map.ts';
+export { type BoundedMap, createBoundedMap, memoizeRecent, memoizedWeakly } from './cache/bounded-map.ts';
 export { InFlightMap } from './cache/in-flight-map.ts';
 export { type TtlCache, type TtlCacheOptions, createTtlCache } from './cache/ttl-cache.ts';
 export {

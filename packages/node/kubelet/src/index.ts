@@ -19,7 +19,7 @@ export type { KubeletTls } from './server/kubelet-server.ts';
 // The pure parts, for tests and for other node agents.
 export { type NodeDns, buildDnsConfig } from './container/config/dns-config.ts';
 export { portClashes } from './admission/port-clash.ts';
-export { expand } from './pod/pod-spec.ts';
+export { expandVariables } from './pod/pod-spec.ts';
 export { computeOomScoreAdjustment } from './container/config/linux-resources.ts';
 export { type PhaseInput, type PodPhase, computePodPhase } from './status/phase.ts';
 export { type PlanInput, type PodPlan, planPod } from './worker/plan.ts';

@@ -3,7 +3,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError, isRecord } from '@flotilla/base';
 import { readJson, writeJson } from './atomic-file.ts';
-import { type ProcessIdentity, identify, isRunning } from './process-table.ts';
+import { type ProcessIdentity, identifyProcess, isRunning } from './process-table.ts';
 
 export interface DirectoryOwner {
   readonly clusterId: string;
@@ -53,7 +53,7 @@ export function lockDirectory(directory: string): DirectoryLock {
       `${directory} is in use by the kubelet with process id ${holder?.pid ?? process.pid}; stop it, or use another data directory`,
     );
   }
-  writeJson(path, identify(process.pid));
+  writeJson(path, identifyProcess(process.pid));
   heldHere.add(path);
   return {
     release() {

@@ -40,7 +40,7 @@ export {
   listChildProcesses,
   listDescendants,
   findMarked,
-  identify,
+  identifyProcess,
   identifyChild,
   initOfNamespace,
   isRunning,

@@ -26,20 +26,20 @@ export function readBootId(): string {
 }
 
 /** The process that now has this pid, or undefined. */
-export function identify(pid: number): ProcessIdentity | undefined {
+export function identifyProcess(pid: number): ProcessIdentity | undefined {
   const stat = onLinux ? readStat(pid) : readPortableStat(pid);
   if (!stat || stat.state === 'Z' || stat.state === 'X') return undefined;
   return { pid, startTime: stat.startTime, bootId: readBootId() };
 }
 
-/** Like {@link identify}, but also for a zombie, so it never fails in the turn in which the child was spawned. */
+/** Like {@link identifyProcess}, but also for a zombie, so it never fails in the turn in which the child was spawned. */
 export function identifyChild(pid: number): ProcessIdentity {
   const stat = onLinux ? readStat(pid) : readPortableStat(pid);
   return { pid, startTime: stat?.startTime ?? '', bootId: readBootId() };
 }
 
 export function isRunning(identity: ProcessIdentity): boolean {
-  const current = identify(identity.pid);
+  const current = identifyProcess(identity.pid);
   return current !== undefined && current.startTime === identity.startTime && current.bootId === identity.bootId;
 }
 

@@ -19,7 +19,7 @@ import {
   copyTree,
   digestTree,
   measureDirectoryUsage,
-  identify,
+  identifyProcess,
   isBelow,
   isInMemoryDirectory,
   lockDirectory,
@@ -117,16 +117,16 @@ t.test('a data directory is locked only while its holder runs', options, async (
   });
   const lock = lockDirectory(directory);
   t.equal(statSync(directory).mode & 0o766, 0o700);
-  t.strictSame(JSON.parse(readFileSync(join(directory, 'lock.json'), 'utf8')), identify(process.pid));
+  t.strictSame(JSON.parse(readFileSync(join(directory, 'lock.json'), 'utf8')), identifyProcess(process.pid));
   t.throws(() => lockDirectory(directory), inUse(process.pid));
   lock.release();
   t.strictSame(readdirSync(directory), []);
 
   const { pid } = await startScript(t, idleScript);
-  createFiles(directory, { 'lock.json': JSON.stringify(identify(pid)) });
+  createFiles(directory, { 'lock.json': JSON.stringify(identifyProcess(pid)) });
   lock.release();
   t.throws(() => lockDirectory(directory), inUse(pid), 'a second release does not remove the lock of another');
-  for (const stale of [{ ...identify(pid), startTime: '1' }, identify(process.pid), { pid }, null]) {
+  for (const stale of [{ ...identifyProcess(pid), startTime: '1' }, identifyProcess(process.pid), { pid }, null]) {
     createFiles(directory, { 'lock.json': JSON.stringify(stale) });
     t.doesNotThrow(() => lockDirectory(directory).release());
   }

@@ -9,7 +9,7 @@ import {
   listDescendants,
   exitCodeOfSignal,
   findMarked,
-  identify,
+  identifyProcess,
   identifyChild,
   initOfNamespace,
   isRunning,
@@ -50,24 +50,24 @@ t.test('a process is identified by its pid, its start time and the boot', option
   const { pid, describe } = await startDescribedProcess(t, { stat: statLine() });
   const identity = { pid, startTime: '987654', bootId: 'first-boot' };
   t.equal(readBootId(), 'first-boot');
-  t.strictSame(identify(pid), identity);
+  t.strictSame(identifyProcess(pid), identity);
   t.equal(isRunning(identity), true);
   t.equal(isRunning({ ...identity, startTime: '987653' }), false, 'its pid was reused');
   t.equal(isRunning({ ...identity, bootId: 'earlier-boot' }), false, 'the machine was restarted');
   for (const state of ['Z', 'X']) {
     describe({ stat: statLine({ state }) });
-    t.strictSame([identify(pid), isRunning(identity)], [undefined, false], `it is gone in the state ${state}`);
+    t.strictSame([identifyProcess(pid), isRunning(identity)], [undefined, false], `it is gone in the state ${state}`);
     t.strictSame(identifyChild(pid), identity, 'its parent can still identify it');
   }
   describe({ stat: '42 (cut) S 1 40 41' });
-  t.equal(identify(pid), undefined);
-  t.equal(identify(gonePid), undefined);
+  t.equal(identifyProcess(pid), undefined);
+  t.equal(identifyProcess(gonePid), undefined);
   t.strictSame(identifyChild(gonePid), { pid: gonePid, startTime: '', bootId: 'first-boot' });
 });
 
 t.test('reading a process leaves no descriptor open', options, async (t) => {
   const before = readdirSync('/proc/self/fd').length;
-  identify(process.pid);
+  identifyProcess(process.pid);
   t.equal(readdirSync('/proc/self/fd').length, before);
 });
 
@@ -79,11 +79,11 @@ t.test('on macOS, ps identifies a process, and nothing is found by a marker', on
   const table = (await import(url)) as typeof import('../dist/process-table.js');
   override(t, process.env, 'LC_ALL', 'C');
   const identity = { pid, startTime: sh(`ps -o lstart= -p ${pid}`), bootId: 'unknown' };
-  t.strictSame([table.identify(pid), table.identifyChild(pid)], [identity, identity]);
+  t.strictSame([table.identifyProcess(pid), table.identifyChild(pid)], [identity, identity]);
   t.strictSame(table.findMarked('OWNER', 'node/'), []);
   stdin.end();
-  await until(() => identify(pid) === undefined);
-  t.equal(table.identify(pid), undefined);
+  await until(() => identifyProcess(pid) === undefined);
+  t.equal(table.identifyProcess(pid), undefined);
 });
 
 t.test('descendants are listed depth first, each before its children', options, async (t) => {
@@ -124,14 +124,14 @@ t.test('processes are found and killed by the beginning of a variable', options,
   const member = await start({ OWNER: 'node-1/db' });
   const others = [await start({ OWNER: 'node-10/web' }), await start({ FORMER_OWNER: 'node-1/web' })];
   t.strictSame(findMarked('OWNER', 'node-1/'), [
-    { identity: identify(leader.pid), marker: 'node-1/web', leader: true },
-    { identity: identify(member.pid), marker: 'node-1/db', leader: false },
+    { identity: identifyProcess(leader.pid), marker: 'node-1/web', leader: true },
+    { identity: identifyProcess(member.pid), marker: 'node-1/db', leader: false },
   ]);
   t.equal(killMarked({ variable: 'OWNER', prefix: 'node-1/' }), false);
   await Promise.all([once(leader, 'exit'), once(member, 'exit')]);
   t.strictSame([leader.signalCode, member.signalCode], ['SIGKILL', 'SIGKILL']);
   t.equal(killMarked({ variable: 'OWNER', prefix: 'node-1/' }), true);
-  t.ok(others.every(({ pid }) => identify(pid)));
+  t.ok(others.every(({ pid }) => identifyProcess(pid)));
 });
 
 t.test("a marker is found after a large environment, but not in a container's or a zombie's", options, async (t) => {

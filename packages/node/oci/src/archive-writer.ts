@@ -2,7 +2,7 @@
 import { createReadStream, readFileSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { type Descriptor, manifestTypes, parseDocument } from './format/manifest.ts';
-import { blockBytes, formatHeader, newHeader, padding, tarTypes } from './layers/tar.ts';
+import { blockBytes, formatHeader, newHeader, blockPadding, tarTypes } from './layers/tar.ts';
 import type { ImageStore } from './store/image-store.ts';
 
 export interface ArchivedImage {
@@ -56,5 +56,5 @@ async function* member(
 ): AsyncGenerator<Buffer> {
   yield formatHeader({ ...newHeader(tarTypes.file, path, { mode: 0o644, uid: 0, gid: 0, mtime: 0 }), size });
   yield* content;
-  yield padding(size);
+  yield blockPadding(size);
 }

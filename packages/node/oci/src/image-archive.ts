@@ -10,7 +10,7 @@ import { pipeline } from 'node:stream/promises';
 import { type Clock, OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { identifyChild, removeTree } from '@flotilla/linux';
 import { extract } from 'tar-stream';
-import { feed, readArchive } from './layers/streams.ts';
+import { writeWithBackpressure, readArchive } from './layers/streams.ts';
 import { commitDraft, draftPath } from './store/drafts.ts';
 import { parseImageConfig } from './format/image-config.ts';
 import { formatImageName, parseImageName } from './format/image-name.ts';
@@ -25,7 +25,7 @@ import {
   parseJson,
   documentMaxBytes,
   parseManifest,
-  unusable,
+  unusableImageError,
 } from './format/manifest.ts';
 
 /** The path of a file, or its bytes. */
@@ -134,7 +134,7 @@ async function unpackMembers(
     }
   })();
   const feeding = (async () => {
-    for await (const chunk of readArchive(from)) await feed(archive, chunk);
+    for await (const chunk of readArchive(from)) await writeWithBackpressure(archive, chunk);
     archive.end(undefined);
   })();
   try {
@@ -171,7 +171,7 @@ function documentAt(members: Members, path: string): Buffer | undefined {
 /** @param description names the document in the error */
 function readDocument(path: string, description: string): Buffer {
   if (statSync(path).size > documentMaxBytes)
-    throw unusable(`its ${description} is larger than ${documentMaxBytes >> 20} MiB`);
+    throw unusableImageError(`its ${description} is larger than ${documentMaxBytes >> 20} MiB`);
   return readFileSync(path);
 }
 
@@ -180,7 +180,7 @@ function imagesOf(members: Members, platform: Platform): readonly FoundImage[] {
   if (index) return imagesOfIndex(members, parseManifest(index), platform);
   const manifest = documentAt(members, 'manifest.json');
   if (manifest) return imagesOfDocker(members, manifest);
-  throw unusable('it has neither an index.json nor a manifest.json');
+  throw unusableImageError('it has neither an index.json nor a manifest.json');
 }
 
 /** Recent versions of `docker save` write both files. The index has the full reference in an annotation. */
@@ -191,7 +191,7 @@ function imagesOfIndex(
   index: ReturnType<typeof parseManifest>,
   platform: Platform,
 ): readonly FoundImage[] {
-  if ('config' in index) throw unusable('its index.json is not an image index');
+  if ('config' in index) throw unusableImageError('its index.json is not an image index');
   const byDocker = documentAt(members, 'manifest.json');
   const dockerNames = byDocker
     ? dockerEntries(byDocker).map(({ config, names }) => [memberAt(members, config)?.digest, names] as const)
@@ -211,7 +211,7 @@ function imagesOfIndex(
 function manifestAt(members: Members, descriptor: Descriptor, platform: Platform): Omit<FoundImage, 'names'> {
   const bytes = documentAt(members, `blobs/sha256/${descriptor.digest.slice('sha256:'.length)}`);
   if (!bytes || sha256Digest(bytes) !== descriptor.digest)
-    throw unusable(`its manifest ${descriptor.digest} is missing`);
+    throw unusableImageError(`its manifest ${descriptor.digest} is missing`);
   const manifest = parseManifest(bytes);
   return 'config' in manifest ? { manifest, bytes } : manifestAt(members, choosePlatform(manifest, platform), platform);
 }
@@ -221,7 +221,7 @@ function imagesOfDocker(members: Members, document: Uint8Array): readonly FoundI
   return dockerEntries(document).map(({ config, layers, names }) => {
     const describe = (path: string, mediaType: string) => {
       const member = memberAt(members, path);
-      if (!member) throw unusable(`its file "${path}" is missing`);
+      if (!member) throw unusableImageError(`its file "${path}" is missing`);
       return { mediaType, digest: member.digest, size: statSync(member.path).size };
     };
     const manifest = {
@@ -247,7 +247,7 @@ function dockerEntries(document: Uint8Array): readonly DockerEntry[] {
     Array.isArray(value) ? value.filter((one) => typeof one === 'string') : [];
   return (Array.isArray(entries) ? entries : []).map((entry: unknown) => {
     const { Config: config, Layers: layers, RepoTags: names } = isRecord(entry) ? entry : {};
-    if (typeof config !== 'string') throw unusable('its manifest.json names no config');
+    if (typeof config !== 'string') throw unusableImageError('its manifest.json names no config');
     return { config, layers: texts(layers), names: texts(names) };
   });
 }
@@ -256,6 +256,6 @@ async function keepBlob(store: ImageStore, blob: Descriptor, members: Members): 
   if (store.hasBlob(blob)) return;
   const { digest } = blob;
   const member = [...members.values()].find((one) => 'digest' in one && one.digest === digest);
-  if (!member || !('path' in member)) throw unusable(`its blob ${digest} is missing`);
+  if (!member || !('path' in member)) throw unusableImageError(`its blob ${digest} is missing`);
   await commitDraft(member.path, store.blobPath(digest));
 }

@@ -19,7 +19,7 @@ import {
   createParentCgroup,
   delegatedCgroup,
   listDescendants,
-  identify,
+  identifyProcess,
   isRunning,
   mayManageCgroup,
   processesInCgroup,
@@ -98,7 +98,7 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
       });
       await once(owner.stdout, 'data');
       test.equal(childCgroupNames(parent).length, 1);
-      const orphans = listDescendants(owner.pid ?? 0).flatMap((pid) => identify(pid) ?? []);
+      const orphans = listDescendants(owner.pid ?? 0).flatMap((pid) => identifyProcess(pid) ?? []);
       owner.kill('SIGKILL');
       await until(() => childCgroupNames(parent).length === 0);
       // A container's waiter may still be writing the exit code into the directory.

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { type ApiClientOptions, createApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
-import { type KubeConnection, connectionTo, successful } from '@flotilla/cluster/kube';
+import { type KubeConnection, connectionTo, bodyOrThrow } from '@flotilla/cluster/kube';
 import type { Cluster, TestNamespace } from './api.ts';
 import type { FailoverRequest } from './failover.ts';
 import { pause, createScope } from './scope.ts';
@@ -59,18 +59,18 @@ function refuseFailover({ type }: FailoverRequest): Promise<never> {
 async function makeNamespace(connection: KubeConnection, name: string): Promise<TestNamespace> {
   const path = `/api/v1/namespaces/${encodeURIComponent(name)}`;
   const body = { type: 'application/json', value: { apiVersion: 'v1', kind: 'Namespace', metadata: { name } } };
-  successful(await connection.send({ method: 'POST', path: '/api/v1/namespaces', body }));
+  bodyOrThrow(await connection.send({ method: 'POST', path: '/api/v1/namespaces', body }));
   const isThere = async (at: string): Promise<boolean> => {
     const answer = await connection.send({ method: 'GET', path: at });
     if (answer.status === 404) return false;
-    successful(answer);
+    bodyOrThrow(answer);
     return true;
   };
   // Pods are rejected until the namespace has its default ServiceAccount.
   while (!(await isThere(`${path}/serviceaccounts/default`))) await pause(pollMs);
   const remove = async (): Promise<void> => {
     const answer = await connection.send({ method: 'DELETE', path });
-    if (answer.status !== 404) successful(answer);
+    if (answer.status !== 404) bodyOrThrow(answer);
     while (await isThere(path)) await pause(pollMs);
   };
   return { ...createScope(connection, name), delete: remove, [Symbol.asyncDispose]: remove };

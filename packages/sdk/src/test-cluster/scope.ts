@@ -13,7 +13,7 @@ import {
   resourcePath,
   serverSideApply,
   stringOrEmpty,
-  successful,
+  bodyOrThrow,
 } from '@flotilla/cluster/kube';
 import { type Manifest, parseManifests, readManifests } from '@flotilla/cluster/manifests';
 import type { ReadyOptions, Scope } from './api.ts';
@@ -91,7 +91,7 @@ async function untilReady(
   const path = resourcePath(resource, { name, namespace });
   for (;;) {
     const answer = await connection.send({ method: 'GET', path });
-    const object = answer.status === 404 ? undefined : successful(answer);
+    const object = answer.status === 404 ? undefined : bodyOrThrow(answer);
     const found: Readiness = isRecord(object)
       ? assessReadiness(object)
       : { state: 'waiting', why: 'it does not exist' };
@@ -108,7 +108,7 @@ async function untilReady(
 /** Describes the troubles in a namespace: pods that don't run, warnings, and the last lines of the logs. */
 async function reportOf(connection: KubeConnection, namespace: string): Promise<string> {
   const items = async (resource: string): Promise<readonly Fields[]> => {
-    const list = successful(
+    const list = bodyOrThrow(
       await connection.send({ method: 'GET', path: `/api/v1/namespaces/${namespace}/${resource}` }),
     );
     return isRecord(list) ? recordsInList(list['items']) : [];

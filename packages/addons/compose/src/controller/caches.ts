@@ -112,7 +112,7 @@ export function findHostsReaders(
   );
 }
 
-export function observe(
+export function observeService(
   caches: Caches,
   service: StackService,
   { host, nowMs }: { readonly host: LocalHost | undefined; readonly nowMs: number },

@@ -14,7 +14,7 @@ import {
   stackServiceKeyOf,
 } from './caches.ts';
 import { electionName } from './installation.ts';
-import { reconciler } from './reconcile.ts';
+import { createReconciler } from './reconcile.ts';
 
 export interface ComposeControllerOptions {
   /** The caller owns the client, and must close it. */
@@ -34,7 +34,7 @@ export interface ComposeControllerOptions {
 export function startComposeController({ host, ...options }: ComposeControllerOptions): Running {
   const setup = (term: ControllerTerm): void => {
     const caches = createCaches(term);
-    const reconcile = reconciler({ client: term.client, caches, host, clock: term.clock });
+    const reconcile = createReconciler({ client: term.client, caches, host, clock: term.clock });
     enqueueOnChanges(caches, term.queue({ name: 'stackservices', workers: 4, reconcile }));
   };
   return startController({ logger: silentLogger, ...options, name: electionName, setup });

@@ -29,12 +29,12 @@ import {
 import { type Clock, isRecord, errorMessageOf } from '@flotilla/base';
 import { findRemovalMs } from '../plan/one-off.ts';
 import { type Plan, planStackService } from '../plan/plan.ts';
-import { advance, readRolloutState } from '../plan/rollout.ts';
+import { advanceRollout, readRolloutState } from '../plan/rollout.ts';
 import type { LocalHost } from '../plan/subject.ts';
 import type { Workload } from '../plan/workloads.ts';
 import { shortHash } from '../stack-service/names.ts';
 import { type StackService, type StackServiceStatus, stackServices } from '../stack-service/stack-service.ts';
-import { type Caches, observe, ownedBy } from './caches.ts';
+import { type Caches, observeService, ownedBy } from './caches.ts';
 
 export interface ReconcilerOptions {
   readonly client: ApiClient;
@@ -53,12 +53,12 @@ const planAnnotation = 'compose.flotilla.dev/plan';
 /** A write that was rejected is tried again after this long. */
 const retryMs = 5_000;
 
-export function reconciler(options: ReconcilerOptions): Reconcile {
+export function createReconciler(options: ReconcilerOptions): Reconcile {
   const { caches, host, clock } = options;
   return async (key, signal) => {
     const cached = caches.stackServices.get(key);
     if (!cached || isTerminating(cached)) return undefined;
-    const view = (service: StackService) => observe(caches, service, { host, nowMs: clock.wallMs() });
+    const view = (service: StackService) => observeService(caches, service, { host, nowMs: clock.wallMs() });
     const removalMs = findRemovalMs(cached, view(cached).pods);
     if (removalMs <= clock.wallMs()) {
       const how = { propagationPolicy: 'Background', preconditions: { uid: cached.metadata.uid } };
@@ -67,14 +67,14 @@ export function reconciler(options: ReconcilerOptions): Reconcile {
     }
     const service = await writeStatus(
       { ...options, service: cached, signal },
-      { ...cached.status, ...advance(view(cached)) },
+      { ...cached.status, ...advanceRollout(view(cached)) },
     );
     const writer = { ...options, service, signal };
     const writeFailure = await writeObjects(writer, planStackService(view(service)));
     const input = { ...view(service), writeFailure };
     const { status, expiresAtMs } = planStackService(input);
     // After another step, the status describes what is no longer current. The write brings the key back.
-    const next = advance(input);
+    const next = advanceRollout(input);
     await writeStatus(writer, deepEqual(next, readRolloutState(service)) ? status : { ...service.status, ...next });
     const waitMs = Math.min(
       Math.min(expiresAtMs, removalMs) - clock.wallMs(),

@@ -16,7 +16,7 @@ import {
   readRolloutState,
   buildSubject,
 } from './rollout.ts';
-import { type Subject, ends } from './subject.ts';
+import { type Subject, canEndForGood } from './subject.ts';
 import { replicaSlots } from './workloads.ts';
 
 export interface PlanInput extends Observed, Neighborhood {
@@ -118,7 +118,7 @@ function phaseOf(subject: Subject, census: Census, input: PlanInput): Pick<Stack
     return { phase: 'Failed', message: `the fixed address ${unserved} needs nftables, and the endpoint mode vip` };
   if (census.hasGivenUp) return { phase: 'Failed', message: problem ?? 'a replica was deleted or has failed' };
   if (desired === undefined) return { phase: 'Starting' };
-  if (ends(spec) && desired > 0 && completed >= desired) return { phase: 'Completed' };
+  if (canEndForGood(spec) && desired > 0 && completed >= desired) return { phase: 'Completed' };
   const running = replicas.filter(({ state }) => state === 'running' || state === 'unhealthy' || state === 'ready');
   const concurrent = Math.min(
     desired - completed,

@@ -20,7 +20,7 @@ import { nameFields, nameOptions } from './name-resolution.ts';
 import { findHostPorts, isOnHost, networkAttachmentsOf, searchedNetworks } from './network.ts';
 import { placementFields } from './placement.ts';
 import { imageOnlyTargets, replicaMounts, retentionAnnotations, decideRetention } from './retention.ts';
-import { type Subject, ends, findRestartLimit, isGlobal, isJob, serviceSelector } from './subject.ts';
+import { type Subject, canEndForGood, findRestartLimit, isGlobal, isJob, serviceSelector } from './subject.ts';
 
 /** A replica that drains serves this much longer, until every proxy has stopped sending it connections. */
 const drainSeconds = 2;
@@ -29,7 +29,7 @@ const drainSeconds = 2;
 export const hashReplicaRevision = memoizedWeakly((subject: Subject): string => {
   const { spec } = subject;
   const { labels = {}, forceUpdate = 0, restart } = spec.task;
-  const workload = [isGlobal(spec), isJob(spec), ends(spec), restart?.condition, restart?.maxAttempts];
+  const workload = [isGlobal(spec), isJob(spec), canEndForGood(spec), restart?.condition, restart?.maxAttempts];
   const retention = decideRetention(spec);
   const retained = retention ? [retention.containerId, retention.volumesId, imageOnlyTargets(subject)] : [];
   return shortHash(JSON.stringify([unlabeledTemplate(subject), sorted(labels), forceUpdate, workload, ...retained]), 8);

@@ -5,7 +5,7 @@ import type { StackServiceSpec, Task } from '../stack-service/stack-service.ts';
 import { networkAttachmentsOf } from './network.ts';
 import { placementProblems } from './placement.ts';
 import { anonymousVolumesMax, countAnonymousVolumes, countedTargetLength } from './retention.ts';
-import { ends, isGlobal } from './subject.ts';
+import { canEndForGood, isGlobal } from './subject.ts';
 
 /** Each of them may be a workload of its own. */
 const slotsMax = 500;
@@ -47,7 +47,7 @@ export function findSpecProblems(spec: StackServiceSpec): readonly string[] {
       'the test of a health check must be NONE, or CMD or CMD-SHELL and a command',
     networkNames.join().length > networkNamesMaxLength &&
       `the names of a service's networks may have ${networkNamesMaxLength} characters in all`,
-    (ends(spec) || task.retention !== undefined) &&
+    (canEndForGood(spec) || task.retention !== undefined) &&
       !isGlobal(spec) &&
       spec.mode !== 'replicated-job' &&
       replicas > slotsMax &&

@@ -13,7 +13,7 @@ import {
 import { revisionLabel } from '../stack-service/names.ts';
 import type { Task } from '../stack-service/stack-service.ts';
 import { hashReplicaRevision, usesImageHealthcheck } from './pod-template.ts';
-import { type Subject, ends, isGlobal } from './subject.ts';
+import { type Subject, canEndForGood, isGlobal } from './subject.ts';
 import { type Workload, buildWorkloads } from './workloads.ts';
 
 export interface Replica {
@@ -68,9 +68,9 @@ export function countReplicas(subject: Subject, { pods, workloads, events, nowMs
   const current = workloads.filter((workload) => isCurrent(workload) && wanted.has(workload.metadata.name));
   const jobs = current.filter((workload): workload is Job => workload.kind === 'Job');
   // The finished pods of a Deployment were evicted, and have been replaced.
-  const replicas = pods.filter((pod) => stays(pod) && (ends(spec) || !isFinished(pod)));
+  const replicas = pods.filter((pod) => stays(pod) && (canEndForGood(spec) || !isFinished(pod)));
   return {
-    desired: isGlobal(spec) ? (ends(spec) ? wanted.size : scheduledOf(current[0])) : (spec.replicas ?? 1),
+    desired: isGlobal(spec) ? (canEndForGood(spec) ? wanted.size : scheduledOf(current[0])) : (spec.replicas ?? 1),
     replicas: replicas.map((pod) => describeReplica(pod, spec.task, nowMs)),
     leaving: pods.filter((pod) => !stays(pod) && !isFinished(pod) && !isOverdue(pod)),
     completed: jobs.reduce((sum, { status }) => sum + (status?.succeeded ?? 0), 0),

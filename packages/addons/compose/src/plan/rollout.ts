@@ -22,7 +22,7 @@ import { hashReplicaRevision } from './pod-template.ts';
 import { findSpecProblems } from './problems.ts';
 import { type Census, type Sightings, countReplicas } from './replicas.ts';
 import { nextVolumeRecord } from './retention.ts';
-import { type ClusterFacts, type Subject, type VolumeRecord, ends, isJob } from './subject.ts';
+import { type ClusterFacts, type Subject, type VolumeRecord, canEndForGood, isJob } from './subject.ts';
 import type { Pace } from './workloads.ts';
 
 export interface Observed extends Sightings {
@@ -56,7 +56,7 @@ export function readRolloutState({ status = {} }: StackService): Rollout {
 }
 
 /** The next state; at most one step. */
-export function advance(observed: Observed): Rollout {
+export function advanceRollout(observed: Observed): Rollout {
   const { service } = observed;
   const rollout = readRolloutState(service);
   const isNew = rollout.acceptedGeneration !== service.metadata.generation;
@@ -99,7 +99,7 @@ function dependencyObstacle(
   if (phase === 'Failed') return failed(`has failed: ${message}`);
   if (condition === 'started') return phase === 'Waiting' || phase === 'Starting' ? waiting : undefined;
   if (condition === 'completed') {
-    if (!ends(other.spec)) return failed('always restarts, so it never completes');
+    if (!canEndForGood(other.spec)) return failed('always restarts, so it never completes');
     return phase === 'Completed' ? undefined : waiting;
   }
   if (phase === 'Unhealthy' || phase === 'Completed')

@@ -55,7 +55,7 @@ export function isGlobal({ mode }: StackServiceSpec): boolean {
 }
 
 /** Whether a replica can end for good. */
-export function ends(spec: StackServiceSpec): boolean {
+export function canEndForGood(spec: StackServiceSpec): boolean {
   const { condition = 'any', maxAttempts = 0 } = spec.task.restart ?? {};
   return isJob(spec) || condition !== 'any' || maxAttempts > 0;
 }

@@ -12,7 +12,7 @@ import { buildPodTemplate, hashReplicaRevision } from './pod-template.ts';
 import { anonymousTargets, numberedSlots } from './retention.ts';
 import {
   type Subject,
-  ends,
+  canEndForGood,
   findRestartLimit,
   isGlobal,
   isJob,
@@ -35,7 +35,7 @@ const unlimited = 2 ** 31 - 1;
 /** Whether each replica has a workload of its own. `planReplacement` then rolls them. */
 export function hasWorkloadPerReplica(subject: Subject): boolean {
   const { spec } = subject;
-  return ends(spec) ? !isJob(spec) : !isGlobal(spec) && anonymousTargets(subject).length > 0;
+  return canEndForGood(spec) ? !isJob(spec) : !isGlobal(spec) && anonymousTargets(subject).length > 0;
 }
 
 /** Returns the replicas' slots, or undefined if one workload runs all replicas. */
@@ -48,7 +48,7 @@ const nodeSlot = ({ metadata }: Node): string => shortHash(metadata.name, 6);
 
 export function buildWorkloads(subject: Subject, pace: Pace): readonly Workload[] {
   const { spec } = subject;
-  if (!ends(spec)) {
+  if (!canEndForGood(spec)) {
     if (isGlobal(spec)) return [daemonSetOf(subject, pace)];
     return replicaSlots(subject)?.map((slot) => replicaDeployment(subject, slot)) ?? [deploymentOf(subject, pace)];
   }

@@ -3,7 +3,7 @@ import t from 'tap';
 import { type Pod, missingImageVolumes } from '@flotilla/api';
 import { type Mount, type StackServiceSpec, type StackServiceStatus, findSpecProblems } from '@flotilla/compose';
 import type { PlanInput } from '../../dist/plan/plan.js';
-import { advance } from '../../dist/plan/rollout.js';
+import { advanceRollout } from '../../dist/plan/rollout.js';
 
 const retention = { containerId: 'a', volumesId: 'a' };
 const paths = (count: number): string[] => Array.from({ length: count }, (_, index) => `/${index}`);
@@ -47,7 +47,7 @@ await t.test('a spec is refused if its replicas multiply its volumes, or their n
 await t.test("an image's VOLUME directories count against the limit", async (t) => {
   const spec = replicated(500);
   const recorded = (reported: readonly string[]) =>
-    advance(observed(spec, { acceptedGeneration: 2, currentSpec: spec }, reported)).anonymousVolumes?.length;
+    advanceRollout(observed(spec, { acceptedGeneration: 2, currentSpec: spec }, reported)).anonymousVolumes?.length;
   t.equal(recorded(paths(2)), 1000);
   t.equal(recorded(paths(11)), undefined);
   t.equal(recorded([`/${'a'.repeat(5000)}`]), undefined);

@@ -13,7 +13,7 @@ import type {
 import { type PlanInput, planStackService } from '../../dist/plan/plan.js';
 import { buildPodTemplate } from '../../dist/plan/pod-template.js';
 import { countReplicas } from '../../dist/plan/replicas.js';
-import { advance, findRolloutObstacle, decideRolloutPace } from '../../dist/plan/rollout.js';
+import { advanceRollout, findRolloutObstacle, decideRolloutPace } from '../../dist/plan/rollout.js';
 import {
   container,
   observed,
@@ -93,7 +93,11 @@ await t.test('only a change that starts replicas waits for dependencies', async 
   ];
   for (const [title, currentSpec, next, phase] of cases) {
     const input = observed(stackService({ ...next, dependsOn }, { acceptedGeneration: 1, currentSpec }));
-    t.strictSame([findRolloutObstacle(input)?.phase, advance(input).acceptedGeneration], [phase, phase ? 1 : 2], title);
+    t.strictSame(
+      [findRolloutObstacle(input)?.phase, advanceRollout(input).acceptedGeneration],
+      [phase, phase ? 1 : 2],
+      title,
+    );
   }
   t.equal(
     findRolloutObstacle(observed(stackService({ ...v2, dependsOn }, { acceptedGeneration: 2, currentSpec: v1 }))),
@@ -163,7 +167,7 @@ await t.test(
       const input = observed(stackService(next, { acceptedGeneration: 1, ...status }), {
         pods: replica ? [pod(replica, { of: v2 })] : [],
       });
-      t.strictSame(asJson(advance(input)), { acceptedGeneration: 2, currentSpec: next, ...expected }, title);
+      t.strictSame(asJson(advanceRollout(input)), { acceptedGeneration: 2, currentSpec: next, ...expected }, title);
     }
   },
 );
@@ -268,20 +272,20 @@ await t.test('an update completes, pauses or continues as its policy says', asyn
     ],
   ];
   for (const [title, input, update] of cases) {
-    const next = advance(input);
+    const next = advanceRollout(input);
     t.strictSame([next.update, next.currentSpec?.task.image], [update, 'v2'], title);
   }
   const once = spec({ restart: { condition: 'none' } });
   const workloads = storedWorkloads(subject(once), { succeeded: 1 });
   t.strictSame(
-    advance(underWay([], { status: { currentSpec: once }, input: { workloads } })).update,
+    advanceRollout(underWay([], { status: { currentSpec: once }, input: { workloads } })).update,
     completed,
     'a replica that has completed is done',
   );
 });
 
 await t.test('a failed update is rolled back to the previous spec', async (t) => {
-  t.strictSame(asJson(advance(underWay([crashing()], { policy: { failureAction: 'rollback' } }))), {
+  t.strictSame(asJson(advanceRollout(underWay([crashing()], { policy: { failureAction: 'rollback' } }))), {
     acceptedGeneration: 2,
     currentSpec: v1,
     update: { state: 'rollback_started', message: 'update rolled back: web-a exited with code 3', startedAt: now },
@@ -371,7 +375,7 @@ await t.test('a replica inherits the claim that its slot had at the same target'
     ],
   ];
   for (const [title, input, claims] of cases) {
-    const names = advance(input).anonymousVolumes?.map(({ claim, isNamed }) =>
+    const names = advanceRollout(input).anonymousVolumes?.map(({ claim, isNamed }) =>
       isNamed ? `named:${claim}` : claim.replace(/-[0-9a-f]{8}$/, '-NEW'),
     );
     t.equal(names?.join(' '), claims, title);
@@ -379,8 +383,8 @@ await t.test('a replica inherits the claim that its slot had at the same target'
   const input = withSpec(kept());
   const later = { ...input.service, metadata: { ...input.service.metadata, generation: 3 } };
   t.not(
-    advance({ ...input, service: later }).anonymousVolumes?.[0]?.claim,
-    advance(input).anonymousVolumes?.[0]?.claim,
+    advanceRollout({ ...input, service: later }).anonymousVolumes?.[0]?.claim,
+    advanceRollout(input).anonymousVolumes?.[0]?.claim,
     'a dangling claim is never used again',
   );
 });
@@ -391,7 +395,7 @@ await t.test(
     const reporting = (...paths: readonly string[]) => ({
       pods: [pod(container({ state: { waiting: missingImageVolumes.describe(paths) } }))],
     });
-    const { imageVolumes, anonymousVolumes } = advance(
+    const { imageVolumes, anonymousVolumes } = advanceRollout(
       withSpec(kept(), { imageVolumes: ['/z'] }, reporting('/t', '/b', '/z')),
     );
     t.strictSame(
@@ -401,10 +405,10 @@ await t.test(
         ['/a', '/b', '/z'],
       ],
     );
-    t.equal(advance(withSpec(kept())).imageVolumes, undefined);
+    t.equal(advanceRollout(withSpec(kept())).imageVolumes, undefined);
     const many = (count: number) => reporting(...Array.from({ length: count }, (_, index) => `/${index}`));
     const recorded = (count: number) =>
-      advance(withSpec(kept({ replicas: 500 }), { imageVolumes: ['/z'] }, many(count))).imageVolumes?.length;
+      advanceRollout(withSpec(kept({ replicas: 500 }), { imageVolumes: ['/z'] }, many(count))).imageVolumes?.length;
     t.strictSame([recorded(8), recorded(9)], [9, 1], 'too many leave the record as it was');
   },
 );

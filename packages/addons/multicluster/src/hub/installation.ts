@@ -83,7 +83,7 @@ function grant(
  * The definitions come last: nobody can write their kinds before the policies are there.
  * @param users the controller campaigns, so all its writes need a fence. The hubs, which all write, are another user.
  */
-export function installation({
+export function hubInstallationObjects({
   controller,
   hub,
 }: Readonly<Record<'controller' | 'hub', string>>): readonly Installed[] {

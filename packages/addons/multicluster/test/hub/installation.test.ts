@@ -2,11 +2,11 @@
 import { existsSync } from 'node:fs';
 import type { rbacV1 } from '@flotilla/api';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
-import { controllerRules, electionName, hubRegistration, installation } from '@flotilla/multicluster';
+import { controllerRules, electionName, hubRegistration, hubInstallationObjects } from '@flotilla/multicluster';
 import t from 'tap';
 import { until } from '../support/observe.ts';
 
-const installed = installation({ controller: 'controller', hub: 'hub' });
+const installed = hubInstallationObjects({ controller: 'controller', hub: 'hub' });
 const objectsOfKind = <T>(...kinds: string[]) =>
   installed
     .filter(({ type }) => kinds.includes(type.kind))

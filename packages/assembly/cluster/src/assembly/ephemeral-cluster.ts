@@ -6,7 +6,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Logger, endAfter, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
-import { type AdminClients, provided } from '../manager/component.ts';
+import { type AdminClients, requireProvided } from '../manager/component.ts';
 import type { Catalog } from '../plan/catalog.ts';
 import { standardComponents } from '../plan/standard-components.ts';
 import { type ClusterSpec, type StoreSpec, kubernetesTimings, loopback } from '../spec.ts';
@@ -73,7 +73,7 @@ export async function startEphemeralCluster(options: EphemeralClusterOptions): P
     const assembly = assembleCluster(ephemeralSpec(options, state.root), ephemeralCatalog, system);
     await assembly.ready().catch((error: unknown) => endAfter(error, [() => assembly.close()]));
     return {
-      admin: provided(assembly.shared.admin, "the administrator's client"),
+      admin: requireProvided(assembly.shared.admin, "the administrator's client"),
       kubeconfig: await readFile(state.kubeconfig, 'utf8'),
       failed: assembly.failed,
       close: () => assembly.close(),

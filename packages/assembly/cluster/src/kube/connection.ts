@@ -53,7 +53,7 @@ export function connectionTo(access: Pick<ApiClientOptions, 'server' | 'tls' | '
 }
 
 /** The body of a successful response. @throws OperatingError with the server's own message */
-export function successful(answer: KubeResponse): unknown {
+export function bodyOrThrow(answer: KubeResponse): unknown {
   if (answer.status >= 200 && answer.status < 300) return answer.body;
   throw statusError(answer);
 }

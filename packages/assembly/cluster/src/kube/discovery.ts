@@ -1,7 +1,7 @@
 /** Finds a server's resources, and the resource that a user's word names: `po`, `pods`, `pod`, `deployments.apps`. */
 import { restPath } from '@flotilla/api-client/rest';
 import { type JsonObject, OperatingError, recordsInList, stringOrEmpty } from '@flotilla/base';
-import { type KubeConnection, successful } from './connection.ts';
+import { type KubeConnection, bodyOrThrow } from './connection.ts';
 
 export interface ApiResource {
   readonly group: string;
@@ -17,15 +17,15 @@ export interface ApiResource {
 /** Lists each resource in all its versions, the preferred one first. An unavailable aggregated API is left out, as in kubectl. */
 export async function discoverResources(connection: KubeConnection): Promise<readonly ApiResource[]> {
   const get = (path: string) => connection.send({ method: 'GET', path });
-  const { groups } = successful(await get('/apis')) as JsonObject;
+  const { groups } = bodyOrThrow(await get('/apis')) as JsonObject;
   const groupVersions = recordsInList(groups)
     .flatMap(({ preferredVersion, versions }) => recordsInList([preferredVersion, ...recordsInList(versions)]))
     .map(({ groupVersion }) => stringOrEmpty(groupVersion));
   const lists = await Promise.all([
-    get('/api/v1').then((answer) => resourcesOf('v1', successful(answer) as JsonObject)),
+    get('/api/v1').then((answer) => resourcesOf('v1', bodyOrThrow(answer) as JsonObject)),
     ...[...new Set(groupVersions)].map(async (groupVersion) => {
       const answer = await get(`/apis/${groupVersion}`);
-      return [404, 503].includes(answer.status) ? [] : resourcesOf(groupVersion, successful(answer) as JsonObject);
+      return [404, 503].includes(answer.status) ? [] : resourcesOf(groupVersion, bodyOrThrow(answer) as JsonObject);
     }),
   ]);
   return lists.flat();

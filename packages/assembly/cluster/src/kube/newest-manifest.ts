@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { type JsonObject, OperatingError, isRecord } from '@flotilla/base';
-import { type KubeConnection, successful } from './connection.ts';
+import { type KubeConnection, bodyOrThrow } from './connection.ts';
 import { findKind, resourcePath } from './discovery.ts';
 import type { Manifest } from './manifests.ts';
 import { type ApplyOptions, serverSideApply } from './server-side-apply.ts';
@@ -44,7 +44,7 @@ export async function applyUnlessOutdated(
   const { apiVersion, kind, name, namespace = options.namespace, object } = manifest;
   const path = resourcePath(findKind(options.resources, apiVersion, kind), { name, namespace });
   const answer = await connection.send({ method: 'GET', path });
-  const present = fieldsAt(answer.status === 404 ? {} : successful(answer), 'metadata');
+  const present = fieldsAt(answer.status === 404 ? {} : bodyOrThrow(answer), 'metadata');
   const digest = createHash('sha256').update(JSON.stringify(object)).digest('hex').slice(0, 16);
   const own = { server: options.server, modifiedMs: Math.floor(options.modifiedMs), digest };
   const source = chooseSource(own, parseSource(fieldsAt(present, 'annotations')[sourceAnnotation]), options.nowMs);

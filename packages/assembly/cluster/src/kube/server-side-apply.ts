@@ -1,5 +1,5 @@
 /** Applies manifests so that a field that leaves a manifest also leaves its object. */
-import { type KubeConnection, successful } from './connection.ts';
+import { type KubeConnection, bodyOrThrow } from './connection.ts';
 import { type ApiResource, findKind, resourcePath } from './discovery.ts';
 import type { Manifest } from './manifests.ts';
 
@@ -29,5 +29,5 @@ export async function serverSideApply(
   const at = resourcePath(findKind(options.resources, apiVersion, kind), { name, namespace });
   const path = `${at}?fieldManager=${options.fieldManager}&force=true&fieldValidation=Strict`;
   const body = { type: 'application/apply-patch+yaml', value: object };
-  successful(await connection.send({ method: 'PATCH', path, body }));
+  bodyOrThrow(await connection.send({ method: 'PATCH', path, body }));
 }

@@ -136,13 +136,13 @@ export interface AdminClients {
 }
 
 /** Returns a value that a component's dependencies have provided. @throws Error if its plan does not wait for them */
-export function provided<T>(value: T | undefined, what: string): T {
+export function requireProvided<T>(value: T | undefined, what: string): T {
   if (value === undefined) throw new Error(`${what} is missing: the component must wait for its provider`);
   return value;
 }
 
 export function adminApi({ shared }: ComponentContext): ApiClient {
-  return provided(shared.admin, "the administrator's client").api;
+  return requireProvided(shared.admin, "the administrator's client").api;
 }
 
 export interface ComponentInput {

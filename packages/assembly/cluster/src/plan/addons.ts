@@ -7,7 +7,7 @@ import type { CapacityOptions } from '../components/addons/capacity.ts';
 import type { MulticlusterOptions } from '../components/addons/multicluster.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import type { ClusterSpec } from '../spec.ts';
-import { type CatalogEntry, entry } from './catalog.ts';
+import { type CatalogEntry, defineCatalogEntry } from './catalog.ts';
 import { frontProxy, replicaSettings } from './control-plane.ts';
 import {
   type Identity,
@@ -15,7 +15,7 @@ import {
   type Planned,
   admin,
   adminClient,
-  certificate,
+  clusterCertificateFiles,
   componentKubeconfigPath,
 } from './planning.ts';
 
@@ -44,21 +44,21 @@ const hubCertificate: CertificateSpec = {
 
 /** The add-ons' controllers, for the kinds of cluster that extend them. */
 export const addonControllers = {
-  capacity: entry({
+  capacity: defineCatalogEntry({
     kind: 'capacity',
     load: async () => (await import('../components/addons/capacity.ts')).capacity,
     restartsOnRenewal: true,
     identities: () => [capacityIdentity],
     plan: (input) => planController(input, capacityIdentity),
   }),
-  compose: entry({
+  compose: defineCatalogEntry({
     kind: 'compose',
     load: async () => (await import('../components/addons/compose.ts')).compose,
     restartsOnRenewal: true,
     identities: () => [composeIdentity],
     plan: (input) => planController(input, composeIdentity),
   }),
-  multicluster: entry({
+  multicluster: defineCatalogEntry({
     kind: 'multicluster',
     load: async () => (await import('../components/addons/multicluster.ts')).multicluster,
     restartsOnRenewal: true,
@@ -66,7 +66,7 @@ export const addonControllers = {
     certificates: () => [hubCertificate],
     plan: planMulticluster,
   }),
-  multiclusterAgent: entry({
+  multiclusterAgent: defineCatalogEntry({
     kind: 'multicluster-agent',
     load: async () => (await import('../components/addons/multicluster-agent.ts')).multiclusterAgent,
     restartsOnRenewal: true,
@@ -140,8 +140,8 @@ function planMulticluster(input: PlanInput): readonly Planned<MulticlusterOption
     kubeconfig: componentKubeconfigPath(input, hubIdentity),
     userName: hubIdentity.user,
     port: 0,
-    serving: certificate(input, hubCertificate.id),
-    frontProxyAuthority: certificate(input, frontProxy.issuer).certificate,
+    serving: clusterCertificateFiles(input, hubCertificate.id),
+    frontProxyAuthority: clusterCertificateFiles(input, frontProxy.issuer).certificate,
   };
   return planController(input, multiclusterIdentity).map((planned) => ({
     ...planned,

@@ -41,7 +41,7 @@ export interface Catalog<Spec extends ClusterSpec = ClusterSpec> {
 }
 
 /** Checks that an entry plans the options that its component takes. */
-export function entry<C extends AnyComponent, Spec extends ClusterSpec = ClusterSpec>(
+export function defineCatalogEntry<C extends AnyComponent, Spec extends ClusterSpec = ClusterSpec>(
   checked: CatalogEntry<Spec, NoInfer<OptionsOf<C>>> & { readonly load: () => Promise<C> },
 ): CatalogEntry<Spec, OptionsOf<C>> {
   return checked;

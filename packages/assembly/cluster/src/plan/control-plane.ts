@@ -13,7 +13,7 @@ import {
   type PlanInput,
   type Planned,
   apiClient,
-  certificate,
+  clusterCertificateFiles,
   clusterIdOf,
   componentPorts,
   dualStack,
@@ -154,7 +154,7 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
 }
 
 function tokenOptions(input: PlanInput): ApiServerOptions {
-  const serving = certificate(input, sharedCertificate);
+  const serving = clusterCertificateFiles(input, sharedCertificate);
   return {
     'tls-cert-file': serving.certificate,
     'tls-private-key-file': serving.key,
@@ -163,17 +163,17 @@ function tokenOptions(input: PlanInput): ApiServerOptions {
 }
 
 function certificateOptions(input: PlanInput): ApiServerOptions {
-  const authority = certificate(input, 'ca').certificate;
-  const serving = certificate(input, 'apiserver');
-  const toKubelets = certificate(input, kubeletClient);
-  const toAggregated = certificate(input, frontProxy.id);
+  const authority = clusterCertificateFiles(input, 'ca').certificate;
+  const serving = clusterCertificateFiles(input, 'apiserver');
+  const toKubelets = clusterCertificateFiles(input, kubeletClient);
+  const toAggregated = clusterCertificateFiles(input, frontProxy.id);
   return {
     'tls-cert-file': serving.certificate,
     'tls-private-key-file': serving.key,
     'client-ca-file': authority,
     'enable-bootstrap-token-auth': true,
     'enforce-node-revocations': true,
-    'requestheader-client-ca-file': certificate(input, frontProxy.issuer).certificate,
+    'requestheader-client-ca-file': clusterCertificateFiles(input, frontProxy.issuer).certificate,
     'requestheader-allowed-names': [frontProxy.id],
     'requestheader-username-headers': ['X-Remote-User'],
     'requestheader-uid-headers': ['X-Remote-Uid'],
@@ -218,7 +218,7 @@ export function planControllers(input: PlanInput): readonly Planned<PlannedContr
   const { spec, state, machine } = input;
   if (!machine.server?.controllers) return [];
   const { name } = machine.server.controllers;
-  const authority = certificate(input, 'ca');
+  const authority = clusterCertificateFiles(input, 'ca');
   const options: PlannedControllersOptions = {
     kubeconfig: componentKubeconfigPath(input, controllersIdentity),
     identity: name,

@@ -13,7 +13,7 @@ import {
   type StoreCertificateId,
   admin,
   apiUrl,
-  certificate,
+  clusterCertificateFiles,
   finishesItsStart,
   componentKubeconfigPath,
   sharedCertificate,
@@ -108,13 +108,15 @@ export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsO
     file: componentKubeconfigPath(input, identity),
     clusterName: spec.name,
     server: (identity === admin ? spec.adminKubeconfig?.server : undefined) ?? apiUrl(input, identity),
-    authority: certificate(input, 'ca').certificate,
+    authority: clusterCertificateFiles(input, 'ca').certificate,
     // A TLS server name can't be an IP address, so components use the name that they would use in a pod.
     tlsServerName:
       hasCertificates && (identity !== admin || spec.adminKubeconfig?.usesServiceName) ? apiServerName : undefined,
     user: identity === admin ? admin.user : identity.id,
     ...(identity === admin && spec.adminKubeconfig?.names),
-    credential: hasCertificates ? certificate(input, identity.id) : { tokenFile: tokenFile(input), uid: identity.id },
+    credential: hasCertificates
+      ? clusterCertificateFiles(input, identity.id)
+      : { tokenFile: tokenFile(input), uid: identity.id },
   }));
   // Without a load balancer, the URL depends on the port that the API server has bound.
   const waitsFor = ['certificates', 'tokens', ...(spec.apiLoadBalancer ? [] : ['apiserver'])];

@@ -11,7 +11,7 @@ import {
   type PlanInput,
   type Planned,
   apiClient,
-  certificate,
+  clusterCertificateFiles,
   clusterIdOf,
   dualStack,
   componentKubeconfigPath,
@@ -50,7 +50,7 @@ export function planKubelet(input: PlanInput): readonly Planned<PlannedKubeletOp
     'pod-cidr': worker.podCidr && dualStack(worker.podCidr, worker.ipv6?.podCidr),
     'image-fallback': spec.images?.fallback === true,
     registries: spec.images?.registries,
-    'client-ca-file': certificate(input, 'ca').certificate,
+    'client-ca-file': clusterCertificateFiles(input, 'ca').certificate,
     'rotate-certificates': true,
     'rotate-server-certificates': true,
   };

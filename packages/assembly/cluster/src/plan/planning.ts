@@ -87,7 +87,7 @@ export function componentKubeconfigPath({ state }: ClusterInput, { id }: Identit
 }
 
 /** The files of a certificate of the cluster's CA; `ca` is that CA itself. */
-export function certificate({ state }: ClusterInput, id: string): CertificateFiles {
+export function clusterCertificateFiles({ state }: ClusterInput, id: string): CertificateFiles {
   return certificateFiles(state.pki, id);
 }
 
@@ -101,11 +101,11 @@ export function monitoringOptions(
 ) {
   const port = input.spec.metricsPorts?.[name];
   if (port === undefined) return {};
-  const files = serving === undefined ? undefined : certificate(input, serving);
+  const files = serving === undefined ? undefined : clusterCertificateFiles(input, serving);
   return {
     'secure-port': port,
     'bind-address': address,
-    'client-ca-file': certificate(input, 'ca').certificate,
+    'client-ca-file': clusterCertificateFiles(input, 'ca').certificate,
     'tls-cert-file': files?.certificate,
     'tls-private-key-file': files?.key,
   };

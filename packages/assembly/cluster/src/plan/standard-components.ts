@@ -5,7 +5,7 @@
 import type { AddonWatchOptions } from '../components/addon-watch.ts';
 import type { AdminOptions } from '../components/admin.ts';
 import type { LogRotationOptions } from '../components/log-rotation.ts';
-import { entry } from './catalog.ts';
+import { defineCatalogEntry } from './catalog.ts';
 import * as controlPlane from './control-plane.ts';
 import * as credentials from './credentials.ts';
 import * as node from './node.ts';
@@ -21,38 +21,38 @@ import {
 } from './planning.ts';
 
 export const standardComponents = {
-  memberCertificates: entry({
+  memberCertificates: defineCatalogEntry({
     kind: 'member-certificates',
     load: async () => (await import('../pki/credential-jobs.ts')).certificates,
     plan: credentials.planMemberCertificates,
   }),
-  certificates: entry({
+  certificates: defineCatalogEntry({
     kind: 'certificates',
     load: async () => (await import('../pki/credential-jobs.ts')).certificates,
     plan: credentials.planCertificates,
   }),
-  tokens: entry({
+  tokens: defineCatalogEntry({
     kind: 'tokens',
     load: async () => (await import('../pki/credential-jobs.ts')).tokens,
     plan: credentials.planTokens,
   }),
-  kubeconfigs: entry({
+  kubeconfigs: defineCatalogEntry({
     kind: 'kubeconfigs',
     load: async () => (await import('../pki/credential-jobs.ts')).kubeconfigs,
     plan: credentials.planKubeconfigs,
   }),
-  brain: entry({
+  brain: defineCatalogEntry({
     kind: 'brain',
     load: async () => (await import('../components/control-plane/brain.ts')).brain,
     summary: "run one member of the replicated store; takes etcd's flags (also: brain restore, brain snapshot status)",
     plan: controlPlane.planMember,
   }),
-  memoryBrain: entry({
+  memoryBrain: defineCatalogEntry({
     kind: 'memory-brain',
     load: async () => (await import('../components/control-plane/memory-brain.ts')).memoryBrain,
     plan: controlPlane.planMemoryMember,
   }),
-  apiServer: entry({
+  apiServer: defineCatalogEntry({
     kind: 'apiserver',
     load: async () => (await import('../components/control-plane/apiserver.ts')).apiServer,
     summary: 'run one API server',
@@ -60,7 +60,7 @@ export const standardComponents = {
     certificates: controlPlane.apiServerCertificates,
     plan: controlPlane.planApiServer,
   }),
-  scheduler: entry({
+  scheduler: defineCatalogEntry({
     kind: 'scheduler',
     load: async () => (await import('../components/control-plane/scheduler.ts')).scheduler,
     summary: 'run one scheduler; several elect a leader',
@@ -68,7 +68,7 @@ export const standardComponents = {
     identities: () => [controlPlane.schedulerIdentity],
     plan: controlPlane.planScheduler,
   }),
-  controllers: entry({
+  controllers: defineCatalogEntry({
     kind: 'controllers',
     load: async () => (await import('../components/control-plane/controllers.ts')).controllers,
     summary: 'run one controller manager; several elect a leader',
@@ -77,26 +77,26 @@ export const standardComponents = {
     plan: controlPlane.planControllers,
   }),
   /** Each kind of cluster plans its own instances. */
-  dns: entry({
+  dns: defineCatalogEntry({
     kind: 'dns',
     load: async () => (await import('../components/node/dns.ts')).dns,
     summary: 'run one cluster DNS server',
   }),
   /** Each kind of cluster adds the credential and the runtime. */
-  kubelet: entry({
+  kubelet: defineCatalogEntry({
     kind: 'kubelet',
     load: async () => (await import('../components/node/kubelet.ts')).kubelet,
     summary: 'run the kubelet of one node',
     plan: node.planKubelet,
   }),
   /** Each kind of cluster adds the credential. */
-  proxy: entry({
+  proxy: defineCatalogEntry({
     kind: 'proxy',
     load: async () => (await import('../components/node/proxy.ts')).proxy,
     summary: 'run the Service proxy of one node',
     plan: node.planProxy,
   }),
-  simulatedNodes: entry({
+  simulatedNodes: defineCatalogEntry({
     kind: 'nodes',
     load: async () => (await import('../components/node/nodes.ts')).simulatedNodes,
     summary: 'simulate many nodes that run nothing, for tests at scale',
@@ -104,29 +104,29 @@ export const standardComponents = {
     plan: node.planSimulatedNodes,
   }),
   /** Each kind of cluster plans its own instances. */
-  ingress: entry({
+  ingress: defineCatalogEntry({
     kind: 'ingress',
     load: async () => (await import('../components/node/ingress.ts')).ingress,
     summary: 'run an ingress controller',
   }),
-  certificateRenewal: entry({
+  certificateRenewal: defineCatalogEntry({
     kind: 'certificate-renewal',
     load: async () => (await import('../pki/certificate-renewal.ts')).certificateRenewal,
     restartsOnRenewal: true,
     plan: credentials.planCertificateRenewal,
   }),
-  logRotation: entry({
+  logRotation: defineCatalogEntry({
     kind: 'log-rotation',
     load: async () => (await import('../components/log-rotation.ts')).logRotation,
     plan: planLogRotation,
   }),
-  admin: entry({
+  admin: defineCatalogEntry({
     kind: 'admin',
     load: async () => (await import('../components/admin.ts')).adminClients,
     identities: () => [admin],
     plan: planAdmin,
   }),
-  addonWatch: entry({
+  addonWatch: defineCatalogEntry({
     kind: 'addon-watch',
     load: async () => (await import('../components/addon-watch.ts')).addonWatch,
     plan: planAddonWatch,

@@ -17,7 +17,7 @@ import {
 } from '@flotilla/api';
 import { type VolumeAnswers, unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
-import { type ClaimName, type QuietContext, unusable } from './context.ts';
+import { type ClaimName, type QuietContext, unusableClaimError } from './context.ts';
 import { type Copy, askKubelet } from './kubelet-calls.ts';
 
 export type ClaimState = 'present' | 'unused' | 'missing' | 'stranded' | 'unreachable' | 'external';
@@ -133,7 +133,7 @@ export async function findVolume(survey: Survey, volume: PersistentVolume, node:
 export async function getClaim({ api, signal }: QuietContext, claim: ClaimName): Promise<PersistentVolumeClaim> {
   const found = await unlessNotFound(api.resource(persistentVolumeClaims).get(claim, { signal }));
   if (!found)
-    throw unusable(
+    throw unusableClaimError(
       claim,
       'does not exist: create the PersistentVolumeClaim first, or give its namespace with -n (see `flotilla volume list -A`)',
     );
@@ -144,13 +144,16 @@ export async function getClaim({ api, signal }: QuietContext, claim: ClaimName):
 export async function getVolume(context: QuietContext, claim: ClaimName): Promise<PersistentVolume> {
   const { api, signal } = context;
   const { metadata, spec } = await getClaim(context, claim);
-  if (!spec.volumeName) throw unusable(claim, 'has no volume yet');
+  if (!spec.volumeName) throw unusableClaimError(claim, 'has no volume yet');
   const volume = await unlessNotFound(api.resource(persistentVolumes).get({ name: spec.volumeName }, { signal }));
   // Anyone who can create a claim can name another claim's volume in it.
   if (!volume || volume.spec.claimRef?.uid !== metadata.uid)
-    throw unusable(claim, `is not bound to its volume ${spec.volumeName}`);
+    throw unusableClaimError(claim, `is not bound to its volume ${spec.volumeName}`);
   if (volumeDirectoryName(volume) === undefined)
-    throw unusable(claim, 'is not a volume of the built-in provisioner: use `kubectl cp`, or the tools of its storage');
+    throw unusableClaimError(
+      claim,
+      'is not a volume of the built-in provisioner: use `kubectl cp`, or the tools of its storage',
+    );
   return volume;
 }
 
@@ -162,6 +165,6 @@ export async function getVolume(context: QuietContext, claim: ClaimName): Promis
 export function sourceNode(claim: ClaimName, volume: PersistentVolume, asked: string | undefined): string | undefined {
   const home = nodeOfVolume(volume);
   if (home !== everyNode) return home;
-  if (asked === undefined) throw unusable(claim, 'has different files on each node: choose one with --node');
+  if (asked === undefined) throw unusableClaimError(claim, 'has different files on each node: choose one with --node');
   return asked;
 }

@@ -18,6 +18,6 @@ export interface ClaimName {
 }
 
 /** @param why completes a sentence that begins with the claim */
-export function unusable(claim: ClaimName, why: string): OperatingError {
+export function unusableClaimError(claim: ClaimName, why: string): OperatingError {
   return new OperatingError('VOLUME_UNUSABLE', `claim ${nameKey(claim)} ${why}`);
 }

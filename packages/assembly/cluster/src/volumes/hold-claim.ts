@@ -25,7 +25,7 @@ import { type Check, findLastingProblem } from '../wait-until.ts';
 import { changeVolume } from './change-volume.ts';
 import { listClaimPods, whyNotReplaceable } from './claim-pods.ts';
 import { getVolume, isDeclaredOff, nodesWithData, surveyNodes } from './claim-state.ts';
-import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
 import { askKubelet } from './kubelet-calls.ts';
 
 const renewalMs = 5_000;
@@ -195,7 +195,7 @@ async function stopPods(context: VolumeContext, stopping: Stopping): Promise<voi
     const isNew = ({ metadata: { uid = '' } }: Pod): boolean => uids.includes(uid) && !stopped.has(uid);
     const users = uids.every((uid) => stopped.has(uid)) ? [] : (await listClaimPods(context, claim)).filter(isNew);
     const [refusal] = users.flatMap((pod) => whyNotReplaceable(pod, claim.name) ?? []);
-    if (refusal !== undefined) throw unusable(claim, refusal);
+    if (refusal !== undefined) throw unusableClaimError(claim, refusal);
     for (const { metadata, spec } of users) {
       const graceSeconds = spec.terminationGracePeriodSeconds ?? 30;
       report(`stopping pod ${metadata.name}, which may take ${graceSeconds} s`);
@@ -223,5 +223,5 @@ async function nodesToAsk(context: VolumeContext, { claim, volume, node }: Stopp
   const silent = names.find((name) => !isReady(survey.nodes.get(name)));
   if (silent === undefined) return names;
   const remedy = `if the machine is gone for good, say so with \`flotilla node remove ${silent}\``;
-  throw unusable(claim, `may be in use on node ${silent}, which is not Ready: ${remedy}`);
+  throw unusableClaimError(claim, `may be in use on node ${silent}, which is not Ready: ${remedy}`);
 }

@@ -75,7 +75,7 @@ const trailerBytes = 1024 + 10_240;
  * @param changed called at the end with a description of the files that changed while they were read, if any did
  * @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason
  */
-export async function* download(
+export async function* downloadVolume(
   context: QuietContext,
   { node, directory, subdirectory }: Copy & { readonly subdirectory?: string | undefined },
   changed: (changes: string) => void,

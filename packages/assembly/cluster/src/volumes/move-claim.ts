@@ -5,10 +5,10 @@ import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { listClaims } from './claim-list.ts';
 import { listClaimPods, whyNotReplaceable, whyNotSchedulable } from './claim-pods.ts';
 import { type Finding, findVolume, getVolume, isDeclaredOff, surveyNodes } from './claim-state.ts';
-import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
 import { checkNotShared } from './shared-claims.ts';
 import { acquireHold } from './hold-claim.ts';
-import { download } from './kubelet-calls.ts';
+import { downloadVolume } from './kubelet-calls.ts';
 import { emptyArchive, requireTarget } from './replace-claim.ts';
 import { deleteReplacedCopy, replacedCopy, switchCopy } from './switch-copy.ts';
 
@@ -35,13 +35,14 @@ export async function moveClaim(context: VolumeContext, claim: ClaimName, to: st
 
 async function findSource(context: VolumeContext, { claim, to }: Move, volume: PersistentVolume): Promise<Finding> {
   const home = nodeOfVolume(volume);
-  if (home === undefined) throw unusable(claim, 'needs no move: the nodes of a local cluster share their volumes');
+  if (home === undefined)
+    throw unusableClaimError(claim, 'needs no move: the nodes of a local cluster share their volumes');
   if (home === everyNode)
-    throw unusable(claim, 'has different files on each node: use `volume export` and `import` with --node');
+    throw unusableClaimError(claim, 'has different files on each node: use `volume export` and `import` with --node');
   const survey = await surveyNodes(context);
   requireTarget(claim, to, survey);
   const source = await findVolume(survey, volume, home);
-  if (source.problem !== undefined) throw unusable(claim, source.problem);
+  if (source.problem !== undefined) throw unusableClaimError(claim, source.problem);
   return source;
 }
 
@@ -51,9 +52,9 @@ async function checkPods(context: VolumeContext, { claim, to }: Move): Promise<v
   const target = requireTarget(claim, to, survey);
   for (const pod of claimPods) {
     const refusal = pod.spec.nodeName ? whyNotReplaceable(pod, claim.name) : undefined;
-    if (refusal !== undefined) throw unusable(claim, refusal);
+    if (refusal !== undefined) throw unusableClaimError(claim, refusal);
     const obstacle = whyNotSchedulable(pod, target);
-    if (obstacle !== undefined) throw unusable(claim, `can't be moved, because ${obstacle}`);
+    if (obstacle !== undefined) throw unusableClaimError(claim, `can't be moved, because ${obstacle}`);
   }
   const companions = new Set(claimPods.flatMap(claimNamesOf).filter((name) => name !== claim.name));
   if (companions.size === 0) return;
@@ -76,13 +77,13 @@ async function copyAndSwitch(context: VolumeContext, move: Move): Promise<void> 
     await hold.stopPods();
     context.report(`copying claim ${nameKey(claim)} from node ${source.node} to node ${to}`);
     const refuseChanges = (changes: string): never => {
-      throw unusable(
+      throw unusableClaimError(
         claim,
         `was written to on node ${source.node} during the move, although its pods are stopped:\n${changes}`,
       );
     };
     const original = source.state === 'present' ? source : undefined;
-    const archive = original ? download(hold.context, original, refuseChanges) : emptyArchive();
+    const archive = original ? downloadVolume(hold.context, original, refuseChanges) : emptyArchive();
     await switchCopy(hold, { claim, node: to, archive, original, replaced: source, needsFiles: false });
     context.report(`the copy is verified, and the claim's pods now start on node ${to}`);
   } finally {
@@ -95,7 +96,7 @@ async function deleteSource(context: VolumeContext, { claim, to }: Move): Promis
   const volume = await getVolume(context, claim);
   const survey = await surveyNodes(context);
   const { problem, state } = await findVolume(survey, volume, nodeOfVolume(volume));
-  if (problem !== undefined) throw unusable(claim, problem);
+  if (problem !== undefined) throw unusableClaimError(claim, problem);
   const old = replacedCopy(volume);
   if (!old || state !== 'present' || isDeclaredOff(survey.nodes.get(old.node))) return;
   try {

@@ -2,8 +2,8 @@
 import { everyNode, nodeOfVolume } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import { findVolume, getVolume, sourceNode, surveyNodes } from './claim-state.ts';
-import { type ClaimName, type VolumeContext, unusable } from './context.ts';
-import { download } from './kubelet-calls.ts';
+import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
+import { downloadVolume } from './kubelet-calls.ts';
 
 /**
  * Yields an uncompressed tar archive with the owners that pods see. Unchanged files give the same bytes. The iteration ends normally only after
@@ -20,13 +20,13 @@ export async function* readClaim(
   const volume = await getVolume(context, claim);
   const home = nodeOfVolume(volume) ?? everyNode;
   if (node !== undefined && home !== everyNode && home !== node)
-    throw unusable(claim, `is on node ${home}, not on ${node}`);
+    throw unusableClaimError(claim, `is on node ${home}, not on ${node}`);
   const found = await findVolume(await surveyNodes(context), volume, sourceNode(claim, volume, node));
   if (found.state !== 'present')
-    throw unusable(claim, found.problem ?? `has no files yet: no pod has used it on node ${found.node}`);
-  yield* download(context, { ...found, subdirectory }, (changes) => {
+    throw unusableClaimError(claim, found.problem ?? `has no files yet: no pod has used it on node ${found.node}`);
+  yield* downloadVolume(context, { ...found, subdirectory }, (changes) => {
     if (subdirectory !== undefined)
-      throw unusable(claim, `has files in ${subdirectory} that changed while they were read`);
+      throw unusableClaimError(claim, `has files in ${subdirectory} that changed while they were read`);
     context.report(`Warning: files of claim ${nameKey(claim)} changed while they were read:\n${changes}`);
   });
 }

@@ -31,7 +31,7 @@ import {
   sourceNode,
   surveyNodes,
 } from './claim-state.ts';
-import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
 import { checkNotShared } from './shared-claims.ts';
 import { acquireHold } from './hold-claim.ts';
 import { askKubelet } from './kubelet-calls.ts';
@@ -106,7 +106,7 @@ export async function resetClaim(
   const volume = await getVolume(context, claim);
   const found = await findVolume(await surveyNodes(context), volume, sourceNode(claim, volume, node));
   if (found.state !== 'missing' && found.state !== 'stranded')
-    throw unusable(claim, found.problem ?? 'has not lost its data, so there is nothing to reset');
+    throw unusableClaimError(claim, found.problem ?? 'has not lost its data, so there is nothing to reset');
   if (found.state === 'missing' || nodeOfVolume(volume) !== everyNode)
     return replaceClaim(context, claim, { archive: emptyArchive, node, replace: false });
   // The other nodes have directories of their own. This node's is only forgotten.
@@ -132,20 +132,20 @@ interface Planning {
 async function planReplacement(context: VolumeContext, { claim, volume, replacement }: Planning): Promise<Plan> {
   const home = nodeOfVolume(volume);
   if (home === everyNode && !recordedDirectories(volume))
-    throw unusable(claim, 'has no record of its directories yet: upgrade the servers, and try again');
+    throw unusableClaimError(claim, 'has no record of its directories yet: upgrade the servers, and try again');
   const survey = await surveyNodes(context);
   const found = await findVolume(survey, volume, sourceNode(claim, volume, replacement.node));
   const { state, directory } = found;
-  if (state === 'unreachable') throw unusable(claim, found.problem ?? '');
+  if (state === 'unreachable') throw unusableClaimError(claim, found.problem ?? '');
   const { hasFiles } =
     state === 'present'
       ? await askKubelet(context, { node: found.node, operation: 'measure', query: { directory } })
       : { hasFiles: false };
-  if (hasFiles && !replacement.replace) throw unusable(claim, 'has files: --replace discards them');
+  if (hasFiles && !replacement.replace) throw unusableClaimError(claim, 'has files: --replace discards them');
   const plan = { replaced: state === 'present' ? found : undefined, needsFiles: hasFiles };
   if (home === undefined) {
     if (replacement.node !== undefined && !survey.nodes.has(replacement.node))
-      throw unusable(claim, `can't go to node ${replacement.node}, which does not exist`);
+      throw unusableClaimError(claim, `can't go to node ${replacement.node}, which does not exist`);
     return { ...plan, node: found.node };
   }
   const node = replacement.node ?? (state === 'stranded' ? await chooseNode(context, claim, survey) : found.node);
@@ -158,7 +158,7 @@ export function requireTarget(claim: ClaimName, name: string, survey: Survey): N
   const node = survey.nodes.get(name);
   if (node && isReady(node) && keepsVolumes(node)) return node;
   const why = !node ? 'does not exist' : isReady(node) ? 'keeps no volumes' : 'is not Ready';
-  throw unusable(claim, `can't go to node ${name}, which ${why}`);
+  throw unusableClaimError(claim, `can't go to node ${name}, which ${why}`);
 }
 
 /** Prefers a node that suits the claim's pods, then one with their other claims, then the one with the fewest claims. */
@@ -184,10 +184,10 @@ async function chooseNode(context: VolumeContext, claim: ClaimName, survey: Surv
       Number(a.isCordoned) - Number(b.isCordoned) ||
       a.claimCount - b.claimCount,
   );
-  if (!best) throw unusable(claim, 'needs a node, and none is Ready');
+  if (!best) throw unusableClaimError(claim, 'needs a node, and none is Ready');
   const [obstacle] = best.obstacles;
   if (obstacle !== undefined)
-    throw unusable(claim, `has no node that suits its pods (${obstacle}); --node chooses one anyway`);
+    throw unusableClaimError(claim, `has no node that suits its pods (${obstacle}); --node chooses one anyway`);
   return best.name;
 }
 
@@ -200,15 +200,16 @@ async function provision(context: VolumeContext, claim: ClaimName, asked: string
   const storageClass =
     name === '' ? undefined : await unlessNotFound(api.resource(storageClasses).get({ name }, { signal }));
   if (storageClass?.provisioner !== localProvisioner)
-    throw unusable(claim, 'has no volume, and no StorageClass of the built-in provisioner');
+    throw unusableClaimError(claim, 'has no volume, and no StorageClass of the built-in provisioner');
   const survey = await surveyNodes(context);
   const node = asked ?? (await chooseNode(context, claim, survey));
-  if (!survey.running.includes(node)) throw unusable(claim, `can't go to node ${node}, which is not a Ready node`);
+  if (!survey.running.includes(node))
+    throw unusableClaimError(claim, `can't go to node ${node}, which is not a Ready node`);
   const body = { metadata: { annotations: { [selectedNodeAnnotation]: node } } };
   await api.resource(persistentVolumeClaims).patch(claim, { type: 'application/merge-patch+json', body }, { signal });
   report(`provisioning a volume for claim ${nameKey(claim)}`);
   const problem = await findLastingProblem(context, async ({ measure }) =>
     (await measure(getClaim(context, claim))).spec.volumeName ? undefined : `claim ${nameKey(claim)} has no volume yet`,
   );
-  if (problem !== undefined) throw unusable(claim, 'has got no volume: its events say why');
+  if (problem !== undefined) throw unusableClaimError(claim, 'has got no volume: its events say why');
 }

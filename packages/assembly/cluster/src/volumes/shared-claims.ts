@@ -1,6 +1,6 @@
 /** Claims whose directory other Compose projects use too, through PersistentVolumes of their own (`sharedVolumeLabel`). */
 import { isTerminating, persistentVolumes, sharedVolumeLabel } from '@flotilla/api';
-import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
 
 /**
  * Refuses to give a claim another directory while others point to its present one.
@@ -13,5 +13,8 @@ export async function checkNotShared({ api, signal }: VolumeContext, claim: Clai
     .filter((link) => !isTerminating(link) && link.status?.phase !== 'Released')
     .map(({ spec }) => spec.claimRef?.namespace);
   if (users.length > 0)
-    throw unusable(claim, `is shared with the Compose projects ${users.join(', ')}: run \`compose down\` there first`);
+    throw unusableClaimError(
+      claim,
+      `is shared with the Compose projects ${users.join(', ')}: run \`compose down\` there first`,
+    );
 }

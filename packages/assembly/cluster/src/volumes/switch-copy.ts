@@ -22,7 +22,7 @@ import {
 import { nameKey } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
-import { type ClaimName, type VolumeContext, unusable } from './context.ts';
+import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
 import type { Hold } from './hold-claim.ts';
 import { type Copy, type Upload, askKubelet, uploadVolume } from './kubelet-calls.ts';
 
@@ -77,7 +77,7 @@ export async function switchCopy(
   const copy = { node, directory };
   const isApplied = (current: PersistentVolume): boolean => directoryOnNode(current, node)?.name === directory;
   const apply = (current: PersistentVolume): PersistentVolume => {
-    if (isReclaimable(current)) throw unusable(claim, 'has been deleted');
+    if (isReclaimable(current)) throw unusableClaimError(claim, 'has been deleted');
     return switchedTo(current, copy, replaced);
   };
   let mayBeApplied = false;
@@ -87,7 +87,7 @@ export async function switchCopy(
       archive: withProgress(context, archive),
       original,
     });
-    if (needsFiles && !hasFiles) throw unusable(claim, 'has files, and the archive has none');
+    if (needsFiles && !hasFiles) throw unusableClaimError(claim, 'has files, and the archive has none');
     if (lostAttributes)
       context.report(`Warning: some extended attributes or ACLs could not be set:\n${lostAttributes}`);
     mayBeApplied = true;

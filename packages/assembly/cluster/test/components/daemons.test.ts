@@ -83,7 +83,7 @@ async function startCluster(t: Test) {
     await started.ready;
     return started;
   };
-  return { state, assembly, start, logger, admin: cluster.provided(assembly.shared.admin, 'admin') };
+  return { state, assembly, start, logger, admin: cluster.requireProvided(assembly.shared.admin, 'admin') };
 }
 type Cluster = Awaited<ReturnType<typeof startCluster>>;
 

@@ -7,7 +7,7 @@ import { hostname } from 'node:os';
 import { serviceCidrs } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
 import { createTaskGroup, endAfter, endAll, ownNetwork } from '@flotilla/base';
-import { type Component, type ComponentContext, type Shared, adminApi, provided } from '@flotilla/cluster';
+import { type Component, type ComponentContext, type Shared, adminApi, requireProvided } from '@flotilla/cluster';
 import { keepObjects } from '@flotilla/cluster/objects';
 import { type ListenAddress, defaultEgressLimits, startBalancer } from '@flotilla/network';
 import { type IngressAddresses, listenForPods } from '../sandbox/pod-ingress.ts';
@@ -21,7 +21,7 @@ export interface ApiLoadBalancerOptions {
 /** It also listens inside the cluster namespaces, if there are any. */
 export const apiLoadBalancer: Component<ApiLoadBalancerOptions> = {
   async start({ listen, apiServers }, { clock, logger, shared, acceptorOf }) {
-    const backends = () => apiServers.flatMap((name) => provided(acceptorOf, 'the supervisor')(name) ?? []);
+    const backends = () => apiServers.flatMap((name) => requireProvided(acceptorOf, 'the supervisor')(name) ?? []);
     const balance = (at: ListenAddress | Server, maxPerClient?: number) =>
       startBalancer({ listen: at, backends, maxPerClient, clock, logger: logger() });
     const outside = await balance(listen);
@@ -89,5 +89,5 @@ export const serviceRoutes: Component<object> = {
 };
 
 function clusterNetworkOf({ shared }: ComponentContext): NonNullable<Shared['clusterNetwork']> {
-  return provided(shared.clusterNetwork, 'the cluster network');
+  return requireProvided(shared.clusterNetwork, 'the cluster network');
 }

@@ -12,7 +12,7 @@ import {
   endAll,
   errorMessageOf,
 } from '@flotilla/base';
-import { type Component, type StateDirectory, provided, replaceFile, stateDirectoryAt } from '@flotilla/cluster';
+import { type Component, type StateDirectory, requireProvided, replaceFile, stateDirectoryAt } from '@flotilla/cluster';
 import { startConnectProxy, startEgress } from '@flotilla/network';
 import { dialForPull } from '@flotilla/oci';
 import {
@@ -119,7 +119,7 @@ export type LateNetworksOptions = Pick<NodeNetworksOptions, 'nodes'>;
 /** Gives networks to the nodes of `flotilla node add`. A change of the namespaces' own plan would restart all pods. */
 export const lateNetworks: Component<LateNetworksOptions> = {
   async start({ nodes }, { shared }) {
-    await provided(shared.clusterNetwork, 'the cluster network').addNodes(nodes);
+    await requireProvided(shared.clusterNetwork, 'the cluster network').addNodes(nodes);
     return {};
   },
 };

@@ -33,7 +33,7 @@ import {
   removeTree,
   toolEnvironment,
 } from '@flotilla/linux';
-import { type Finding, lacking } from './finding.ts';
+import { type Finding, findingOfLack } from './finding.ts';
 
 interface Feature {
   /** Completes "the file system lacks". */
@@ -218,7 +218,7 @@ export async function checkFileSystem(directory: string, variables: readonly str
   if (missing.length === 0) return { found: `the file system of ${directory} lacks nothing` };
   const found = `the file system of ${directory} lacks ${missing.map(({ name }) => name).join('; ')}`;
   const assignments = variables.map((name) => `${name}=DIRECTORY`).join(' ');
-  return lacking(found, [...new Set(missing.map(({ cost }) => cost))].join(' '), [
+  return findingOfLack(found, [...new Set(missing.map(({ cost }) => cost))].join(' '), [
     `export ${assignments}    # on a local file system such as ext4; it begins empty`,
   ]);
 }

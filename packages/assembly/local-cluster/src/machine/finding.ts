@@ -10,6 +10,6 @@ export interface Finding {
   };
 }
 
-export function lacking(found: string, cost: string, remedy: readonly string[]): Finding {
+export function findingOfLack(found: string, cost: string, remedy: readonly string[]): Finding {
   return { found, lack: { cost, remedy } };
 }

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { runProgramSync } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
-import { type Finding, lacking } from './finding.ts';
+import { type Finding, findingOfLack } from './finding.ts';
 
 const usualStackBytes = 8 << 20;
 
@@ -72,7 +72,7 @@ export function checkLimits(text = readOwnLimits()): Finding {
   const tight = parseLimits(text).filter(({ soft, least }) => soft < least);
   if (tight.length === 0) return { found: 'no resource limit is tight' };
   const found = tight.map(({ name, letter, soft }) => `${name} is limited to ${soft} (ulimit -${letter})`).join(', ');
-  return lacking(found, tight.map(({ cost }) => cost).join(' '), [
+  return findingOfLack(found, tight.map(({ cost }) => cost).join(' '), [
     "# remove the limit from your shell's profile or from /etc/security/limits.conf, and log in again",
   ]);
 }

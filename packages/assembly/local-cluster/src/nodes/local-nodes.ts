@@ -13,7 +13,7 @@ import {
   processIdentity,
   readRunning,
   stateDirectoryAt,
-  uninterrupted,
+  withoutInterruption,
   waitUntil,
 } from '@flotilla/cluster';
 import { findNode, whyNotReady } from '@flotilla/cluster/node-lifecycle';
@@ -80,7 +80,7 @@ export async function stopLocalNode(
     processesOf(running, name).length > 0 || pids.some((pid) => processIdentity(pid) !== undefined);
   // A Ctrl-C has only shortened the wait for the pods.
   const whatRuns = () => Promise.resolve(runs() ? `the kubelet of ${name} has not stopped` : undefined);
-  await waitUntil(uninterrupted(context), whatRuns, { pids: () => [running.pid, ...pids] });
+  await waitUntil(withoutInterruption(context), whatRuns, { pids: () => [running.pid, ...pids] });
 }
 
 /** Resolves when the node is Ready. @throws OperatingError `NODE_NOT_FOUND` */

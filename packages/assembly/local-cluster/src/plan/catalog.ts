@@ -3,7 +3,7 @@ import {
   type Catalog,
   addonControllers,
   addonEntries,
-  entry,
+  defineCatalogEntry,
   extendEntry,
   standardComponents,
 } from '@flotilla/cluster';
@@ -21,12 +21,12 @@ export const localCatalog: Catalog<LocalSpec> = {
     standard.memberCertificates,
     standard.certificates,
     extendEntry(standard.kubeconfigs, afterNamespaces),
-    entry({
+    defineCatalogEntry({
       kind: 'namespaces',
       load: async () => (await import('../components/namespaces.ts')).clusterNamespaces,
       plan: localhost.planNamespaces,
     }),
-    entry({
+    defineCatalogEntry({
       kind: 'api-load-balancer',
       load: async () => (await import('../components/host-access.ts')).apiLoadBalancer,
       plan: localhost.planApiLoadBalancer,
@@ -49,32 +49,32 @@ export const localCatalog: Catalog<LocalSpec> = {
     standard.certificateRenewal,
     standard.logRotation,
     standard.admin,
-    entry({
+    defineCatalogEntry({
       kind: 'default-objects',
       load: async () => (await import('../components/default-objects.ts')).defaultObjects,
       plan: localhost.planDefaultObjects,
     }),
-    entry({
+    defineCatalogEntry({
       kind: 'node-settings',
       load: async () => (await import('../components/node-settings.ts')).nodeSettings,
       plan: localhost.planNodeSettings,
     }),
-    entry({
+    defineCatalogEntry({
       kind: 'late-networks',
       load: async () => (await import('../components/namespaces.ts')).lateNetworks,
       plan: localhost.planLateNetworks,
     }),
-    entry({
+    defineCatalogEntry({
       kind: 'csr-approver',
       load: async () => (await import('../components/csr-approver.ts')).csrApprover,
       plan: localhost.planCsrApprover,
     }),
-    entry({
+    defineCatalogEntry({
       kind: 'service-routes',
       load: async () => (await import('../components/host-access.ts')).serviceRoutes,
       plan: localhost.planServiceRoutes,
     }),
-    entry({
+    defineCatalogEntry({
       kind: 'host-proxy',
       load: async () => (await import('../components/host-access.ts')).hostProxy,
       plan: localhost.planHostProxy,
@@ -82,17 +82,17 @@ export const localCatalog: Catalog<LocalSpec> = {
     standard.addonWatch,
     ...addonEntries<LocalSpec>({
       compose: extendEntry(addonControllers.compose, localhost.extendCompose),
-      ingress: entry({
+      ingress: defineCatalogEntry({
         kind: 'host-ingress',
         load: async () => (await import('../components/host-access.ts')).hostIngress,
         plan: localhost.planHostIngress,
       }),
-      registry: entry({
+      registry: defineCatalogEntry({
         kind: 'image-registry',
         load: async () => (await import('../components/image-registry.ts')).imageRegistry,
         plan: localhost.planImageRegistry,
       }),
-      storage: entry({
+      storage: defineCatalogEntry({
         kind: 'storage-class',
         load: async () => (await import('../components/default-objects.ts')).storageClass,
         plan: localhost.planStorageClass,

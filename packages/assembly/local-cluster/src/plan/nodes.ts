@@ -6,7 +6,7 @@ import {
   type Identity,
   type PlannedKubeletOptions,
   type PlannedProxyOptions,
-  certificate,
+  clusterCertificateFiles,
   componentKubeconfigPath,
 } from '@flotilla/cluster';
 import type { LocalInput } from './localhost.ts';
@@ -50,7 +50,7 @@ export function extendKubelet(input: LocalInput): Addition<PlannedKubeletOptions
     machine,
     outputs,
   } = input;
-  const serving = certificate(input, servingId(machine.name));
+  const serving = clusterCertificateFiles(input, servingId(machine.name));
   return {
     options: {
       kubeconfig: componentKubeconfigPath(input, nodeIdentity(machine.name)),

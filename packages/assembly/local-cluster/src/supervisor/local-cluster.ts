@@ -19,7 +19,7 @@ import {
   loadComponent,
   nodeDirectories,
   openPodShutdown,
-  provided,
+  requireProvided,
   removeRunning,
   replaceFile,
   runningRecord,
@@ -216,7 +216,7 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
   // Only now: a directory of an older version may have been renamed, and must start again under its old name.
   if (!existsSync(state.firstName)) replaceFile(state.firstName, options.config.name, { flush: true });
 
-  const admin = provided(assembly.shared.admin, "the administrator's client");
+  const admin = requireProvided(assembly.shared.admin, "the administrator's client");
   let onLate: (problem: string) => void;
   const late = new Promise<string>((resolve) => {
     onLate = (problem) => {

@@ -3,7 +3,7 @@
  * picks one of them. Without a schedule it only holds one watch on the store, and loads nothing else.
  */
 import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
-import { type Component, provided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
+import { type Component, requireProvided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import { type BackupRecords, allRecords, readRecords } from '../backup/schedule/records.ts';
 import { msUntilDue, needsCleanup } from '../backup/schedule/timing.ts';
@@ -22,7 +22,7 @@ const longestWaitMs = 600_000;
 
 export const backupSchedule: Component<BackupScheduleOptions> = {
   start({ nodeName: server, stateDirectory, isDatastore }, context) {
-    const admin = provided(context.shared.admin, "the administrator's client");
+    const admin = requireProvided(context.shared.admin, "the administrator's client");
     const { clock, env } = context;
     const [logger, state, group] = [context.logger(), stateDirectoryAt(stateDirectory), createTaskGroup()];
     const { signal } = group;

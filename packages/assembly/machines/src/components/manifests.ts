@@ -1,7 +1,7 @@
 /** Applies a server's folder of manifests, and notes on its Node what fails. It never deletes an object. */
 import { existsSync } from 'node:fs';
 import { createTaskGroup, endAll, sleep } from '@flotilla/base';
-import { type Component, provided } from '@flotilla/cluster';
+import { type Component, requireProvided } from '@flotilla/cluster';
 import { connectionTo } from '@flotilla/cluster/kube';
 import { followManifestFolder } from '@flotilla/cluster/manifest-folder';
 import { startNetworkReport } from '@flotilla/cluster/network-report';
@@ -20,7 +20,7 @@ const problemMaxLength = 1_000;
 
 export const manifests: Component<ManifestsOptions> = {
   start({ nodeName, folder, isRequired }, context) {
-    const admin = provided(context.shared.admin, "the administrator's client");
+    const admin = requireProvided(context.shared.admin, "the administrator's client");
     const [client, logger, clock] = [admin.api, context.logger(), context.clock];
     const report = startNetworkReport({ client, nodeName, annotation: configReport.manifestsProblem, clock, logger });
     const isWanted = (): boolean => isRequired || existsSync(folder);

@@ -3,7 +3,13 @@
  * there are enough learners. It ends once the member is a voter at the right URL, so it costs a voter nothing.
  */
 import { createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
-import { type Component, type StoreTlsFiles, provided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
+import {
+  type Component,
+  type StoreTlsFiles,
+  requireProvided,
+  readMachineRecord,
+  stateDirectoryAt,
+} from '@flotilla/cluster';
 import {
   type OwnMember,
   type StoreAdmin,
@@ -23,7 +29,7 @@ const periodMs = 1_000;
 export const memberUpkeep: Component<MemberUpkeepOptions> = {
   start({ name, peerUrl, stateDirectory, tls }, context) {
     const { clock, shared } = context;
-    const { etcd } = provided(shared.admin, "the administrator's client");
+    const { etcd } = requireProvided(shared.admin, "the administrator's client");
     const [logger, state, group] = [context.logger(), stateDirectoryAt(stateDirectory), createTaskGroup()];
     const store: StoreAdmin = { etcd, tls, clock, signal: group.signal };
     let isCandidate = false;

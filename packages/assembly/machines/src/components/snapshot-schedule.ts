@@ -1,6 +1,6 @@
 /** Takes a server's scheduled snapshots, and removes the old ones. Without a quorum it does neither. */
 import { rmSync } from 'node:fs';
-import { type Component, provided } from '@flotilla/cluster';
+import { type Component, requireProvided } from '@flotilla/cluster';
 import { listSnapshots, snapshotFile } from '../backup/snapshot-files.ts';
 import { planSnapshots, readSchedule, saveSnapshot } from '../backup/snapshots.ts';
 import { runPeriodically } from './periodically.ts';
@@ -13,7 +13,7 @@ const periodMs = 20_000;
 
 export const scheduledSnapshots: Component<SnapshotScheduleOptions> = {
   start({ directory }, context) {
-    const { api, etcd } = provided(context.shared.admin, "the administrator's client");
+    const { api, etcd } = requireProvided(context.shared.admin, "the administrator's client");
     const [logger, clock] = [context.logger(), context.clock];
     return runPeriodically({ task: 'take a scheduled snapshot', periodMs, clock, logger }, async (signal) => {
       const schedule = await readSchedule(api, signal);

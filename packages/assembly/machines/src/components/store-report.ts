@@ -1,5 +1,5 @@
 /** Publishes the state of the store's members. Only the server whose member leads does so. */
-import { type Component, type StoreTlsFiles, provided } from '@flotilla/cluster';
+import { type Component, type StoreTlsFiles, requireProvided } from '@flotilla/cluster';
 import type { Member, MemberStatus } from '@flotilla/etcd-client';
 import { type MemberStatuses, openMemberStatuses } from '../membership/member-statuses.ts';
 import type { StoreAdmin } from '../membership/members.ts';
@@ -17,7 +17,7 @@ const keepsUpEntries = 100;
 
 export const storeReport: Component<StoreReportOptions> = {
   async start({ tls }, context) {
-    const { api, etcd } = provided(context.shared.admin, "the administrator's client");
+    const { api, etcd } = requireProvided(context.shared.admin, "the administrator's client");
     const [logger, clock] = [context.logger(), context.clock];
     const asking = openMemberStatuses(tls);
     const running = await runPeriodically(

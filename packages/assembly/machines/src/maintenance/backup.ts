@@ -13,13 +13,13 @@ import { saveSnapshot } from '../backup/snapshots.ts';
 import { openStore, withClients } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
-import { privilegeProblems, refuse } from '../set-up/preflight.ts';
+import { privilegeProblems, throwOnProblems } from '../set-up/preflight.ts';
 import { publishStatusReport } from '../trust/objects.ts';
 
 /** @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER`, `PREFLIGHT_FAILED` */
 function requireServer(state: StateDirectory): MachineRecord {
   // Without that directory, root would not help.
-  if (existsSync(state.root)) refuse(privilegeProblems());
+  if (existsSync(state.root)) throwOnProblems(privilegeProblems());
   const record = requireRecord(state);
   if (record.role !== 'server')
     throw new OperatingError('NOT_A_SERVER', 'this machine is a worker: run this on a server');
@@ -45,7 +45,7 @@ async function withServerStore<T>(context: MachineContext, use: (store: ServerSt
 /** Opens the session of a command that uses the backup repository. @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER` */
 export async function withSession<T>(context: MachineContext, use: (session: BackupSession) => Promise<T>): Promise<T> {
   const { state } = context;
-  if (existsSync(state.root)) refuse(privilegeProblems());
+  if (existsSync(state.root)) throwOnProblems(privilegeProblems());
   if (!existsSync(state.machine)) {
     const text =
       'backups in a repository are for a cluster of `flotilla init`: run this as root on one of its servers, with its --state-dir if it has one. ' +
@@ -80,8 +80,8 @@ export async function takeBackup(
 ): Promise<void> {
   const { state, clock, signal, report } = context;
   const record = requireServer(state);
-  refuse(existsSync(file) ? [`${file} exists: choose another name`] : []);
-  refuse(existsSync(join(file, '..')) ? [] : [`the directory of ${file} does not exist`]);
+  throwOnProblems(existsSync(file) ? [`${file} exists: choose another name`] : []);
+  throwOnProblems(existsSync(join(file, '..')) ? [] : [`the directory of ${file} does not exist`]);
   const archive: Archive = { file, passphrase: await passphrase() };
   const takenAt = new Date(clock.wallMs()).toISOString();
   await withScratch(join(state.snapshots, `backup-${process.pid}`), async (directory) =>

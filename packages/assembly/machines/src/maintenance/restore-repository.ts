@@ -26,7 +26,7 @@ import type { BackupSession } from '../backup/run/session.ts';
 import { readRecords, recordKeys } from '../backup/schedule/records.ts';
 import { defaultSchedule } from '../backup/schedule/timing.ts';
 import { restoreScratch } from '../set-up/clean.ts';
-import { privilegeProblems, refuse } from '../set-up/preflight.ts';
+import { privilegeProblems, throwOnProblems } from '../set-up/preflight.ts';
 import type { MachineFlags } from '../set-up/request.ts';
 import { type SetUpOptions, type SetUpResult, setUpMachine } from '../set-up/set-up.ts';
 import { writeSettings } from './backup-schedule.ts';
@@ -70,13 +70,13 @@ export async function restoreFromRepository(
 ): Promise<RepositoryRestoreResult> {
   const { access, backup: chosenId, areOldMachinesOff, askIfOff: _, ...flags } = request;
   const { state, service, report } = options;
-  refuse(privilegeProblems());
+  throwOnProblems(privilegeProblems());
   const known = readMachineRecord(state);
   const earlierId = known?.backupId?.startsWith(idPrefix) === true ? known.backupId.slice(idPrefix.length) : undefined;
   const isRepeated = earlierId?.startsWith(chosenId ?? '') === true;
   const isRunning = known?.isComplete === true;
   const advice = '`flotilla leave` first, or restore a single claim with `flotilla volume restore`';
-  refuse(isRunning && !isRepeated ? [`this machine is part of a cluster: ${advice}`] : service.problems());
+  throwOnProblems(isRunning && !isRepeated ? [`this machine is part of a cluster: ${advice}`] : service.problems());
   const tlsSans = [...new Set([...(known?.tlsSans ?? []), ...(flags.tlsSans ?? [])])];
   const resume = (): Promise<SetUpResult> => setUpMachine({ type: 'init', ...flags, tlsSans }, options);
   const progress = readRestoreProgress(state);
@@ -169,7 +169,7 @@ async function finishRestore(session: Restoring, chosen: ClusterBackups, request
   const oldNames = oldNodes.map(({ metadata }) => metadata.name);
   // Right after a restore every node still looks Ready. Later, a Ready one has rejoined and has newer data than the backup.
   const returned = oldNodes.filter((node) => isFinished && whyNotReady(node) === undefined);
-  refuse(
+  throwOnProblems(
     returned.map(
       ({ metadata: { name } }) =>
         `node ${name} is Ready: if its machine is off, wait until \`flotilla status\` shows that`,

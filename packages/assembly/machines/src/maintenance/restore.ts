@@ -7,7 +7,7 @@ import { withScratch } from '../backup/cluster-snapshot.ts';
 import { withClients } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { restoreScratch } from '../set-up/clean.ts';
-import { privilegeProblems, refuse } from '../set-up/preflight.ts';
+import { privilegeProblems, throwOnProblems } from '../set-up/preflight.ts';
 import type { MachineFlags } from '../set-up/request.ts';
 import { type SetUpOptions, type SetUpResult, setUpMachine } from '../set-up/set-up.ts';
 import { pauseBackups } from './backup-schedule.ts';
@@ -28,15 +28,15 @@ export async function restoreCluster(
   options: SetUpOptions,
 ): Promise<RestoreResult> {
   const { state, service, report } = options;
-  refuse(privilegeProblems());
+  throwOnProblems(privilegeProblems());
   const [known, id] = [readMachineRecord(state), await backupId(file)];
   if (known?.isComplete === true) {
     const advice = '`flotilla leave` first, or go back to a snapshot with `flotilla recover --snapshot FILE`';
-    refuse(known.backupId === id ? [] : [`this machine is part of a cluster: ${advice}`]);
+    throwOnProblems(known.backupId === id ? [] : [`this machine is part of a cluster: ${advice}`]);
     report('this machine has been restored from that backup before, and keeps its present data');
     return { ...(await setUpMachine({ type: 'init', ...flags }, options)), backup: undefined };
   }
-  refuse(service.problems());
+  throwOnProblems(service.problems());
   const archive = { file, passphrase: await passphrase() };
   report(`decrypting ${file}`);
   return await withScratch(restoreScratch(state), async (directory) => {

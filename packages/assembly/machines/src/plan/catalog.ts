@@ -7,7 +7,7 @@ import {
   type CatalogEntry,
   addonControllers,
   addonEntries,
-  entry,
+  defineCatalogEntry,
   extendEntry,
   standardComponents,
 } from '@flotilla/cluster';
@@ -29,13 +29,13 @@ const ungrouped: readonly Entry[] = [
   standard.memberCertificates,
   standard.certificates,
   standard.kubeconfigs,
-  entry({
+  defineCatalogEntry({
     kind: 'loopback-balancer',
     load: async () => (await import('../components/loopback-balancer.ts')).loopbackBalancer,
     plan: dataPlane.planLoopbackBalancer,
   }),
   extendEntry(standard.brain, server.extendMember),
-  entry({
+  defineCatalogEntry({
     kind: 'virtual-address',
     restartsOnRenewal: true,
     load: async () => (await import('../components/virtual-address.ts')).virtualAddress,
@@ -53,42 +53,42 @@ const controlPlane: readonly Entry[] = [
   extendEntry(standard.scheduler, server.extendScheduler),
   extendEntry(standard.controllers, server.extendControllers),
   standard.admin,
-  entry({
+  defineCatalogEntry({
     kind: 'member-upkeep',
     load: async () => (await import('../components/member-upkeep.ts')).memberUpkeep,
     plan: server.planMemberUpkeep,
   }),
-  entry({
+  defineCatalogEntry({
     kind: 'snapshots',
     load: async () => (await import('../components/snapshot-schedule.ts')).scheduledSnapshots,
     plan: server.planSnapshotSchedule,
   }),
-  entry({
+  defineCatalogEntry({
     kind: 'backup-schedule',
     load: async () => (await import('../components/backup-schedule.ts')).backupSchedule,
     plan: server.planBackupSchedule,
   }),
-  entry({
+  defineCatalogEntry({
     kind: 'store-report',
     load: async () => (await import('../components/store-report.ts')).storeReport,
     plan: server.planStoreReport,
   }),
-  entry({
+  defineCatalogEntry({
     kind: 'image-sync',
     load: async () => (await import('../components/image-sync.ts')).imageSync,
     plan: server.planImageSync,
   }),
-  entry({
+  defineCatalogEntry({
     kind: 'join-objects',
     load: async () => (await import('../components/join-objects.ts')).joinObjects,
     plan: server.planJoinObjects,
   }),
-  entry({
+  defineCatalogEntry({
     kind: 'node-objects',
     load: async () => (await import('../components/node-objects.ts')).nodeObjects,
     plan: server.planNodeObjects,
   }),
-  entry({
+  defineCatalogEntry({
     kind: 'manifests',
     load: async () => (await import('../components/manifests.ts')).manifests,
     plan: server.planManifests,
@@ -98,13 +98,13 @@ const controlPlane: readonly Entry[] = [
 ];
 
 const agent: readonly Entry[] = [
-  entry({
+  defineCatalogEntry({
     kind: 'node-credential',
     restartsOnRenewal: true,
     load: async () => (await import('../components/node-credential.ts')).nodeCredential,
     plan: dataPlane.planNodeCredential,
   }),
-  entry({
+  defineCatalogEntry({
     kind: 'server-list',
     load: async () => (await import('../components/server-list.ts')).serverList,
     plan: dataPlane.planServerList,
@@ -112,7 +112,7 @@ const agent: readonly Entry[] = [
   { ...standard.dns, plan: dataPlane.planDns },
   extendEntry(standard.kubelet, dataPlane.extendKubelet),
   extendEntry(standard.proxy, dataPlane.extendProxy),
-  entry({
+  defineCatalogEntry({
     kind: 'node-report',
     load: async () => (await import('../components/node-report.ts')).nodeReporter,
     plan: dataPlane.planNodeReport,

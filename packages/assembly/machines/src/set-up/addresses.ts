@@ -9,7 +9,7 @@ import { assignedAddresses } from '../system/addresses.ts';
 import { httpsCall } from '../trust/https-call.ts';
 import { addressesBeside } from '../virtual-address/checks.ts';
 import { leaseNotes, virtualAddressLease } from '../virtual-address/lease.ts';
-import { refuse } from './preflight.ts';
+import { throwOnProblems } from './preflight.ts';
 
 export function externalAddressProblems(addresses: readonly string[] = []): readonly string[] {
   if (addresses.length > publicAddressesMax)
@@ -25,7 +25,7 @@ export async function checkBesideVirtualAddress(record: MachineRecord, { report 
   if (virtualAddress === undefined) return;
   const assigned = await assignedAddresses();
   const own = assigned.find(({ address }) => address === virtualAddress);
-  refuse(
+  throwOnProblems(
     own ? [`${virtualAddress} on ${own.interface} is the cluster's virtual address: give this machine another`] : [],
   );
   if (record.role === 'server' && addressesBeside(virtualAddress, assigned).length === 0)

@@ -7,7 +7,7 @@ import type { MachineContext } from '../context.ts';
 import type { Datastore } from '../datastore.ts';
 import { overlappingRanges } from '../system/addresses.ts';
 import { virtualAddressProblems } from '../virtual-address/checks.ts';
-import { refuse, settingsProblems } from './preflight.ts';
+import { throwOnProblems, settingsProblems } from './preflight.ts';
 import { type InitRequest, newRecord, initialClusterSettings } from './request.ts';
 
 /** The keys of the API server's objects, and of its elections and endpoints. */
@@ -19,7 +19,7 @@ export async function checkInit(request: InitRequest, context: MachineContext): 
   const overlaps = await overlappingRanges(settings);
   const isFromBackup = request.backup !== undefined && request.virtualIp === undefined;
   const hint = isFromBackup ? '. The backup has this address: give --virtual-ip another, or `none`' : '';
-  refuse([
+  throwOnProblems([
     ...settingsProblems(settings),
     ...(await virtualAddressProblems(settings, context)).map((problem) => problem + hint),
     ...overlaps.map((problem) => `${problem}: choose another with --pod-cidr or --service-cidr`),

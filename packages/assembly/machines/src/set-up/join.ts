@@ -45,7 +45,7 @@ import {
   memberPorts,
   peerReachProblems,
   portProblems,
-  refuse,
+  throwOnProblems,
   storeReachProblems,
 } from './preflight.ts';
 import { type JoinRequest, newRecord } from './request.ts';
@@ -76,7 +76,7 @@ export async function checkJoin(
   );
   report(`found the cluster at ${cluster.server}, and verified its CA`);
   const skewMs = await retryWhileUnavailable(context, () => measureClockSkew(cluster, context));
-  refuse(clockProblems(clock.wallMs(), skewMs));
+  throwOnProblems(clockProblems(clock.wallMs(), skewMs));
   const record = earlier ?? (await newRecord(request, context, new URL(cluster.server).hostname));
   if (record.role === 'server') return { cluster, record };
   const api = createApiClient({
@@ -124,7 +124,9 @@ async function checkedSettings(api: ApiClient, { state, signal }: MachineContext
   const settings = { podCidr, serviceCidr, ...(virtualAddress !== '' && { virtualAddress }) };
   // The routes that an earlier attempt has added are the cluster's own.
   const overlaps = hasNodeRun(state) ? [] : await overlappingRanges(settings);
-  refuse(overlaps.map((problem) => `${problem}: renumber that network, or create the cluster with other ranges`));
+  throwOnProblems(
+    overlaps.map((problem) => `${problem}: renumber that network, or create the cluster with other ranges`),
+  );
   return settings;
 }
 
@@ -155,7 +157,7 @@ export async function obtainCredentials(
   if (!readDatastore(state)) {
     const closed = await storeReachProblems(host);
     const advice = closed.length > 0 ? adviseOpeningServer(record.address) : [];
-    refuse([...(await portProblems(memberPorts)), ...closed, ...advice]);
+    throwOnProblems([...(await portProblems(memberPorts)), ...closed, ...advice]);
   }
   await enrollNode({ ...node, credential: adminCredential(state) });
   return { ...record, settings };
@@ -186,7 +188,7 @@ export async function checkSharedSettings(record: MachineRecord, context: Machin
   const listServers = (api: ApiClient) => api.resource(nodes).list({ labelSelector: serverLabel, signal });
   await waitUntil(context, async () => void (servers = (await withNodeClient(context, record, listServers)).items));
   const others = servers.filter(({ metadata }) => metadata.name !== record.nodeName);
-  refuse(joinDisagreements(sharedSettings(await readMachineSpec(state, record)), others));
+  throwOnProblems(joinDisagreements(sharedSettings(await readMachineSpec(state, record)), others));
 }
 
 /** Runs the supervisor's first jobs ahead of it: a server needs its certificates to add its member. */
@@ -212,7 +214,7 @@ export function withLearner(record: MachineRecord, context: MachineContext, star
         return problem;
       };
       const problem = await findLastingProblem(context, isDialed, { stallMs: 5_000, retries: isTransient });
-      if (problem !== undefined) refuse([problem, ...adviseOpeningHere(await readFirewallSite(record))]);
+      if (problem !== undefined) throwOnProblems([problem, ...adviseOpeningHere(await readFirewallSite(record))]);
       await removeTree(dirname(state.brain(record.nodeName)));
       writeMachineRecord(state, { ...record, initialCluster });
       report('joined the store as a learner');

@@ -9,7 +9,7 @@ import {
   nodeCertificateFile,
   readMachineRecord,
   readRunning,
-  uninterrupted,
+  withoutInterruption,
   waitFor,
 } from '@flotilla/cluster';
 import { drainNode, findNode, revokeNode } from '@flotilla/cluster/node-lifecycle';
@@ -25,7 +25,7 @@ import { revokeOwnNode } from '../trust/enrollment.ts';
 import { releaseLease } from '../virtual-address/lease.ts';
 import { cleanMachine } from './clean.ts';
 import { emptyDatastore } from './init.ts';
-import { privilegeProblems, refuse } from './preflight.ts';
+import { privilegeProblems, throwOnProblems } from './preflight.ts';
 
 export const serverLabel = 'node-role.kubernetes.io/control-plane';
 
@@ -51,7 +51,7 @@ export async function leaveCluster(
   { force, confirm, createPodWait }: LeaveOptions,
 ): Promise<void> {
   const { state, report } = context;
-  refuse(privilegeProblems());
+  throwOnProblems(privilegeProblems());
   const record = requireRecord(state);
   if (!record.isComplete) {
     await stopMachine(context);
@@ -170,7 +170,7 @@ async function withdrawMember(
  * @returns a sentence about what is left in the cluster, if anything is
  */
 export async function undoSetUp(interrupted: MachineContext): Promise<string | undefined> {
-  const context = uninterrupted(interrupted);
+  const context = withoutInterruption(interrupted);
   const record = readMachineRecord(context.state);
   if (!record) return undefined;
   const undone = waitFor(

@@ -18,7 +18,7 @@ const maxClockSkewMs = 30_000;
 const connectTimeoutMs = 5_000;
 
 /** @throws OperatingError `PREFLIGHT_FAILED` with all problems, if there are any */
-export function refuse(problems: readonly string[]): void {
+export function throwOnProblems(problems: readonly string[]): void {
   if (problems.length > 0) throw new OperatingError('PREFLIGHT_FAILED', problems.join('\n'));
 }
 

@@ -7,7 +7,7 @@ import type { Datastore } from '../datastore.ts';
 import { resumedCluster } from '../supervisor/read-spec.ts';
 import { chooseAddress, ownAddresses } from '../system/addresses.ts';
 import type { JoinString } from '../trust/join-string.ts';
-import { refuse } from './preflight.ts';
+import { throwOnProblems } from './preflight.ts';
 
 /** The flags of both commands. Undefined: not given. */
 export interface MachineFlags {
@@ -99,7 +99,7 @@ export async function newRecord(
 export async function resumedRecord(record: MachineRecord, request: MachineRequest): Promise<MachineRecord> {
   const init = request.type === 'init' ? request : undefined;
   if (requestedRole(request) !== record.role) {
-    refuse([
+    throwOnProblems([
       `this machine is already ${record.role} ${record.nodeName} of a cluster: run the command on the new machine, or, to make this one a ${requestedRole(request)}, \`flotilla leave\` first`,
     ]);
   }
@@ -110,7 +110,7 @@ export async function resumedRecord(record: MachineRecord, request: MachineReque
     ['--service-cidr', record.settings.serviceCidr, init?.serviceCidr],
     ['--virtual-ip', record.settings.virtualAddress ?? 'none', init?.virtualIp],
   ];
-  refuse(
+  throwOnProblems(
     fixed
       .filter(([, was, asked]) => asked !== undefined && asked !== was)
       .map(
@@ -120,7 +120,7 @@ export async function resumedRecord(record: MachineRecord, request: MachineReque
   const { address: given, tlsSans = record.tlsSans, runtime = record.runtime } = request;
   const { virtualAddress } = record.settings;
   if (given !== undefined && given === virtualAddress)
-    refuse([
+    throwOnProblems([
       `--address ${given} is the cluster's virtual address, which moves between the servers: give this machine's own`,
     ]);
   // The same command must work after the address that it names has gone.

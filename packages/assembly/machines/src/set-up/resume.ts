@@ -21,7 +21,7 @@ import { isMemberRemoved } from '../supervisor/read-spec.ts';
 import { awaitProcesses } from '../supervisor/readiness.ts';
 import type { MachineService } from '../supervisor/service.ts';
 import { enrollNode } from '../trust/enrollment.ts';
-import { refuse } from './preflight.ts';
+import { throwOnProblems } from './preflight.ts';
 import type { MachineRequest } from './request.ts';
 
 type Resuming = MachineContext & { readonly service: MachineService; readonly config: CheckedConfig | undefined };
@@ -32,11 +32,11 @@ const removedText = 'this server was removed from its cluster: `flotilla leave` 
 export async function resumeMachine(record: MachineRecord, request: MachineRequest, context: Resuming): Promise<void> {
   const { state, service, report } = context;
   const authority = readFileSync(certificateFiles(state.pki, 'ca').certificate, 'utf8');
-  refuse(isMemberRemoved(state, record) ? [removedText] : []);
+  throwOnProblems(isMemberRemoved(state, record) ? [removedText] : []);
   const known = readApiServers(state.apiServers);
   if (request.type === 'join') {
     const isOurs = request.join.caHash === authorityHash(authority);
-    refuse(isOurs ? [] : ['this machine belongs to another cluster: `flotilla leave` that one first']);
+    throwOnProblems(isOurs ? [] : ['this machine belongs to another cluster: `flotilla leave` that one first']);
     // A server also looks for the store at these addresses, and no member listens at the virtual one.
     const isUsable = (server: string): boolean =>
       record.role === 'worker' || splitHostPort(server).host !== record.settings.virtualAddress;
@@ -66,7 +66,7 @@ async function renewIdentity(request: MachineRequest, authority: string, context
   const { nodeName } = record;
   const isMember = async ({ store }: ClusterClients) =>
     !store || (await listMembers(store)).some(({ name }) => name === nodeName);
-  if (record.role === 'server' && !(await withClients(context, record, isMember))) refuse([removedText]);
+  if (record.role === 'server' && !(await withClients(context, record, isMember))) throwOnProblems([removedText]);
   const token = request.type === 'join' && request.join.role === 'worker' ? request.join.token : undefined;
   const credential = token === undefined ? adminCredential(state) : { token };
   await enrollNode({ server: `https://${server}`, authority, credential, nodeName, state, signal, waits });

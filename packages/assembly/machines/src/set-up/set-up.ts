@@ -75,11 +75,11 @@ export interface SetUpResult {
  */
 export async function setUpMachine(request: MachineRequest, options: SetUpOptions): Promise<SetUpResult> {
   const { state, service } = options;
-  preflight.refuse(preflight.privilegeProblems());
+  preflight.throwOnProblems(preflight.privilegeProblems());
   const known = readMachineRecord(state);
   refuseCopiedState(state);
-  preflight.refuse([...preflight.toolProblems(), ...service.problems()]);
-  preflight.refuse(externalAddressProblems(request.externalAddresses));
+  preflight.throwOnProblems([...preflight.toolProblems(), ...service.problems()]);
+  preflight.throwOnProblems(externalAddressProblems(request.externalAddresses));
   const config = await checkConfig(request, options);
   if (known?.isComplete === true)
     await resumeMachine(await resumedRecord(known, request), request, { ...options, config });
@@ -134,7 +134,7 @@ async function setUp(
 async function takeOver(known: MachineRecord, request: MachineRequest, options: SetUpOptions): Promise<MachineRecord> {
   const command = known.backupId === undefined ? known.origin : 'restore';
   if (known.origin !== request.type || (request.type === 'init' && known.backupId !== request.backup?.id)) {
-    preflight.refuse([
+    preflight.throwOnProblems([
       `\`flotilla ${command}\` has not finished here: run it again, or undo it with \`flotilla leave\``,
     ]);
   }
@@ -160,7 +160,7 @@ async function checkMachine(
     ...preflight.requiredMachinePorts(requestedRole(request)),
     ...(foundsStore ? preflight.memberPorts : []),
   ];
-  preflight.refuse([
+  preflight.throwOnProblems([
     ...(earlier ? [] : [...preflight.directoryProblems(state), ...preflight.nameProblems(chooseNodeName(request))]),
     ...preflight.clockProblems(clock.wallMs()),
     // The VXLAN device of an earlier attempt may still have its port.

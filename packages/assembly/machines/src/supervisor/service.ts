@@ -9,7 +9,7 @@ import {
   readRunning,
   replaceFile,
   showWhile,
-  uninterrupted,
+  withoutInterruption,
   waitUntil,
 } from '@flotilla/cluster';
 import { hasSystemd, systemctl, toolEnvironment } from '@flotilla/linux';
@@ -104,5 +104,5 @@ export async function stopMachine({
   const stillRuns = () =>
     Promise.resolve(processIdentity(pid) === identity ? `the supervisor (process ${pid}) has not stopped` : undefined);
   // Neither an interrupt nor `--timeout` ends this wait: what follows needs the supervisor gone.
-  await waitUntil(uninterrupted({ clock, waits }), stillRuns, { pids: () => [pid] });
+  await waitUntil(withoutInterruption({ clock, waits }), stillRuns, { pids: () => [pid] });
 }

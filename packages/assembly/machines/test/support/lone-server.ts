@@ -12,7 +12,7 @@ import {
   loadComponent,
   makeStateDirectory,
   planComponents,
-  provided,
+  requireProvided,
   startComponent,
   stateDirectoryAt,
   writeMachineRecord,
@@ -69,7 +69,7 @@ export async function startLoneServer(): Promise<LoneServer> {
     server,
     authority,
     state,
-    admin: provided(shared.admin, "the administrator's client"),
+    admin: requireProvided(shared.admin, "the administrator's client"),
     newState,
     client(credential, transport = 'rest') {
       const access =

@@ -20,7 +20,7 @@ import {
   planComponents,
   prepareStateDirectory,
   processIdentity,
-  provided,
+  requireProvided,
   runningRecord,
   startComponent,
   writeRunning,
@@ -68,7 +68,7 @@ process.kill = (pid, name) => {
 };
 
 /** The clients of the founding server that started last. */
-export const founder = (): AdminClients => provided(shared.admin, "the administrator's client");
+export const founder = (): AdminClients => requireProvided(shared.admin, "the administrator's client");
 
 async function planMachine({ state }: TestContext, record: MachineRecord) {
   const controllers = ['serviceaccount-controller', 'certificatesigningrequest-signing-controller'];

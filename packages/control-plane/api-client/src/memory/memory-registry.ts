@@ -12,7 +12,7 @@ import {
   type WriteRequest,
   checkPreconditions,
   deepEqual,
-  deletion,
+  decideDeletion,
   methodNotAllowed,
   notFound,
   objectWrite,
@@ -61,7 +61,7 @@ export function memoryRegistry(history: History, dependencies: WriteDependencies
     delete(target, options) {
       const old = present(target);
       checkPreconditions(options.preconditions ?? {}, old, target);
-      const { type, object } = deletion(target.kind.resource, old, options, dependencies.clock.wallMs());
+      const { type, object } = decideDeletion(target.kind.resource, old, options, dependencies.clock.wallMs());
       const key = storageKey(target.namespace, target.name);
       if (type === 'keep' || (type === 'put' && deepEqual(object, old))) return target.kind.fromStored(object);
       const left = history.put(collectionName(target.kind), key, type === 'delete' ? undefined : object);

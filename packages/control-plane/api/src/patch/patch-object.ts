@@ -2,7 +2,7 @@
 import type { KubeObject } from '../object.ts';
 import { isRecord, errorMessageOf } from '@flotilla/base';
 import { decodeObject, strictDecodingText, type BodyType, type FieldValidation } from '../decode-body.ts';
-import { invalid } from '../field-error.ts';
+import { invalidField } from '../field-error.ts';
 import { parseJson } from '../schema/parse-json.ts';
 import type { Decoded } from '../schema/decode.ts';
 import { duplicateKeys } from '../schema/duplicate-keys.ts';
@@ -67,7 +67,7 @@ function* patched<T extends KubeObject>(
 function invalidPatch<T>({ type, body }: PatchRequest<T>, detail: string): ApiError {
   // The message goes into the audit log.
   const shown = type.kind === 'Secret' ? '<secret contents redacted>' : body;
-  return invalidObject({ group: '', kind: '' }, '', [invalid('patch', shown, detail)]);
+  return invalidObject({ group: '', kind: '' }, '', [invalidField('patch', shown, detail)]);
 }
 
 /** Applies a patch and decodes the result. `fieldValidation` decides how unknown fields are handled. */

@@ -1,5 +1,5 @@
 /** The annotations of a pod that Kubernetes reads itself. */
-import { type FieldError, forbidden, invalid } from '../field-error.ts';
+import { type FieldError, forbidden, invalidField } from '../field-error.ts';
 import type { Pod, PodTemplateSpec } from '../object.ts';
 import { appArmorPrefix, profileAnnotationErrors } from './profile-annotations.ts';
 
@@ -24,13 +24,13 @@ export function validatePodAnnotations(pod: PodTemplateSpec, path: string): read
     ...(mirrored === undefined || pod.spec.nodeName
       ? []
       : [
-          invalid(
+          invalidField(
             `${path}[${mirrorPodAnnotation}]`,
             mirrored,
             'must set spec.nodeName if mirror pod annotation is set',
           ),
         ]),
-    ...(isInt32(cost) ? [] : [invalid(`${path}[${deletionCost}]`, cost, 'must be a 32bit integer')]),
+    ...(isInt32(cost) ? [] : [invalidField(`${path}[${deletionCost}]`, cost, 'must be a 32bit integer')]),
     ...profileAnnotationErrors(pod, path),
   ];
 }

@@ -1,5 +1,5 @@
 /** The deprecated annotations that name seccomp and AppArmor profiles. They must agree with the fields that replaced them. */
-import { type FieldError, collectErrors, forbidden, invalid, quoteLikeGo } from '../field-error.ts';
+import { type FieldError, collectErrors, forbidden, invalidField, quoteLikeGo } from '../field-error.ts';
 import type { AppArmorProfile, Container, Pod, PodTemplateSpec, StringMap } from '../object.ts';
 import { deepEqual } from '../object-rules.ts';
 import { relativePathErrors } from '../validation/paths.ts';
@@ -40,15 +40,15 @@ export function profileAnnotationErrors({ metadata, spec }: PodTemplateSpec, pat
   return collectErrors(Object.entries(metadata.annotations), ([key, text]) => {
     if (key === seccompOfPod || key.startsWith(seccompPrefix)) {
       const profile = seccompProfileOf(text);
-      if (!profile) return [invalid(`${path}.${key}`, text, 'must be a valid seccomp profile')];
+      if (!profile) return [invalidField(`${path}.${key}`, text, 'must be a valid seccomp profile')];
       return relativePathErrors(`${path}.${key}`, profile.localhostProfile ?? '');
     }
     if (!key.startsWith(appArmorPrefix)) return [];
     const [field, name] = [`${path}[${key}]`, key.slice(appArmorPrefix.length)];
     const isWellFormed = text === '' || appArmorProfileOf(text) !== undefined;
     return [
-      ...(names.has(name) ? [] : [invalid(field, name, 'container not found')]),
-      ...(isWellFormed ? [] : [invalid(field, text, `invalid AppArmor profile name: ${quoteLikeGo(text)}`)]),
+      ...(names.has(name) ? [] : [invalidField(field, name, 'container not found')]),
+      ...(isWellFormed ? [] : [invalidField(field, text, `invalid AppArmor profile name: ${quoteLikeGo(text)}`)]),
     ];
   });
 }

@@ -1,7 +1,21 @@
 /** Validation of containers: main, init and ephemeral ones. */
 import type { Container, ContainerPort, EphemeralContainer, PodSpec } from '../object.ts';
-import { type FieldError, collectErrors, duplicate, forbidden, invalid, missing, notFound } from '../field-error.ts';
-import { each, requireFormat, requireOneOf, optionalFormatted, repeated } from '../validation/checks.ts';
+import {
+  type FieldError,
+  collectErrors,
+  duplicateField,
+  forbidden,
+  invalidField,
+  requiredField,
+  notFound,
+} from '../field-error.ts';
+import {
+  checkEach,
+  requireFormat,
+  requireOneOf,
+  optionalFormatted,
+  findRepeatedIndexes,
+} from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import { dnsLabelProblems, portNameProblems, portNumberProblems } from '../validation/names.ts';
 import type { PodContext } from './context.ts';
@@ -19,7 +33,7 @@ function validatePort({ name, containerPort, hostPort = 0, protocol }: Container
   return [
     ...optionalFormatted(`${path}.name`, name, portNameProblems),
     ...(containerPort === 0
-      ? [missing(`${path}.containerPort`)]
+      ? [requiredField(`${path}.containerPort`)]
       : invalidAll(`${path}.containerPort`, containerPort, portNumberProblems(containerPort))),
     ...(hostPort === 0 ? [] : invalidAll(`${path}.hostPort`, hostPort, portNumberProblems(hostPort))),
     ...requireOneOf(`${path}.protocol`, protocol, protocols),
@@ -27,21 +41,21 @@ function validatePort({ name, containerPort, hostPort = 0, protocol }: Container
 }
 
 function validatePorts(ports: Container['ports'], path: string): readonly FieldError[] {
-  const again = repeated(ports, ({ name = '' }) => name);
-  return each(ports, path, (port, itemPath, index) => [
+  const again = findRepeatedIndexes(ports, ({ name = '' }) => name);
+  return checkEach(ports, path, (port, itemPath, index) => [
     ...validatePort(port, itemPath),
-    ...(again.has(index) ? [duplicate(`${itemPath}.name`, port.name)] : []),
+    ...(again.has(index) ? [duplicateField(`${itemPath}.name`, port.name)] : []),
   ]);
 }
 
 /** A host port may be used by only one container. */
 function hostPortErrors(containers: readonly Container[], path: string): readonly FieldError[] {
   const taken = new Set<string>();
-  return each(containers, path, ({ ports }, at) =>
-    each(ports, `${at}.ports`, ({ protocol = '', hostIP = '', hostPort = 0 }, portPath) => {
+  return checkEach(containers, path, ({ ports }, at) =>
+    checkEach(ports, `${at}.ports`, ({ protocol = '', hostIP = '', hostPort = 0 }, portPath) => {
       const key = `${protocol}/${hostIP}/${hostPort}`;
       if (hostPort === 0) return [];
-      if (taken.has(key)) return [duplicate(`${portPath}.hostPort`, key)];
+      if (taken.has(key)) return [duplicateField(`${portPath}.hostPort`, key)];
       taken.add(key);
       return [];
     }),
@@ -54,22 +68,22 @@ function resizeErrors(
   path: string,
   podRestartPolicy: string | undefined,
 ): readonly FieldError[] {
-  const again = repeated(resizePolicy, ({ resourceName }) => resourceName);
+  const again = findRepeatedIndexes(resizePolicy, ({ resourceName }) => resourceName);
   return collectErrors(resizePolicy, ({ resourceName, restartPolicy }, index) => [
-    ...(again.has(index) ? [duplicate(`${path}[${index}]`, resourceName)] : []),
+    ...(again.has(index) ? [duplicateField(`${path}[${index}]`, resourceName)] : []),
     ...requireOneOf(path, resourceName, ['cpu', 'memory']),
     ...requireOneOf(path, restartPolicy, ['NotRequired', 'RestartContainer']),
     ...(podRestartPolicy === 'Never' && restartPolicy !== 'NotRequired'
-      ? [invalid(path, restartPolicy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'")]
+      ? [invalidField(path, restartPolicy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'")]
       : []),
   ]);
 }
 
 /** A template's image may have spaces around it; the pods that are made of it are refused. */
 function imageErrors(image: string | undefined, field: string, context: PodContext): readonly FieldError[] {
-  if (image === undefined || image === '') return [missing(field)];
+  if (image === undefined || image === '') return [requiredField(field)];
   return context.metadata && image.trim() !== image
-    ? [invalid(field, image, 'must not have leading or trailing whitespace')]
+    ? [invalidField(field, image, 'must not have leading or trailing whitespace')]
     : [];
 }
 
@@ -106,10 +120,10 @@ function validateInitRules(container: Container, path: string, context: PodConte
     ...onlyOfRunning
       .filter((key) => container[key] !== undefined)
       .map((key) => forbidden(`${path}.${key}`, 'may not be set for init containers without restartPolicy=Always')),
-    ...each(container.resizePolicy, `${path}.resizePolicy`, ({ restartPolicy }, at) =>
+    ...checkEach(container.resizePolicy, `${path}.resizePolicy`, ({ restartPolicy }, at) =>
       restartPolicy === 'RestartContainer'
         ? [
-            invalid(
+            invalidField(
               `${at}.restartPolicy`,
               restartPolicy,
               "must not be set to 'RestartContainer' for non-sidecar initContainers",
@@ -133,7 +147,7 @@ function ephemeralErrors(container: EphemeralContainer, path: string, others: Re
       container[key] === undefined ? [] : [forbidden(`${path}.${key}`, notForEphemeral)],
     ),
     ...(Object.keys(container.resources ?? {}).length === 0 ? [] : [forbidden(`${path}.resources`, notForEphemeral)]),
-    ...each(volumeMounts, `${path}.volumeMounts`, (mount, at) =>
+    ...checkEach(volumeMounts, `${path}.volumeMounts`, (mount, at) =>
       (['subPath', 'subPathExpr'] as const).flatMap((key) =>
         (mount[key] ?? '') === '' ? [] : [forbidden(`${at}.${key}`, notForEphemeral)],
       ),
@@ -144,28 +158,28 @@ function ephemeralErrors(container: EphemeralContainer, path: string, others: Re
 export function validateContainers(path: string, context: PodContext): readonly FieldError[] {
   const { containers, initContainers = [], ephemeralContainers = [] }: PodSpec = context.spec;
   const all: readonly { readonly name: string }[] = [...containers, ...initContainers, ...ephemeralContainers];
-  const again = repeated(all, ({ name }) => name);
+  const again = findRepeatedIndexes(all, ({ name }) => name);
   const others = new Set([...containers, ...initContainers].map(({ name }) => name));
   /** `from` is where the list begins among all containers, which share one namespace of names. */
   const twice = (from: number, name: string, at: string): readonly FieldError[] =>
-    again.has(from) ? [duplicate(`${at}.name`, name)] : [];
+    again.has(from) ? [duplicateField(`${at}.name`, name)] : [];
   return [
-    ...(containers.length === 0 ? [missing(`${path}.containers`)] : []),
-    ...each(containers, `${path}.containers`, (container, at, index) => [
+    ...(containers.length === 0 ? [requiredField(`${path}.containers`)] : []),
+    ...checkEach(containers, `${path}.containers`, (container, at, index) => [
       ...validateContainer(container, at, context),
       ...twice(index, container.name, at),
       ...validateRunning(container, at, context),
       ...validateRestart(container, at),
     ]),
     ...hostPortErrors(containers, `${path}.containers`),
-    ...each(initContainers, `${path}.initContainers`, (container, at, index) => [
+    ...checkEach(initContainers, `${path}.initContainers`, (container, at, index) => [
       ...validateContainer(container, at, context),
       ...validateRestart(container, at),
       ...twice(containers.length + index, container.name, at),
       ...hostPortErrors([container], `${path}.initContainers`),
       ...validateInitRules(container, at, context),
     ]),
-    ...each(ephemeralContainers, `${path}.ephemeralContainers`, (container, at, index) => [
+    ...checkEach(ephemeralContainers, `${path}.ephemeralContainers`, (container, at, index) => [
       ...validateContainer(container, at, context),
       ...twice(containers.length + initContainers.length + index, container.name, at),
       ...ephemeralErrors(container, at, others),

@@ -8,9 +8,9 @@ import type {
   ObjectFieldSelector,
   ResourceFieldSelector,
 } from '../object.ts';
-import { invalid, missing, notSupported, type FieldError } from '../field-error.ts';
+import { invalidField, requiredField, notSupported, type FieldError } from '../field-error.ts';
 import { canonicalQuantity } from '../units/quantity.ts';
-import { each, requireFormat, notEmpty, optionalFormatted } from '../validation/checks.ts';
+import { checkEach, requireFormat, notEmpty, optionalFormatted } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import {
   configKeyProblems,
@@ -62,11 +62,11 @@ export function validateFieldRef(
   path: string,
   supported: readonly string[],
 ): readonly FieldError[] {
-  if (apiVersion === '') return [missing(`${path}.apiVersion`)];
-  if (fieldPath === '') return [missing(`${path}.fieldPath`)];
+  if (apiVersion === '') return [requiredField(`${path}.apiVersion`)];
+  if (fieldPath === '') return [requiredField(`${path}.fieldPath`)];
   if (apiVersion !== 'v1') {
     const detail = `error converting fieldPath: unsupported pod version: ${apiVersion}`;
-    return [invalid(`${path}.fieldPath`, fieldPath, detail)];
+    return [invalidField(`${path}.fieldPath`, fieldPath, detail)];
   }
   const subscripted = fieldPathSubscript(fieldPath);
   if (subscripted) {
@@ -76,7 +76,13 @@ export function validateFieldRef(
   if (supported.includes(fieldPath)) return [];
   return allFieldPaths.has(fieldPath)
     ? [notSupported(`${path}.fieldPath`, fieldPath, supported)]
-    : [invalid(`${path}.fieldPath`, fieldPath, `error converting fieldPath: field label not supported: ${fieldPath}`)];
+    : [
+        invalidField(
+          `${path}.fieldPath`,
+          fieldPath,
+          `error converting fieldPath: field label not supported: ${fieldPath}`,
+        ),
+      ];
 }
 
 const resourceFields = ['limits', 'requests'].flatMap((list) =>
@@ -117,13 +123,13 @@ export function validateResourceRef(
   const divisorFits = divisor === '0' || !divisors || divisors.allowed.includes(canonicalQuantity(divisor));
   return [
     ...(inVolume && containerName === ''
-      ? [missing(`${path}.containerName`)]
+      ? [requiredField(`${path}.containerName`)]
       : resource === ''
-        ? [missing(`${path}.resource`)]
+        ? [requiredField(`${path}.resource`)]
         : divisors
           ? []
           : [notSupported(`${path}.resource`, resource, resourceFields)]),
-    ...(divisorFits ? [] : [invalid(`${path}.divisor`, resource, divisors.text)]),
+    ...(divisorFits ? [] : [invalidField(`${path}.divisor`, resource, divisors.text)]),
   ];
 }
 
@@ -163,7 +169,7 @@ function validateSource(source: EnvVarSource, hasValue: boolean, path: string): 
     ...(configMapKeyRef ? validateKeyRef(configMapKeyRef, `${path}.configMapKeyRef`) : []),
     ...(secretKeyRef ? validateKeyRef(secretKeyRef, `${path}.secretKeyRef`) : []),
     ...(fileKeyRef ? validateFileRef(fileKeyRef, `${path}.fileKeyRef`) : []),
-    ...(wrongShape === undefined ? [] : [invalid(path, '', wrongShape)]),
+    ...(wrongShape === undefined ? [] : [invalidField(path, '', wrongShape)]),
   ];
 }
 
@@ -185,10 +191,10 @@ function validateFrom(
     ...(configMapRef ? requireFormat(`${path}.configMapRef.name`, configMapRef.name, dnsSubdomainProblems) : []),
     ...(secretRef ? requireFormat(`${path}.secretRef.name`, secretRef.name, dnsSubdomainProblems) : []),
     ...(!configMapRef && !secretRef
-      ? [invalid(listPath, '', 'must specify one of: `configMapRef` or `secretRef`')]
+      ? [invalidField(listPath, '', 'must specify one of: `configMapRef` or `secretRef`')]
       : []),
     ...(configMapRef && secretRef
-      ? [invalid(listPath, '', 'may not have more than one field specified at a time')]
+      ? [invalidField(listPath, '', 'may not have more than one field specified at a time')]
       : []),
   ];
 }
@@ -198,7 +204,7 @@ export function validateEnvironment(
   path: string,
 ): readonly FieldError[] {
   return [
-    ...each(env, `${path}.env`, validateVariable),
-    ...each(envFrom, `${path}.envFrom`, (source, at) => validateFrom(source, at, `${path}.envFrom`)),
+    ...checkEach(env, `${path}.env`, validateVariable),
+    ...checkEach(envFrom, `${path}.envFrom`, (source, at) => validateFrom(source, at, `${path}.envFrom`)),
   ];
 }

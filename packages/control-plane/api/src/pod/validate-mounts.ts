@@ -3,8 +3,8 @@
  * Kubernetes do.
  */
 import type { Container, Volume, VolumeDevice, VolumeMount } from '../object.ts';
-import { forbidden, invalid, missing, notFound, type FieldError } from '../field-error.ts';
-import { each, knownValue, notEmpty, repeated } from '../validation/checks.ts';
+import { forbidden, invalidField, requiredField, notFound, type FieldError } from '../field-error.ts';
+import { checkEach, knownValue, notEmpty, findRepeatedIndexes } from '../validation/checks.ts';
 import type { PodContext } from './context.ts';
 import { relativePathErrors } from '../validation/paths.ts';
 
@@ -38,21 +38,21 @@ function validateMounts(container: Container, path: string, { volumes }: PodCont
   const { volumeMounts, volumeDevices = [] } = container;
   const deviceNames = new Set(volumeDevices.map(({ name }) => name));
   const devicePaths = new Set(volumeDevices.map(({ devicePath }) => devicePath));
-  const again = repeated(volumeMounts, ({ mountPath }) => mountPath);
-  return each(volumeMounts, path, (mount, at, index) => {
+  const again = findRepeatedIndexes(volumeMounts, ({ mountPath }) => mountPath);
+  return checkEach(volumeMounts, path, (mount, at, index) => {
     const { name, mountPath, subPath = '', subPathExpr = '' } = mount;
     return [
       ...notEmpty(`${at}.name`, name),
       ...(volumes.has(name) ? [] : [notFound(`${at}.name`, name)]),
       ...notEmpty(`${at}.mountPath`, mountPath),
-      ...(again.has(index) ? [invalid(`${at}.mountPath`, mountPath, 'must be unique')] : []),
-      ...(deviceNames.has(name) ? [invalid(`${at}.name`, name, 'must not already exist in volumeDevices')] : []),
+      ...(again.has(index) ? [invalidField(`${at}.mountPath`, mountPath, 'must be unique')] : []),
+      ...(deviceNames.has(name) ? [invalidField(`${at}.name`, name, 'must not already exist in volumeDevices')] : []),
       ...(devicePaths.has(mountPath)
-        ? [invalid(`${at}.mountPath`, mountPath, 'must not already exist as a path in volumeDevices')]
+        ? [invalidField(`${at}.mountPath`, mountPath, 'must not already exist as a path in volumeDevices')]
         : []),
       ...relativePathErrors(`${path}.subPath`, subPath),
       ...(subPath !== '' && subPathExpr !== ''
-        ? [invalid(`${at}.subPathExpr`, subPathExpr, 'subPathExpr and subPath are mutually exclusive')]
+        ? [invalidField(`${at}.subPathExpr`, subPathExpr, 'subPathExpr and subPath are mutually exclusive')]
         : []),
       ...relativePathErrors(`${path}.subPathExpr`, subPathExpr),
       ...propagationErrors(mount, container, `${path}.mountPropagation`),
@@ -65,14 +65,16 @@ function validateMounts(container: Container, path: string, { volumes }: PodCont
 function sourceErrors(name: string, volume: Volume | undefined, field: string): readonly FieldError[] {
   if (!volume) return [notFound(field, name)];
   const detail = 'can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode';
-  return (volume.persistentVolumeClaim ?? volume.ephemeral) ? [] : [invalid(field, name, detail)];
+  return (volume.persistentVolumeClaim ?? volume.ephemeral) ? [] : [invalidField(field, name, detail)];
 }
 
 function devicePathErrors({ devicePath }: VolumeDevice, field: string, isTaken: boolean): readonly FieldError[] {
-  if (devicePath === '') return [missing(field)];
+  if (devicePath === '') return [requiredField(field)];
   return [
-    ...(isTaken ? [invalid(field, devicePath, 'must be unique')] : []),
-    ...(devicePath.split('/').includes('..') ? [invalid(field, devicePath, "can not contain backsteps ('..')")] : []),
+    ...(isTaken ? [invalidField(field, devicePath, 'must be unique')] : []),
+    ...(devicePath.split('/').includes('..')
+      ? [invalidField(field, devicePath, "can not contain backsteps ('..')")]
+      : []),
   ];
 }
 
@@ -82,20 +84,20 @@ function validateDevices(
   { volumes }: PodContext,
 ): readonly FieldError[] {
   if (!volumeDevices) return [];
-  const sameName = repeated(volumeDevices, ({ name }) => name);
+  const sameName = findRepeatedIndexes(volumeDevices, ({ name }) => name);
   const mountNames = new Set(volumeMounts.map(({ name }) => name));
   const mountPaths = new Set(volumeMounts.map(({ mountPath }) => mountPath));
-  const samePath = repeated(volumeDevices, ({ devicePath }) => devicePath);
-  return each(volumeDevices, path, (device, at, index) => {
+  const samePath = findRepeatedIndexes(volumeDevices, ({ devicePath }) => devicePath);
+  return checkEach(volumeDevices, path, (device, at, index) => {
     const { name, devicePath } = device;
     return [
       ...notEmpty(`${at}.name`, name),
-      ...(sameName.has(index) ? [invalid(`${at}.name`, name, 'must be unique')] : []),
+      ...(sameName.has(index) ? [invalidField(`${at}.name`, name, 'must be unique')] : []),
       ...sourceErrors(name, volumes.get(name), `${at}.name`),
       ...devicePathErrors(device, `${at}.devicePath`, samePath.has(index)),
-      ...(mountNames.has(name) ? [invalid(`${at}.name`, name, 'must not already exist in volumeMounts')] : []),
+      ...(mountNames.has(name) ? [invalidField(`${at}.name`, name, 'must not already exist in volumeMounts')] : []),
       ...(mountPaths.has(devicePath)
-        ? [invalid(`${at}.devicePath`, devicePath, 'must not already exist as a path in volumeMounts')]
+        ? [invalidField(`${at}.devicePath`, devicePath, 'must not already exist as a path in volumeMounts')]
         : []),
     ];
   });

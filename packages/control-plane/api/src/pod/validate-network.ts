@@ -1,8 +1,8 @@
 /** Validation of a pod's host name and DNS settings. */
 import type { PodSpec } from '../object.ts';
-import { forbidden, invalid, missing, tooLong, type FieldError } from '../field-error.ts';
+import { forbidden, invalidField, requiredField, tooLong, type FieldError } from '../field-error.ts';
 import { ipErrors } from '../validation/addresses.ts';
-import { each, requireOneOf, optionalFormatted } from '../validation/checks.ts';
+import { checkEach, requireOneOf, optionalFormatted } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems, searchDomainProblems } from '../validation/names.ts';
 
@@ -16,27 +16,29 @@ const maxSearchCharacters = 2048;
 function dnsConfigErrors({ dnsConfig, dnsPolicy }: PodSpec, path: string): readonly FieldError[] {
   const { nameservers = [], searches = [], options } = dnsConfig ?? {};
   if (dnsPolicy === 'None' && !dnsConfig) {
-    return [missing(path, 'must provide `dnsConfig` when `dnsPolicy` is None')];
+    return [requiredField(path, 'must provide `dnsConfig` when `dnsPolicy` is None')];
   }
   if (dnsPolicy === 'None' && nameservers.length === 0) {
-    return [missing(`${path}.nameservers`, 'must provide at least one DNS nameserver when `dnsPolicy` is None')];
+    return [requiredField(`${path}.nameservers`, 'must provide at least one DNS nameserver when `dnsPolicy` is None')];
   }
   const tooMuch = (field: string, values: readonly string[], max: string): FieldError =>
-    invalid(`${path}.${field}`, values, `must not have more than ${max}`);
+    invalidField(`${path}.${field}`, values, `must not have more than ${max}`);
   return [
     ...(nameservers.length > maxNameservers
       ? [tooMuch('nameservers', nameservers, `${maxNameservers} nameservers`)]
       : []),
-    ...each(nameservers, `${path}.nameservers`, (server, at) => ipErrors(at, server)),
+    ...checkEach(nameservers, `${path}.nameservers`, (server, at) => ipErrors(at, server)),
     ...(searches.length > maxSearches ? [tooMuch('searches', searches, `${maxSearches} search paths`)] : []),
     ...(searches.join(' ').length > maxSearchCharacters
       ? [tooMuch('searches', searches, `${maxSearchCharacters} characters (including spaces) in the search list`)]
       : []),
-    ...each(searches, `${path}.searches`, (search, at) => {
+    ...checkEach(searches, `${path}.searches`, (search, at) => {
       const domain = search.replace(/\.$/u, '');
       return search === '.' ? [] : invalidAll(at, domain, searchDomainProblems(domain));
     }),
-    ...each(options, `${path}.options`, ({ name = '' }, at) => (name === '' ? [missing(at, 'must not be empty')] : [])),
+    ...checkEach(options, `${path}.options`, ({ name = '' }, at) =>
+      name === '' ? [requiredField(at, 'must not be empty')] : [],
+    ),
   ];
 }
 
@@ -64,11 +66,11 @@ export function validateHostPorts(
   { isPod }: { readonly isPod: boolean },
 ): readonly FieldError[] {
   if (hostNetwork !== true) return [];
-  return each(containers, `${path}.containers`, ({ ports }, at) =>
-    each(ports, `${at}.ports`, ({ hostPort = 0, containerPort }, portPath) =>
+  return checkEach(containers, `${path}.containers`, ({ ports }, at) =>
+    checkEach(ports, `${at}.ports`, ({ hostPort = 0, containerPort }, portPath) =>
       hostPort === containerPort || (hostPort === 0 && !isPod)
         ? []
-        : [invalid(`${portPath}.hostPort`, hostPort, 'must match `containerPort` when `hostNetwork` is true')],
+        : [invalidField(`${portPath}.hostPort`, hostPort, 'must match `containerPort` when `hostNetwork` is true')],
     ),
   );
 }
@@ -80,9 +82,11 @@ export function validateNetworking(spec: PodSpec, path: string): readonly FieldE
     ...hostnameErrors(spec, path),
     ...optionalFormatted(`${path}.hostname`, spec.hostname, dnsLabelProblems),
     ...optionalFormatted(`${path}.subdomain`, spec.subdomain, dnsLabelProblems),
-    ...each(spec.hostAliases, `${path}.hostAliases`, ({ ip, hostnames }, at) => [
+    ...checkEach(spec.hostAliases, `${path}.hostAliases`, ({ ip, hostnames }, at) => [
       ...ipErrors(`${at}.ip`, ip),
-      ...each(hostnames, `${at}.hostnames`, (name, nameAt) => invalidAll(nameAt, name, dnsSubdomainProblems(name))),
+      ...checkEach(hostnames, `${at}.hostnames`, (name, nameAt) =>
+        invalidAll(nameAt, name, dnsSubdomainProblems(name)),
+      ),
     ]),
   ];
 }

@@ -1,15 +1,15 @@
 /** Validation of pod specs and templates, with the paths and texts of Kubernetes (`pkg/apis/core/validation`). */
 import type { ObjectMeta, PodResourceClaim, PodSpec, PodTemplateSpec } from '../object.ts';
-import { duplicate, forbidden, invalid, notFound, type FieldError } from '../field-error.ts';
+import { duplicateField, forbidden, invalidField, notFound, type FieldError } from '../field-error.ts';
 import {
-  each,
+  checkEach,
   requireFormat,
   givenFormatted,
   requireOneOf,
   optionalFormatted,
   allowOneOf,
-  repeated,
-  within,
+  findRepeatedIndexes,
+  checkRange,
 } from '../validation/checks.ts';
 
 import { invalidAll, validateAnnotations, validateLabels } from '../validation/metadata.ts';
@@ -28,17 +28,25 @@ import { checkVolumes } from './validate-volumes.ts';
 const int32Max = 2 ** 31 - 1;
 
 function claimErrors(claims: readonly PodResourceClaim[] | undefined, path: string): readonly FieldError[] {
-  const again = repeated(claims, ({ name }) => name);
-  return each(claims, path, (claim, at, index) => {
+  const again = findRepeatedIndexes(claims, ({ name }) => name);
+  return checkEach(claims, path, (claim, at, index) => {
     const { name, resourceClaimName, resourceClaimTemplateName } = claim;
     const count = [resourceClaimName, resourceClaimTemplateName].filter((source) => source !== undefined).length;
     return [
-      ...(again.has(index) ? [duplicate(`${at}.name`, name)] : requireFormat(`${at}.name`, name, dnsLabelProblems)),
+      ...(again.has(index)
+        ? [duplicateField(`${at}.name`, name)]
+        : requireFormat(`${at}.name`, name, dnsLabelProblems)),
       ...(count === 2
-        ? [invalid(at, claim, 'at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified')]
+        ? [
+            invalidField(
+              at,
+              claim,
+              'at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified',
+            ),
+          ]
         : []),
       ...(count === 0
-        ? [invalid(at, claim, 'must specify one of: `resourceClaimName`, `resourceClaimTemplateName`')]
+        ? [invalidField(at, claim, 'must specify one of: `resourceClaimName`, `resourceClaimTemplateName`')]
         : []),
       ...givenFormatted(`${at}.resourceClaimName`, resourceClaimName, dnsSubdomainProblems),
       ...givenFormatted(`${at}.resourceClaimTemplateName`, resourceClaimTemplateName, dnsSubdomainProblems),
@@ -50,14 +58,14 @@ function claimErrors(claims: readonly PodResourceClaim[] | undefined, path: stri
 function variableFileErrors(spec: PodSpec, path: string): readonly FieldError[] {
   const volumes = new Map((spec.volumes ?? []).map((volume) => [volume.name, volume]));
   return (['initContainers', 'containers'] as const).flatMap((list) =>
-    each(spec[list], `${path}.${list}`, ({ env }, at) =>
-      each(env, `${at}.env`, ({ valueFrom }, variablePath) => {
+    checkEach(spec[list], `${path}.${list}`, ({ env }, at) =>
+      checkEach(env, `${at}.env`, ({ valueFrom }, variablePath) => {
         const name = valueFrom?.fileKeyRef?.volumeName;
         if (name === undefined) return [];
         const field = `${variablePath}.valueFrom.fileKeyRef.volumeName`;
         const volume = volumes.get(name);
         if (!volume) return [notFound(field, name)];
-        return volume.emptyDir ? [] : [invalid(field, name, 'referenced volume must be of type emptyDir')];
+        return volume.emptyDir ? [] : [invalidField(field, name, 'referenced volume must be of type emptyDir')];
       }),
     ),
   );
@@ -78,14 +86,14 @@ export function validatePodSpec(spec: PodSpec, path: string, metadata?: ObjectMe
     ...validateLabels(spec.nodeSelector, `${path}.nodeSelector`),
     ...validatePodSecurity(spec, path),
     ...validateNetworking(spec, path),
-    ...each(spec.readinessGates, `${path}.readinessGates`, ({ conditionType }, at) =>
+    ...checkEach(spec.readinessGates, `${path}.readinessGates`, ({ conditionType }, at) =>
       invalidAll(`${at}.conditionType`, conditionType, qualifiedNameProblems(conditionType)),
     ),
     ...validateScheduling(spec, path),
     ...validateHostUsers(spec, path),
     ...optionalFormatted(`${path}.serviceAccountName`, spec.serviceAccountName, dnsSubdomainProblems),
     ...optionalFormatted(`${path}.nodeName`, spec.nodeName, dnsSubdomainProblems),
-    ...within(`${path}.activeDeadlineSeconds`, spec.activeDeadlineSeconds, { min: 1, max: int32Max }),
+    ...checkRange(`${path}.activeDeadlineSeconds`, spec.activeDeadlineSeconds, { min: 1, max: int32Max }),
     ...optionalFormatted(`${path}.priorityClassName`, spec.priorityClassName, dnsSubdomainProblems),
     ...givenFormatted(`${path}.runtimeClassName`, spec.runtimeClassName, dnsSubdomainProblems),
     ...allowOneOf(`${path}.preemptionPolicy`, spec.preemptionPolicy, ['PreemptLowerPriority', 'Never']),

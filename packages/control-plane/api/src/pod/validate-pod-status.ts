@@ -1,10 +1,17 @@
 /** Rules for the new status of a pod, given its old status. */
 import type { Container, Pod, PodStatus, ResourceStatus } from '../object.ts';
-import { duplicate, forbidden, invalid, missing, notSupported, type FieldError } from '../field-error.ts';
+import {
+  duplicateField,
+  forbidden,
+  invalidField,
+  requiredField,
+  notSupported,
+  type FieldError,
+} from '../field-error.ts';
 import { getOwnEntry } from '../object-rules.ts';
 import { ipErrors, isDualStack } from '../validation/addresses.ts';
-import { each, givenFormatted, repeated, within } from '../validation/checks.ts';
-import { immutable, invalidAll } from '../validation/metadata.ts';
+import { checkEach, givenFormatted, findRepeatedIndexes, checkRange } from '../validation/checks.ts';
+import { checkImmutable, invalidAll } from '../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../validation/names.ts';
 import { restartsAfter } from './lifecycle.ts';
 import { userIds } from './validate-security.ts';
@@ -13,9 +20,9 @@ const ownConditions = ['PodScheduled', 'Ready', 'Initialized'];
 const healths = ['Healthy', 'Unhealthy', 'Unknown'];
 
 function conditionErrors({ conditions }: PodStatus, path: string): readonly FieldError[] {
-  return each(conditions, path, ({ type, observedGeneration = 0 }, at) => [
+  return checkEach(conditions, path, ({ type, observedGeneration = 0 }, at) => [
     ...(observedGeneration < 0
-      ? [invalid(`${at}.observedGeneration`, observedGeneration, 'must be a non-negative integer')]
+      ? [invalidField(`${at}.observedGeneration`, observedGeneration, 'must be a non-negative integer')]
       : []),
     ...(ownConditions.includes(type) ? [] : invalidAll(`${at}.Type`, type, qualifiedNameProblems(type))),
   ]);
@@ -31,7 +38,7 @@ function revivedErrors(status: PodStatus, old: Pod): readonly FieldError[] {
   return lists.flatMap(([list, restartable]) => {
     const next = new Map(status[list]?.map((one) => [one.name, one]));
     const containers = new Map(restartable.map((one) => [one.name, one]));
-    return each(old.status?.[list], `status.${list}`, ({ name, state, restartCount }, at) => {
+    return checkEach(old.status?.[list], `status.${list}`, ({ name, state, restartCount }, at) => {
       const [now, container] = [next.get(name), containers.get(name)];
       if (!state?.terminated || !now || now.state?.terminated) return [];
       if (container && restartsAfter(old, container, state.terminated.exitCode, restartCount)) return [];
@@ -46,24 +53,26 @@ function addressErrors(
 ): readonly FieldError[] {
   const ips = addresses?.map(({ ip = '' }) => ip) ?? [];
   return [
-    ...each(ips, path, (ip, at) => ipErrors(at, ip)),
+    ...checkEach(ips, path, (ip, at) => ipErrors(at, ip)),
     ...(ips.length > 1 && !isDualStack(ips)
-      ? [invalid(path, addresses, 'may specify no more than one IP for each IP family')]
+      ? [invalidField(path, addresses, 'may specify no more than one IP for each IP family')]
       : []),
   ];
 }
 
 function userErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
   return (['containerStatuses', 'initContainerStatuses', 'ephemeralContainerStatuses'] as const).flatMap((list) =>
-    each(status[list], `status.${list}`, ({ user }, at) => {
+    checkEach(status[list], `status.${list}`, ({ user }, at) => {
       const path = `${at}.user.linux`;
       if (!user?.linux) return [];
       if (spec.os?.name === 'windows') return [forbidden(path, 'cannot be set for a windows pod')];
       const { uid, gid, supplementalGroups } = user.linux;
       return [
-        ...within(`${path}.uid`, uid, userIds),
-        ...within(`${path}.gid`, gid, userIds),
-        ...each(supplementalGroups, `${path}.supplementalGroups`, (group, field) => within(field, group, userIds)),
+        ...checkRange(`${path}.uid`, uid, userIds),
+        ...checkRange(`${path}.gid`, gid, userIds),
+        ...checkEach(supplementalGroups, `${path}.supplementalGroups`, (group, field) =>
+          checkRange(field, group, userIds),
+        ),
       ];
     }),
   );
@@ -73,8 +82,8 @@ function userErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
 function healthErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
   const listErrors = (list: 'containerStatuses' | 'initContainerStatuses', containers: readonly Container[] = []) => {
     const byName = new Map(containers.map((one) => [one.name, reportableResources(one)]));
-    return each(status[list], `status.${list}`, ({ name, allocatedResourcesStatus }, path) =>
-      each(allocatedResourcesStatus, `${path}.allocatedResourcesStatus`, (allocated, at) =>
+    return checkEach(status[list], `status.${list}`, ({ name, allocatedResourcesStatus }, path) =>
+      checkEach(allocatedResourcesStatus, `${path}.allocatedResourcesStatus`, (allocated, at) =>
         allocatedErrors(allocated, at, byName.get(name)),
       ),
     );
@@ -82,7 +91,7 @@ function healthErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
   return [
     ...listErrors('containerStatuses', spec.containers),
     ...listErrors('initContainerStatuses', spec.initContainers),
-    ...each(status.ephemeralContainerStatuses, 'status.ephemeralContainerStatuses', (one, at) =>
+    ...checkEach(status.ephemeralContainerStatuses, 'status.ephemeralContainerStatuses', (one, at) =>
       one.allocatedResourcesStatus
         ? [forbidden(`${at}.allocatedResourcesStatus`, 'must not be specified in container status')]
         : [],
@@ -106,14 +115,14 @@ function allocatedErrors(
   const wanted = isClaim
     ? "claims in a format 'claim:<claimName>/<request>' or 'claim:<claimName>' if request is empty"
     : 'requests';
-  const again = repeated(resources, ({ resourceID }) => `id ${resourceID}`);
+  const again = findRepeatedIndexes(resources, ({ resourceID }) => `id ${resourceID}`);
   return [
     ...(reportable && !reportable.has(name)
-      ? [invalid(`${path}.name`, name, `must match one of the container's resource ${wanted}`)]
+      ? [invalidField(`${path}.name`, name, `must match one of the container's resource ${wanted}`)]
       : []),
-    ...each(resources, `${path}.resources`, ({ health = '', resourceID }, at, index) => [
+    ...checkEach(resources, `${path}.resources`, ({ health = '', resourceID }, at, index) => [
       ...(healths.includes(health) ? [] : [notSupported(`${at}.health`, health, healths)]),
-      ...(again.has(index) ? [duplicate(`${at}.resourceID`, resourceID)] : []),
+      ...(again.has(index) ? [duplicateField(`${at}.resourceID`, resourceID)] : []),
     ]),
   ];
 }
@@ -121,12 +130,12 @@ function allocatedErrors(
 /** A status names each of the pod's claims at most once. It grants the node access to the claims that it names. */
 function claimErrors({ resourceClaimStatuses: statuses }: PodStatus, { spec }: Pod): readonly FieldError[] {
   const known = new Set(spec.resourceClaims?.map(({ name }) => name));
-  const again = repeated(statuses, ({ name }) => name);
-  return each(statuses, 'status.resourceClaimStatuses', ({ name, resourceClaimName }, at, index) => [
+  const again = findRepeatedIndexes(statuses, ({ name }) => name);
+  return checkEach(statuses, 'status.resourceClaimStatuses', ({ name, resourceClaimName }, at, index) => [
     ...(known.has(name)
       ? []
-      : [invalid(`${at}.name`, name, 'must match the name of an entry in `spec.resourceClaims`')]),
-    ...(again.has(index) ? [duplicate(`${at}.name`, name)] : []),
+      : [invalidField(`${at}.name`, name, 'must match the name of an entry in `spec.resourceClaims`')]),
+    ...(again.has(index) ? [duplicateField(`${at}.name`, name)] : []),
     ...givenFormatted(`${at}.name`, resourceClaimName, dnsSubdomainProblems),
   ]);
 }
@@ -137,20 +146,22 @@ function extendedClaimErrors({ extendedResourceClaimStatus: claim }: PodStatus, 
   const path = 'status.extendedResourceClaimStatus';
   const { requestMappings: mappings, resourceClaimName } = claim;
   const containers = new Map([...(spec.initContainers ?? []), ...spec.containers].map((one) => [one.name, one]));
-  const again = repeated(mappings, ({ containerName, requestName }) => `${containerName}/${requestName}`);
+  const again = findRepeatedIndexes(mappings, ({ containerName, requestName }) => `${containerName}/${requestName}`);
   const noContainer = 'must match the name of an entry in spec.initContainers.name or spec.containers.name';
   const noResource =
     'must match the extended resource name of an entry in spec.initContainers.resources.requests or spec.containers.resources.requests';
   return [
-    ...(mappings.length === 0 ? [missing(`${path}.requestMappings`, 'at least one request mapping is required')] : []),
-    ...each(mappings, `${path}.requestMappings`, ({ containerName, resourceName, requestName }, at, index) => {
+    ...(mappings.length === 0
+      ? [requiredField(`${path}.requestMappings`, 'at least one request mapping is required')]
+      : []),
+    ...checkEach(mappings, `${path}.requestMappings`, ({ containerName, resourceName, requestName }, at, index) => {
       const container = containers.get(containerName);
       const isRequested = getOwnEntry(container?.resources?.requests, resourceName) !== undefined;
       return [
-        ...(container ? [] : [invalid(`${at}.containerName`, containerName, noContainer)]),
-        ...(container && !isRequested ? [invalid(`${at}.resourceName`, resourceName, noResource)] : []),
+        ...(container ? [] : [invalidField(`${at}.containerName`, containerName, noContainer)]),
+        ...(container && !isRequested ? [invalidField(`${at}.resourceName`, resourceName, noResource)] : []),
         ...givenFormatted(`${path}.requestName`, requestName, dnsLabelProblems),
-        ...(again.has(index) ? [duplicate(`${at}.containerName`, containerName)] : []),
+        ...(again.has(index) ? [duplicateField(`${at}.containerName`, containerName)] : []),
       ];
     }),
     ...givenFormatted(`${path}.resourceClaimName`, resourceClaimName, dnsSubdomainProblems),
@@ -169,9 +180,9 @@ export function validatePodStatusUpdate({ status = {} }: Pod, oldPod: Pod): read
       ? [forbidden('status.nominatedNodeName', 'may not be set on pods that are already bound to a node')]
       : []),
     ...(observedGeneration < 0
-      ? [invalid('status.observedGeneration', observedGeneration, 'must be a non-negative integer')]
+      ? [invalidField('status.observedGeneration', observedGeneration, 'must be a non-negative integer')]
       : []),
-    ...immutable('status.qosClass', status.qosClass, old.qosClass),
+    ...checkImmutable('status.qosClass', status.qosClass, old.qosClass),
     ...revivedErrors(status, oldPod),
     ...userErrors(status, oldPod),
     ...healthErrors(status, oldPod),
@@ -179,7 +190,7 @@ export function validatePodStatusUpdate({ status = {} }: Pod, oldPod: Pod): read
     ...extendedClaimErrors(status, oldPod),
     ...addressErrors(status.podIPs, 'status.podIPs'),
     ...(hostIPs.length > 0 && hostIPs[0]?.ip !== hostIP
-      ? [invalid('status.hostIPs[0].ip', hostIPs[0]?.ip, 'must be equal to `hostIP`')]
+      ? [invalidField('status.hostIPs[0].ip', hostIPs[0]?.ip, 'must be equal to `hostIP`')]
       : []),
     ...addressErrors(hostIPs, 'status.hostIPs'),
   ];

@@ -1,8 +1,8 @@
 /** The changes that an existing pod allows: images, deadlines, added tolerations; before it is ungated, also its placement. */
 import type { Affinity, NodeSelectorTerm, Pod, PodSpec, Toleration } from '../object.ts';
-import { forbidden, invalid, type FieldError } from '../field-error.ts';
+import { forbidden, invalidField, type FieldError } from '../field-error.ts';
 import { deepEqual } from '../object-rules.ts';
-import { each } from '../validation/checks.ts';
+import { checkEach } from '../validation/checks.ts';
 
 const changeable = [
   '`spec.containers[*].image`',
@@ -55,7 +55,7 @@ function tolerationErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
 
 function gateErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   const known = new Set(old.schedulingGates?.map(({ name }) => name));
-  return each(spec.schedulingGates, 'spec.schedulingGates', ({ name }, at) =>
+  return checkEach(spec.schedulingGates, 'spec.schedulingGates', ({ name }, at) =>
     known.has(name)
       ? []
       : [forbidden(`${at}.name`, `only deletion is allowed, but found new scheduling gate '${name}'`)],
@@ -70,10 +70,10 @@ function deadlineErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   const { activeDeadlineSeconds: before } = old;
   const { activeDeadlineSeconds: after } = spec;
   if (after !== undefined && (after < 0 || after > deadlineMaxSeconds))
-    return [invalid(field, after, `must be between 0 and ${deadlineMaxSeconds}, inclusive`)];
+    return [invalidField(field, after, `must be between 0 and ${deadlineMaxSeconds}, inclusive`)];
   if (before === undefined) return [];
-  if (after === undefined) return [invalid(field, after, 'must not update from a positive integer to nil value')];
-  return after > before ? [invalid(field, after, 'must be less than or equal to previous value')] : [];
+  if (after === undefined) return [invalidField(field, after, 'must not update from a positive integer to nil value')];
+  return after > before ? [invalidField(field, after, 'must be less than or equal to previous value')] : [];
 }
 
 const terms = 'requiredDuringSchedulingIgnoredDuringExecution';
@@ -95,13 +95,13 @@ function narrowingErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   const onlySelectors = 'only additions to spec.nodeSelector are allowed (no mutations or deletions)';
   const isKept = Object.entries(old.nodeSelector ?? {}).every(([key, value]) => spec.nodeSelector?.[key] === value);
   return [
-    ...(isKept ? [] : [invalid('spec.nodeSelector', spec.nodeSelector, onlySelectors)]),
+    ...(isKept ? [] : [invalidField('spec.nodeSelector', spec.nodeSelector, onlySelectors)]),
     ...(before.length > 0 && before.length !== after?.length
-      ? [invalid(path, after, 'no additions/deletions to non-empty NodeSelectorTerms list are allowed')]
-      : each(before, path, (term, at, index) =>
+      ? [invalidField(path, after, 'no additions/deletions to non-empty NodeSelectorTerms list are allowed')]
+      : checkEach(before, path, (term, at, index) =>
           narrows(after?.[index], term)
             ? []
-            : [invalid(at, after?.[index], 'only additions are allowed (no mutations or deletions)')],
+            : [invalidField(at, after?.[index], 'only additions are allowed (no mutations or deletions)')],
         )),
   ];
 }

@@ -1,6 +1,6 @@
 /** Validation of probes and lifecycle hooks. */
 import type { Container, HTTPGetAction, LifecycleHandler, PodSpec, Probe } from '../object.ts';
-import { type FieldError, collectErrors, forbidden, invalid, missing } from '../field-error.ts';
+import { type FieldError, collectErrors, forbidden, invalidField, requiredField } from '../field-error.ts';
 import { knownValue, nonNegative, notEmpty, portReference } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import { httpHeaderProblems } from '../validation/names.ts';
@@ -24,7 +24,7 @@ function handlerErrors(handler: Handler, key: HandlerKey, path: string, graceSec
   const { exec, httpGet, tcpSocket, grpc, sleep } = handler;
   switch (key) {
     case 'exec':
-      return exec?.command?.length ? [] : [missing(`${path}.command`)];
+      return exec?.command?.length ? [] : [requiredField(`${path}.command`)];
     case 'httpGet':
       return httpGet ? validateHttpGet(httpGet, path) : [];
     case 'tcpSocket':
@@ -35,7 +35,7 @@ function handlerErrors(handler: Handler, key: HandlerKey, path: string, graceSec
       const seconds = sleep?.seconds ?? 0;
       if (seconds >= 0 && seconds <= graceSeconds) return [];
       const detail = `must be non-negative and less than terminationGracePeriodSeconds (${graceSeconds})`;
-      return [invalid(path, seconds, detail)];
+      return [invalidField(path, seconds, detail)];
     }
   }
 }
@@ -43,7 +43,7 @@ function handlerErrors(handler: Handler, key: HandlerKey, path: string, graceSec
 /** Errors of the first handler, and of there being others. */
 function validateHandler(handler: Handler, path: string, graceSeconds: number): readonly FieldError[] {
   const [first, ...others] = handlerKeys.filter((key) => handler[key] !== undefined);
-  if (first === undefined) return [missing(path, 'must specify a handler type')];
+  if (first === undefined) return [requiredField(path, 'must specify a handler type')];
   return [
     ...handlerErrors(handler, first, `${path}.${first}`, graceSeconds),
     ...others.map((key) => forbidden(`${path}.${key}`, 'may not specify more than 1 handler type')),
@@ -64,13 +64,13 @@ function validateProbe(probe: Probe | undefined, path: string, graceSeconds: num
   return [
     ...validateHandler(probe, path, graceSeconds),
     ...counts.flatMap((key) => nonNegative(`${path}.${key}`, probe[key])),
-    ...(grace <= 0 ? [invalid(`${path}.terminationGracePeriodSeconds`, grace, 'must be greater than 0')] : []),
+    ...(grace <= 0 ? [invalidField(`${path}.terminationGracePeriodSeconds`, grace, 'must be greater than 0')] : []),
   ];
 }
 
 function succeedsOnce(probe: Probe | undefined, path: string): readonly FieldError[] {
   if (probe?.successThreshold === undefined || probe.successThreshold === 1) return [];
-  return [invalid(`${path}.successThreshold`, probe.successThreshold, 'must be 1')];
+  return [invalidField(`${path}.successThreshold`, probe.successThreshold, 'must be 1')];
 }
 
 export function validateProbes(
@@ -86,7 +86,7 @@ export function validateProbes(
     ...validateProbe(readinessProbe, `${path}.readinessProbe`, graceSeconds),
     ...(readinessGrace === undefined
       ? []
-      : [invalid(graceField, readinessGrace, 'must not be set for readinessProbes')]),
+      : [invalidField(graceField, readinessGrace, 'must not be set for readinessProbes')]),
     ...validateProbe(startupProbe, `${path}.startupProbe`, graceSeconds),
     ...succeedsOnce(startupProbe, `${path}.startupProbe`),
   ];

@@ -3,16 +3,16 @@ import { getOwnEntry } from '../object-rules.ts';
 import type { PodSpec, ResourceClaim, ResourceRequirements } from '../object.ts';
 import {
   collectErrors,
-  duplicate,
+  duplicateField,
   forbidden,
-  invalid,
-  missing,
+  invalidField,
+  requiredField,
   notFound,
   notSupported,
   type FieldError,
 } from '../field-error.ts';
 import { compareQuantities, parseQuantity } from '../units/quantity.ts';
-import { each, optionalFormatted } from '../validation/checks.ts';
+import { checkEach, optionalFormatted } from '../validation/checks.ts';
 import { dnsLabelProblems } from '../validation/names.ts';
 import {
   amountErrors,
@@ -35,7 +35,7 @@ function pageErrors(name: string, amount: string, path: string): readonly FieldE
   const sizeText = name.slice('hugepages-'.length);
   const size = /^\d{1,18}(?:[KMGTPE]i|[kMGTPE])?$/u.test(sizeText) ? parseQuantity(sizeText).nanos : 0n;
   const isMultiple = size > 0n && parseQuantity(amount).nanos % size === 0n;
-  return isMultiple ? [] : [invalid(path, amount, `${amount} is not positive integer multiple of ${name}`)];
+  return isMultiple ? [] : [invalidField(path, amount, `${amount} is not positive integer multiple of ${name}`)];
 }
 
 function requestErrors(
@@ -46,14 +46,14 @@ function requestErrors(
   if (limit === undefined) {
     return isOvercommitAllowed(name)
       ? []
-      : [missing(`${path}.limits`, 'Limit must be set for non overcommitable resources')];
+      : [requiredField(`${path}.limits`, 'Limit must be set for non overcommitable resources')];
   }
   const order = compare(request, limit);
   if (order !== 0 && !isOvercommitAllowed(name)) {
-    return [invalid(`${path}.requests`, request, `must be equal to ${name} limit of ${limit}`)];
+    return [invalidField(`${path}.requests`, request, `must be equal to ${name} limit of ${limit}`)];
   }
   return order > 0
-    ? [invalid(`${path}.requests`, request, `must be less than or equal to ${name} limit of ${limit}`)]
+    ? [invalidField(`${path}.requests`, request, `must be less than or equal to ${name} limit of ${limit}`)]
     : [];
 }
 
@@ -67,15 +67,15 @@ function claimErrors(
   const namedWithRequest = new Set<string>();
   const known = (): string =>
     claimNames.size === 0 ? ' which is empty' : `: ${[...claimNames].toSorted().join(', ')}`;
-  return each(claims, path, ({ name, request = '' }, at) => {
-    if (name === '') return [missing(at)];
+  return checkEach(claims, path, ({ name, request = '' }, at) => {
+    if (name === '') return [requiredField(at)];
     const key = request === '' ? name : `${name}/${request}`;
     const isTaken = seen.has(name) || seen.has(key) || (request === '' && namedWithRequest.has(name));
     seen.add(key);
     if (request !== '') namedWithRequest.add(name);
     return [
       ...optionalFormatted(`${at}.request`, request, dnsLabelProblems),
-      ...(isTaken ? [duplicate(at, seen.has(name) ? name : key)] : []),
+      ...(isTaken ? [duplicateField(at, seen.has(name) ? name : key)] : []),
       ...(claimNames.has(name)
         ? []
         : [notFound(at, name, `must be one of the names in pod.spec.resourceClaims${known()}`)]),
@@ -139,20 +139,20 @@ export function validatePodResources(
   const tooLittle = collectErrors(Object.entries(requests), ([name, request]) => {
     const sum = getOwnEntry(together, name) ?? '0';
     const detail = `must be greater than or equal to aggregate container requests of ${sum}`;
-    return compare(sum, request) > 0 ? [invalid(`${path}.requests[${name}]`, request, detail)] : [];
+    return compare(sum, request) > 0 ? [invalidField(`${path}.requests[${name}]`, request, detail)] : [];
   });
   const tooFewPages = Object.entries(totalLimits(spec)).flatMap(([name, sum]) => {
     const limit = getOwnEntry(limits, name);
     if (!isHugePages(name) || limit === undefined || compare(sum, limit) <= 0) return [];
     const detail = `must be greater than or equal to aggregate container limits of ${sum}`;
-    return [invalid(`${path}.limits[${name}]`, limit, detail)];
+    return [invalidField(`${path}.limits[${name}]`, limit, detail)];
   });
   const above = collectErrors(containers, (container, index) =>
     Object.entries(container.resources?.limits ?? {}).flatMap(([name, limit]) => {
       const ofPod = getOwnEntry(limits, name);
       if (ofPod === undefined || compare(limit, ofPod) <= 0) return [];
       const at = `${path}.containers[${index}][${name}].limits`;
-      return [invalid(at, limit, `must be less than or equal to pod limits of ${ofPod}`)];
+      return [invalidField(at, limit, `must be less than or equal to pod limits of ${ofPod}`)];
     }),
   );
   return [

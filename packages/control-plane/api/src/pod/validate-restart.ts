@@ -1,7 +1,7 @@
 /** Validation of how a container restarts by itself, whatever its pod's policy says. */
 import type { Container } from '../object.ts';
-import { forbidden, missing, tooMany, type FieldError } from '../field-error.ts';
-import { each, knownValue } from '../validation/checks.ts';
+import { forbidden, requiredField, tooMany, type FieldError } from '../field-error.ts';
+import { checkEach, knownValue } from '../validation/checks.ts';
 
 const policies = ['Always', 'Never', 'OnFailure'];
 const actions = ['Restart', 'RestartAllContainers'];
@@ -13,12 +13,12 @@ export function validateRestart(container: Container, path: string): readonly Fi
   const { restartPolicy, restartPolicyRules = [] } = container;
   const field = `${path}.restartPolicyRules`;
   if (restartPolicy === undefined && restartPolicyRules.length > 0) {
-    return [missing(`${path}.restartPolicy`, 'must specify restartPolicy when restart rules are used')];
+    return [requiredField(`${path}.restartPolicy`, 'must specify restartPolicy when restart rules are used')];
   }
   return [
     ...knownValue(`${path}.restartPolicy`, restartPolicy, policies),
     ...(restartPolicyRules.length > maxRules ? [tooMany(field, restartPolicyRules.length, maxRules)] : []),
-    ...each(restartPolicyRules, field, ({ action, exitCodes }, at) => {
+    ...checkEach(restartPolicyRules, field, ({ action, exitCodes }, at) => {
       const values = exitCodes?.values ?? [];
       return [
         ...knownValue(`${at}.action`, action, actions),
@@ -27,7 +27,7 @@ export function validateRestart(container: Container, path: string): readonly Fi
           : []),
         ...(exitCodes
           ? knownValue(`${at}.exitCodes.operator`, exitCodes.operator, operators)
-          : [missing(`${at}.exitCodes`, 'must be specified')]),
+          : [requiredField(`${at}.exitCodes`, 'must be specified')]),
         ...(values.length > maxExitCodes ? [tooMany(`${at}.exitCodes.values`, values.length, maxExitCodes)] : []),
       ];
     }),

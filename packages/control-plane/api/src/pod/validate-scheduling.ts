@@ -15,13 +15,13 @@ import type {
 import {
   type FieldError,
   collectErrors,
-  duplicate,
+  duplicateField,
   forbidden,
-  invalid,
-  missing,
+  invalidField,
+  requiredField,
   notSupported,
 } from '../field-error.ts';
-import { each, knownValue, notEmpty, checkPositive, repeated } from '../validation/checks.ts';
+import { checkEach, knownValue, notEmpty, checkPositive, findRepeatedIndexes } from '../validation/checks.ts';
 import { validateLabelSelector } from '../validation/label-selector.ts';
 import { invalidAll } from '../validation/metadata.ts';
 import {
@@ -38,12 +38,12 @@ function tolerationOperator({ operator = '', value = '' }: Toleration, path: str
     case '':
     case 'Equal': {
       const problems = labelValueProblems(value);
-      return problems.length === 0 ? [] : [invalid(`${path}.operator`, value, problems.join(';'))];
+      return problems.length === 0 ? [] : [invalidField(`${path}.operator`, value, problems.join(';'))];
     }
     case 'Exists':
       return value === ''
         ? []
-        : [invalid(`${path}.operator`, value, "value must be empty when `operator` is 'Exists'")];
+        : [invalidField(`${path}.operator`, value, "value must be empty when `operator` is 'Exists'")];
     default: {
       const isComparison = operator === 'Lt' || operator === 'Gt';
       return [notSupported(`${path}.operator`, operator, ['Equal', 'Exists', ...(isComparison ? ['Lt', 'Gt'] : [])])];
@@ -56,9 +56,9 @@ function validateToleration(toleration: Toleration, path: string): readonly Fiel
   const matchesAll = 'operator must be Exists when `key` is empty, which means "match all values and all keys"';
   return [
     ...(key === '' ? [] : invalidAll(`${path}.key`, key, qualifiedNameProblems(key))),
-    ...(key === '' && operator !== 'Exists' ? [invalid(`${path}.operator`, operator, matchesAll)] : []),
+    ...(key === '' && operator !== 'Exists' ? [invalidField(`${path}.operator`, operator, matchesAll)] : []),
     ...(tolerationSeconds !== undefined && effect !== 'NoExecute'
-      ? [invalid(`${path}.effect`, effect, "effect must be 'NoExecute' when `tolerationSeconds` is set")]
+      ? [invalidField(`${path}.effect`, effect, "effect must be 'NoExecute' when `tolerationSeconds` is set")]
       : []),
     ...tolerationOperator(toleration, path),
     ...(effect === '' || taintEffects.includes(effect) ? [] : [notSupported(`${path}.effect`, effect, taintEffects)]),
@@ -71,7 +71,7 @@ function expressionValues({ operator, values = [] }: NodeSelectorRequirement, pa
     case 'NotIn':
       return values.length > 0
         ? []
-        : [missing(`${path}.values`, "must be specified when `operator` is 'In' or 'NotIn'")];
+        : [requiredField(`${path}.values`, "must be specified when `operator` is 'In' or 'NotIn'")];
     case 'Exists':
     case 'DoesNotExist':
       return values.length === 0
@@ -81,9 +81,9 @@ function expressionValues({ operator, values = [] }: NodeSelectorRequirement, pa
     case 'Lt':
       return values.length === 1
         ? []
-        : [missing(`${path}.values`, "must be specified single value when `operator` is 'Lt' or 'Gt'")];
+        : [requiredField(`${path}.values`, "must be specified single value when `operator` is 'Lt' or 'Gt'")];
     default:
-      return [invalid(`${path}.operator`, operator, 'not a valid selector operator')];
+      return [invalidField(`${path}.operator`, operator, 'not a valid selector operator')];
   }
 }
 
@@ -94,11 +94,11 @@ function fieldValues({ key, operator, values = [] }: NodeSelectorRequirement, pa
     ...(isSet
       ? values.length === 1
         ? []
-        : [missing(`${path}.values`, single)]
-      : [invalid(`${path}.operator`, operator, 'not a valid selector operator')]),
+        : [requiredField(`${path}.values`, single)]
+      : [invalidField(`${path}.operator`, operator, 'not a valid selector operator')]),
     ...(key === 'metadata.name'
-      ? each(values, `${path}.values`, (value, at) => invalidAll(at, value, dnsSubdomainProblems(value)))
-      : [invalid(`${path}.key`, key, 'not a valid field selector key')]),
+      ? checkEach(values, `${path}.values`, (value, at) => invalidAll(at, value, dnsSubdomainProblems(value)))
+      : [invalidField(`${path}.key`, key, 'not a valid field selector key')]),
   ];
 }
 
@@ -109,19 +109,19 @@ function validateNodeTerm(
   { isRequired }: { readonly isRequired: boolean },
 ): readonly FieldError[] {
   return [
-    ...each(matchExpressions, `${path}.matchExpressions`, (expression, at) => [
+    ...checkEach(matchExpressions, `${path}.matchExpressions`, (expression, at) => [
       ...expressionValues(expression, at),
       ...invalidAll(`${at}.key`, expression.key, qualifiedNameProblems(expression.key)),
-      ...each(isRequired ? expression.values : [], `${at}.values`, (value, valuePath) =>
+      ...checkEach(isRequired ? expression.values : [], `${at}.values`, (value, valuePath) =>
         invalidAll(valuePath, value, labelValueProblems(value)),
       ),
     ]),
-    ...each(matchFields, `${path}.matchFields`, fieldValues),
+    ...checkEach(matchFields, `${path}.matchFields`, fieldValues),
   ];
 }
 
 function weightErrors(weight: number, path: string): readonly FieldError[] {
-  return weight >= 1 && weight <= 100 ? [] : [invalid(`${path}.weight`, weight, 'must be in the range 1-100')];
+  return weight >= 1 && weight <= 100 ? [] : [invalidField(`${path}.weight`, weight, 'must be in the range 1-100')];
 }
 
 const requiredTerms = 'requiredDuringSchedulingIgnoredDuringExecution';
@@ -131,14 +131,14 @@ const preferredTerms = 'preferredDuringSchedulingIgnoredDuringExecution';
 export function nodeSelectorErrors(selector: NodeSelector | undefined, path: string): readonly FieldError[] {
   const terms = `${path}.nodeSelectorTerms`;
   return selector?.nodeSelectorTerms.length === 0
-    ? [missing(terms, 'must have at least one node selector term')]
-    : each(selector?.nodeSelectorTerms, terms, (term, at) => validateNodeTerm(term, at, { isRequired: true }));
+    ? [requiredField(terms, 'must have at least one node selector term')]
+    : checkEach(selector?.nodeSelectorTerms, terms, (term, at) => validateNodeTerm(term, at, { isRequired: true }));
 }
 
 function validateNodeAffinity(affinity: NodeAffinity, path: string): readonly FieldError[] {
   return [
     ...nodeSelectorErrors(affinity[requiredTerms], `${path}.${requiredTerms}`),
-    ...each(affinity[preferredTerms], `${path}.${preferredTerms}`, ({ weight, preference }, at) => [
+    ...checkEach(affinity[preferredTerms], `${path}.${preferredTerms}`, ({ weight, preference }, at) => [
       ...weightErrors(weight, at),
       ...validateNodeTerm(preference, `${at}.preference`, { isRequired: false }),
     ]),
@@ -162,21 +162,21 @@ function labelKeyErrors(
   const listErrors = (keys: readonly string[], field: string): readonly FieldError[] =>
     keys.length > 0 && !labelSelector
       ? [forbidden(field, 'must not be specified when labelSelector is not set')]
-      : each(keys, field, (key, at) => invalidAll(at, key, qualifiedNameProblems(key)));
+      : checkEach(keys, field, (key, at) => invalidAll(at, key, qualifiedNameProblems(key)));
   const { matchLabels = {}, matchExpressions = [] } = labelSelector ?? {};
   const selected =
     matchLabelKeys.length === 0 ? [] : [...Object.keys(matchLabels), ...matchExpressions.map(({ key }) => key)];
-  const again = repeated(selected, (key) => key);
+  const again = findRepeatedIndexes(selected, (key) => key);
   const twice = new Set(selected.filter((_, index) => again.has(index)));
   const mismatching = new Set(mismatchLabelKeys);
   return [
     ...listErrors(matchLabelKeys, `${path}.matchLabelKeys`),
     ...listErrors(mismatchLabelKeys, `${path}.mismatchLabelKeys`),
-    ...each(matchLabelKeys, path, (key, at) =>
-      twice.has(key) ? [invalid(at, key, 'exists in both matchLabelKeys and labelSelector')] : [],
+    ...checkEach(matchLabelKeys, path, (key, at) =>
+      twice.has(key) ? [invalidField(at, key, 'exists in both matchLabelKeys and labelSelector')] : [],
     ),
-    ...each(matchLabelKeys, `${path}.matchLabelKeys`, (key, at) =>
-      mismatching.has(key) ? [invalid(at, key, 'exists in both matchLabelKeys and mismatchLabelKeys')] : [],
+    ...checkEach(matchLabelKeys, `${path}.matchLabelKeys`, (key, at) =>
+      mismatching.has(key) ? [invalidField(at, key, 'exists in both matchLabelKeys and mismatchLabelKeys')] : [],
     ),
   ];
 }
@@ -196,8 +196,8 @@ function validatePodTerm(term: PodAffinityTerm, path: string): readonly FieldErr
 
 function validatePodAffinity(affinity: PodAffinity, path: string): readonly FieldError[] {
   return [
-    ...each(affinity[requiredTerms], `${path}.${requiredTerms}`, validatePodTerm),
-    ...each(affinity[preferredTerms], `${path}.${preferredTerms}`, ({ weight, podAffinityTerm }, at) => [
+    ...checkEach(affinity[requiredTerms], `${path}.${requiredTerms}`, validatePodTerm),
+    ...checkEach(affinity[preferredTerms], `${path}.${preferredTerms}`, ({ weight, podAffinityTerm }, at) => [
       ...weightErrors(weight, at),
       ...validatePodTerm(podAffinityTerm, `${at}.podAffinityTerm`),
     ]),
@@ -222,11 +222,11 @@ function validateSpread(constraint: TopologySpreadConstraint, path: string): rea
   const hard = whenUnsatisfiable === 'DoNotSchedule';
   const onlyHard = `can only use minDomains if whenUnsatisfiable=DoNotSchedule, not ${whenUnsatisfiable}`;
   return [
-    ...(maxSkew > 0 ? [] : [invalid(`${path}.maxSkew`, maxSkew, 'must be greater than zero')]),
+    ...(maxSkew > 0 ? [] : [invalidField(`${path}.maxSkew`, maxSkew, 'must be greater than zero')]),
     ...notEmpty(`${path}.topologyKey`, topologyKey, 'can not be empty'),
     ...knownValue(`${path}.whenUnsatisfiable`, whenUnsatisfiable, ['DoNotSchedule', 'ScheduleAnyway']),
     ...checkPositive(`${path}.minDomains`, minDomains),
-    ...(minDomains !== undefined && !hard ? [invalid(`${path}.minDomains`, minDomains, onlyHard)] : []),
+    ...(minDomains !== undefined && !hard ? [invalidField(`${path}.minDomains`, minDomains, onlyHard)] : []),
     ...knownValue(`${path}.nodeAffinityPolicy`, constraint.nodeAffinityPolicy, inclusionPolicies),
     ...knownValue(`${path}.nodeTaintsPolicy`, constraint.nodeTaintsPolicy, inclusionPolicies),
     ...labelKeyErrors(constraint, path),
@@ -239,26 +239,26 @@ function validateSpreads(spreads: readonly TopologySpreadConstraint[] | undefine
   const pairOf = ({ topologyKey, whenUnsatisfiable }: TopologySpreadConstraint): string =>
     `{${topologyKey}, ${whenUnsatisfiable}}`;
   const lastOf = new Map((spreads ?? []).map((spread, index) => [pairOf(spread), index]));
-  return each(spreads, path, (spread, at, index) => [
+  return checkEach(spreads, path, (spread, at, index) => [
     ...validateSpread(spread, at),
     ...((lastOf.get(pairOf(spread)) ?? index) > index
-      ? [duplicate(`${at}.{topologyKey, whenUnsatisfiable}`, pairOf(spread))]
+      ? [duplicateField(`${at}.{topologyKey, whenUnsatisfiable}`, pairOf(spread))]
       : []),
   ]);
 }
 
 export function validateTolerations(tolerations: PodSpec['tolerations'], path: string): readonly FieldError[] {
-  return each(tolerations, path, validateToleration);
+  return checkEach(tolerations, path, validateToleration);
 }
 
 export function validateScheduling(spec: PodSpec, path: string): readonly FieldError[] {
   const { tolerations, affinity, topologySpreadConstraints: spreads, schedulingGates } = spec;
-  const gatesAgain = repeated(schedulingGates, ({ name }) => name);
+  const gatesAgain = findRepeatedIndexes(schedulingGates, ({ name }) => name);
   return [
     ...(affinity ? validateAffinity(affinity, `${path}.affinity`) : []),
-    ...each(schedulingGates, `${path}.schedulingGates`, ({ name }, at, index) => [
+    ...checkEach(schedulingGates, `${path}.schedulingGates`, ({ name }, at, index) => [
       ...invalidAll(at, name, qualifiedNameProblems(name)),
-      ...(gatesAgain.has(index) ? [duplicate(at, name)] : []),
+      ...(gatesAgain.has(index) ? [duplicateField(at, name)] : []),
     ]),
     ...validateSpreads(spreads, `${path}.topologySpreadConstraints`),
     ...validateTolerations(tolerations, `${path}.tolerations`),

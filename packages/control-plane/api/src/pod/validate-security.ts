@@ -7,8 +7,8 @@ import type {
   SecurityContext,
   Sysctl,
 } from '../object.ts';
-import { duplicate, invalid, missing, notSupported, tooLong, type FieldError } from '../field-error.ts';
-import { each, knownValue, repeated, within } from '../validation/checks.ts';
+import { duplicateField, invalidField, requiredField, notSupported, tooLong, type FieldError } from '../field-error.ts';
+import { checkEach, knownValue, findRepeatedIndexes, checkRange } from '../validation/checks.ts';
 import { hasHostUsers } from './context.ts';
 import { relativePathErrors } from '../validation/paths.ts';
 
@@ -23,12 +23,12 @@ function seccompErrors(profile: SeccompProfile | undefined, path: string): reado
   const isLocal = type === 'Localhost';
   return [
     ...(type === ''
-      ? [missing(`${path}.type`, 'type is required when seccompProfile is set')]
+      ? [requiredField(`${path}.type`, 'type is required when seccompProfile is set')]
       : knownValue(`${path}.type`, type, profileTypes)),
-    ...(isLocal && local === undefined ? [missing(field, 'must be set when seccomp type is Localhost')] : []),
+    ...(isLocal && local === undefined ? [requiredField(field, 'must be set when seccomp type is Localhost')] : []),
     ...(isLocal && local !== undefined ? relativePathErrors(field, local) : []),
     ...(!isLocal && local !== undefined
-      ? [invalid(field, profile, 'can only be set when seccomp type is Localhost')]
+      ? [invalidField(field, profile, 'can only be set when seccomp type is Localhost')]
       : []),
   ];
 }
@@ -40,15 +40,15 @@ function appArmorErrors(profile: AppArmorProfile | undefined, path: string): rea
   if (!profile) return [];
   const { type, localhostProfile: local } = profile;
   const field = `${path}.localhostProfile`;
-  if (type === '') return [missing(`${path}.type`, 'type is required when appArmorProfile is set')];
+  if (type === '') return [requiredField(`${path}.type`, 'type is required when appArmorProfile is set')];
   if (type !== 'Localhost') {
     const isKnown = profileTypes.includes(type);
     if (!isKnown) return [notSupported(`${path}.type`, type, profileTypes)];
-    return local === undefined ? [] : [invalid(field, local, 'can only be set when AppArmor type is Localhost')];
+    return local === undefined ? [] : [invalidField(field, local, 'can only be set when AppArmor type is Localhost')];
   }
-  if (local === undefined || local === '') return [missing(field, 'must be set when AppArmor type is Localhost')];
+  if (local === undefined || local === '') return [requiredField(field, 'must be set when AppArmor type is Localhost')];
   return [
-    ...(local.trim() === local ? [] : [invalid(field, local, 'must not be padded with whitespace')]),
+    ...(local.trim() === local ? [] : [invalidField(field, local, 'must not be padded with whitespace')]),
     ...(local.length > pathMaxBytes ? [tooLong(field, pathMaxBytes)] : []),
   ];
 }
@@ -62,18 +62,24 @@ export function validateSecurityContext(
   const { privileged, procMount, allowPrivilegeEscalation, capabilities } = context;
   const mayNotRise = allowPrivilegeEscalation === false;
   return [
-    ...within(`${path}.runAsUser`, context.runAsUser, userIds),
-    ...within(`${path}.runAsGroup`, context.runAsGroup, userIds),
+    ...checkRange(`${path}.runAsUser`, context.runAsUser, userIds),
+    ...checkRange(`${path}.runAsGroup`, context.runAsGroup, userIds),
     ...knownValue(`${path}.procMount`, procMount, ['Default', 'Unmasked']),
     ...(procMount === 'Unmasked' && hasHostUsers(spec)
-      ? [invalid(`${path}.procMount`, procMount, '`hostUsers` must be false to use `Unmasked`')]
+      ? [invalidField(`${path}.procMount`, procMount, '`hostUsers` must be false to use `Unmasked`')]
       : []),
     ...seccompErrors(context.seccompProfile, `${path}.seccompProfile`),
     ...(mayNotRise && privileged === true
-      ? [invalid(path, context, 'cannot set `allowPrivilegeEscalation` to false and `privileged` to true')]
+      ? [invalidField(path, context, 'cannot set `allowPrivilegeEscalation` to false and `privileged` to true')]
       : []),
     ...(mayNotRise && capabilities?.add?.includes('CAP_SYS_ADMIN')
-      ? [invalid(path, context, 'cannot set `allowPrivilegeEscalation` to false and `capabilities.Add` CAP_SYS_ADMIN')]
+      ? [
+          invalidField(
+            path,
+            context,
+            'cannot set `allowPrivilegeEscalation` to false and `capabilities.Add` CAP_SYS_ADMIN',
+          ),
+        ]
       : []),
     ...appArmorErrors(context.appArmorProfile, `${path}.appArmorProfile`),
   ];
@@ -92,29 +98,37 @@ function sharedSysctl(name: string, { hostNetwork, hostIPC }: PodSpec): string |
 }
 
 function sysctlErrors(sysctls: readonly Sysctl[] | undefined, path: string, spec: PodSpec): readonly FieldError[] {
-  const again = repeated(sysctls, ({ name }) => name);
+  const again = findRepeatedIndexes(sysctls, ({ name }) => name);
   const pattern = new RegExp(sysctlPattern, 'u');
-  return each(sysctls, path, ({ name }, at, index) => {
+  return checkEach(sysctls, path, ({ name }, at, index) => {
     const field = `${at}.name`;
     const shared = sharedSysctl(name, spec);
     const isWrong = name.length > sysctlMaxLength || !pattern.test(name);
     const wrong = `must have at most ${sysctlMaxLength} characters and match regex ${sysctlPattern}`;
     return [
-      ...(name === '' ? [missing(field)] : isWrong ? [invalid(field, name, wrong)] : []),
-      ...(again.has(index) ? [duplicate(field, name)] : []),
-      ...(shared === undefined ? [] : [invalid(field, name, `may not be specified when '${shared}' is true`)]),
+      ...(name === '' ? [requiredField(field)] : isWrong ? [invalidField(field, name, wrong)] : []),
+      ...(again.has(index) ? [duplicateField(field, name)] : []),
+      ...(shared === undefined ? [] : [invalidField(field, name, `may not be specified when '${shared}' is true`)]),
     ];
   });
 }
 
 function contextErrors(context: PodSecurityContext, path: string, spec: PodSpec): readonly FieldError[] {
   return [
-    ...within(`${path}.fsGroup`, context.fsGroup, userIds),
-    ...within(`${path}.runAsUser`, context.runAsUser, userIds),
-    ...within(`${path}.runAsGroup`, context.runAsGroup, userIds),
-    ...each(context.supplementalGroups, `${path}.supplementalGroups`, (group, at) => within(at, group, userIds)),
+    ...checkRange(`${path}.fsGroup`, context.fsGroup, userIds),
+    ...checkRange(`${path}.runAsUser`, context.runAsUser, userIds),
+    ...checkRange(`${path}.runAsGroup`, context.runAsGroup, userIds),
+    ...checkEach(context.supplementalGroups, `${path}.supplementalGroups`, (group, at) =>
+      checkRange(at, group, userIds),
+    ),
     ...(spec.shareProcessNamespace === true && spec.hostPID === true
-      ? [invalid(`${path}.shareProcessNamespace`, true, 'ShareProcessNamespace and HostPID cannot both be enabled')]
+      ? [
+          invalidField(
+            `${path}.shareProcessNamespace`,
+            true,
+            'ShareProcessNamespace and HostPID cannot both be enabled',
+          ),
+        ]
       : []),
     ...sysctlErrors(context.sysctls, `${path}.sysctls`, spec),
     ...knownValue(`${path}.fsGroupChangePolicy`, context.fsGroupChangePolicy, ['Always', 'OnRootMismatch']),

@@ -1,6 +1,13 @@
 /** Validation of what a pod shares with its machine, and of what only some operating systems have. */
 import type { PodSpec, WindowsSecurityContextOptions } from '../object.ts';
-import { collectErrors, forbidden, invalid, missing, notSupported, type FieldError } from '../field-error.ts';
+import {
+  collectErrors,
+  forbidden,
+  invalidField,
+  requiredField,
+  notSupported,
+  type FieldError,
+} from '../field-error.ts';
 import { givenFormatted } from '../validation/checks.ts';
 import { dnsSubdomainProblems } from '../validation/names.ts';
 import { allContainers, hasHostUsers } from './context.ts';
@@ -64,7 +71,7 @@ function forbiddenFields(
 export function validateSystem(spec: PodSpec, path: string): readonly FieldError[] {
   const { os, securityContext: ofPod = {} } = spec;
   if (!os) return [];
-  if (os.name === '') return [missing(`${path}.os.name`)];
+  if (os.name === '') return [requiredField(`${path}.os.name`)];
   if (os.name !== 'linux' && os.name !== 'windows') return [notSupported(`${path}.os`, os.name, ['linux', 'windows'])];
   const onWindows = os.name === 'windows';
   const detail = onWindows ? 'cannot be set for a windows pod' : 'windows options cannot be set for a linux pod';
@@ -134,16 +141,22 @@ function hostProcessErrors(spec: PodSpec, path: string): readonly FieldError[] {
       ofPod === undefined || isHostProcess === ofPod
         ? []
         : [
-            invalid(
+            invalidField(
               field,
               isHostProcess,
               `pod hostProcess value must be identical if both are specified, was ${ofPod}`,
             ),
           ],
     ),
-    ...(count > 0 && count < containers.length ? [invalid(path, '', all)] : []),
+    ...(count > 0 && count < containers.length ? [invalidField(path, '', all)] : []),
     ...(count > 0 && spec.hostNetwork !== true
-      ? [invalid(`${path}.hostNetwork`, false, 'hostNetwork must be true if pod contains any hostProcess containers')]
+      ? [
+          invalidField(
+            `${path}.hostNetwork`,
+            false,
+            'hostNetwork must be true if pod contains any hostProcess containers',
+          ),
+        ]
       : []),
   ];
 }

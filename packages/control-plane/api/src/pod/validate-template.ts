@@ -1,6 +1,6 @@
 /** Checks that the selector and the template of a workload fit each other. */
 import type { LabelSelector, PodTemplateSpec } from '../object.ts';
-import { forbidden, invalid, notSupported, missing, type FieldError } from '../field-error.ts';
+import { forbidden, invalidField, notSupported, requiredField, type FieldError } from '../field-error.ts';
 import { matchesLabels, compileLabelSelector } from '../selector/label-selector.ts';
 import { isEmptySelector, validateLabelSelector } from '../validation/label-selector.ts';
 import { validatePodTemplate } from './validate-pod-spec.ts';
@@ -15,16 +15,16 @@ interface Workload {
 type Owner = 'DaemonSet' | 'ReplicaSet' | 'StatefulSet';
 
 function selectorErrors(selector: LabelSelector | undefined, path: string, owner: Owner): readonly FieldError[] {
-  if (selector === undefined) return owner === 'DaemonSet' ? [] : [missing(path)];
+  if (selector === undefined) return owner === 'DaemonSet' ? [] : [requiredField(path)];
   const named = owner === 'ReplicaSet' ? 'deployment' : owner.toLowerCase();
-  return isEmptySelector(selector) ? [invalid(path, selector, `empty selector is invalid for ${named}`)] : [];
+  return isEmptySelector(selector) ? [invalidField(path, selector, `empty selector is invalid for ${named}`)] : [];
 }
 
 /** A missing selector selects nothing. */
 function matchErrors({ selector, template }: Workload, path: string): readonly FieldError[] {
   const labels = template.metadata?.labels;
   if (selector && matchesLabels(compileLabelSelector(selector), labels ?? {})) return [];
-  return [invalid(`${path}.metadata.labels`, labels, '`selector` does not match template `labels`')];
+  return [invalidField(`${path}.metadata.labels`, labels, '`selector` does not match template `labels`')];
 }
 
 /** For workloads that keep pods running. */
@@ -34,7 +34,7 @@ export function validateWorkloadTemplate(workload: Workload, path: string, owner
   const selectorPath = `${path}.selector`;
   const malformed = validateLabelSelector(selector, selectorPath);
   if (malformed.length > 0 && owner !== 'DaemonSet') {
-    return [...malformed, invalid(selectorPath, selector, owner === 'ReplicaSet' ? 'invalid label selector' : '')];
+    return [...malformed, invalidField(selectorPath, selector, owner === 'ReplicaSet' ? 'invalid label selector' : '')];
   }
   const { restartPolicy = '', activeDeadlineSeconds } = template.spec;
   return [

@@ -12,15 +12,22 @@ import type {
   VolumeProjection,
   VolumeSource,
 } from '../object.ts';
-import { type FieldError, collectErrors, duplicate, forbidden, invalid, missing } from '../field-error.ts';
+import {
+  type FieldError,
+  collectErrors,
+  duplicateField,
+  forbidden,
+  invalidField,
+  requiredField,
+} from '../field-error.ts';
 import { parseQuantity } from '../units/quantity.ts';
 import {
-  each,
+  checkEach,
   requireFormat,
   notEmpty,
   requireOneOf,
   optionalFormatted,
-  repeated,
+  findRepeatedIndexes,
   tokenLifeErrors,
 } from '../validation/checks.ts';
 import { validateAnnotations, validateLabels } from '../validation/metadata.ts';
@@ -48,7 +55,7 @@ interface KeyedSource {
 function itemErrors({ items, defaultMode }: KeyedSource, path: string): readonly FieldError[] {
   return [
     ...modeErrors(`${path}.defaultMode`, defaultMode),
-    ...each(items, `${path}.items`, (item, at) => [
+    ...checkEach(items, `${path}.items`, (item, at) => [
       ...notEmpty(`${at}.key`, item.key),
       ...notEmpty(`${at}.path`, item.path),
       ...writtenPathErrors(`${at}.path`, item.path),
@@ -67,12 +74,14 @@ function fieldFileErrors(
     ...writtenPathErrors(`${path}.path`, file),
     ...(fieldRef ? validateFieldRef(fieldRef, `${path}.fieldRef`, fileFieldPaths) : []),
     ...(fieldRef && resourceFieldRef
-      ? [invalid(path, 'resource', 'fieldRef and resourceFieldRef can not be specified simultaneously')]
+      ? [invalidField(path, 'resource', 'fieldRef and resourceFieldRef can not be specified simultaneously')]
       : []),
     ...(!fieldRef && resourceFieldRef
       ? validateResourceRef(resourceFieldRef, `${path}.resourceFieldRef`, { inVolume: true })
       : []),
-    ...(!fieldRef && !resourceFieldRef ? [missing(path, 'one of fieldRef and resourceFieldRef is required')] : []),
+    ...(!fieldRef && !resourceFieldRef
+      ? [requiredField(path, 'one of fieldRef and resourceFieldRef is required')]
+      : []),
     ...modeErrors(`${path}.mode`, mode),
   ];
 }
@@ -91,7 +100,7 @@ function tokenErrors(
 ): readonly FieldError[] {
   return [
     ...tokenLifeErrors(`${path}.expirationSeconds`, expirationSeconds),
-    ...(file === '' ? [missing(`${volumePath}.path`)] : writtenPathErrors(`${volumePath}.path`, file)),
+    ...(file === '' ? [requiredField(`${volumePath}.path`)] : writtenPathErrors(`${volumePath}.path`, file)),
   ];
 }
 
@@ -120,19 +129,19 @@ function filesOf({ secret, configMap, downwardAPI }: VolumeProjection): readonly
 
 function projectedErrors({ sources, defaultMode }: ProjectedVolumeSource, path: string): readonly FieldError[] {
   const files = sources.flatMap(filesOf);
-  const again = repeated(files, ([file]) => file);
+  const again = findRepeatedIndexes(files, ([file]) => file);
   return [
     ...modeErrors(`${path}.defaultMode`, defaultMode),
-    ...each(sources, `${path}.sources`, (source, at) => projectionErrors(source, at, path)),
+    ...checkEach(sources, `${path}.sources`, (source, at) => projectionErrors(source, at, path)),
     ...collectErrors(files, ([, shown], index) =>
-      again.has(index) ? [invalid(path, shown, 'conflicting duplicate paths')] : [],
+      again.has(index) ? [invalidField(path, shown, 'conflicting duplicate paths')] : [],
     ),
   ];
 }
 
 function ephemeralErrors({ volumeClaimTemplate }: EphemeralVolumeSource, path: string): readonly FieldError[] {
   const at = `${path}.volumeClaimTemplate`;
-  if (!volumeClaimTemplate) return [missing(at)];
+  if (!volumeClaimTemplate) return [requiredField(at)];
   const { metadata, spec } = volumeClaimTemplate;
   return [
     ...validateAnnotations(metadata?.annotations, `${at}.metadata.annotations`),
@@ -192,7 +201,7 @@ function ownClaimErrors({ name, ephemeral }: Volume, path: string, pod: ObjectMe
   if (!ephemeral || podName === '' || name === '') return [];
   const claimName = `${podName}-${name}`;
   return dnsSubdomainProblems(claimName).map((text) =>
-    invalid(`${path}.name`, name, `PVC name "${claimName}": ${text}`),
+    invalidField(`${path}.name`, name, `PVC name "${claimName}": ${text}`),
   );
 }
 
@@ -213,19 +222,19 @@ export function checkVolumes(
   const prefix = `${pod?.name ?? ''}-`;
   const isOwnClaim = (name: string): boolean =>
     name.startsWith(prefix) && ephemeralNames.has(name.slice(prefix.length));
-  const errors = each(volumes, path, (volume, at) => {
+  const errors = checkEach(volumes, path, (volume, at) => {
     const { name, persistentVolumeClaim: claim } = volume;
     const own = [
       ...sourceErrors<VolumeSource>(volume, at, pod ? checksOfPods : checksOfTemplates),
       ...iscsiInterfaceErrors(name, volume.iscsi, at),
       ...ownClaimErrors(volume, at, pod),
       ...requireFormat(`${at}.name`, name, dnsLabelProblems),
-      ...(usable.has(name) ? [duplicate(`${at}.name`, name)] : []),
+      ...(usable.has(name) ? [duplicateField(`${at}.name`, name)] : []),
     ];
     if (own.length === 0) usable.set(name, volume);
     if (!pod || !claim || !isOwnClaim(claim.claimName)) return own;
     const detail = 'must not reference a PVC that gets created for an ephemeral volume';
-    return [...own, invalid(`${at}.persistentVolumeClaim.claimName`, claim.claimName, detail)];
+    return [...own, invalidField(`${at}.persistentVolumeClaim.claimName`, claim.claimName, detail)];
   });
   return { errors, usable };
 }

@@ -2,7 +2,7 @@
 import type { Container, KubeObject, PodSpec, PodTemplateSpec } from '../object.ts';
 import { getOwnEntry } from '../object-rules.ts';
 import { ipWarnings } from '../validation/addresses.ts';
-import { each, repeated } from '../validation/checks.ts';
+import { checkEach, findRepeatedIndexes } from '../validation/checks.ts';
 import {
   fractionalByteWarnings,
   hostNameWarnings,
@@ -29,10 +29,10 @@ export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string)
   if (!spec) return [];
   const path = `${prefix}spec`;
   const containers = [
-    ...each(spec.initContainers, `${path}.initContainers`, placed),
-    ...each(spec.containers, `${path}.containers`, placed),
+    ...checkEach(spec.initContainers, `${path}.initContainers`, placed),
+    ...checkEach(spec.containers, `${path}.containers`, placed),
   ];
-  const ports = containers.flatMap(({ item, at }) => each(item.ports, `${at}.ports`, placed));
+  const ports = containers.flatMap(({ item, at }) => checkEach(item.ports, `${at}.ports`, placed));
   return [
     ...placementWarnings(spec, path),
     ...unschedulableWarnings(spec, path),
@@ -41,7 +41,7 @@ export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string)
       return advice === undefined ? [] : [`${prefix}metadata.annotations[${key}]: ${advice}`];
     }),
     ...profileAnnotationWarnings({ metadata, spec }, `${prefix}metadata.annotations`),
-    ...each(spec.volumes, `${path}.volumes`, (volume, at) => [
+    ...checkEach(spec.volumes, `${path}.volumes`, (volume, at) => [
       ...sourceWarnings(volume, at),
       ...claimSpecWarnings(volume.ephemeral?.volumeClaimTemplate?.spec, `${at}.ephemeral.volumeClaimTemplate.spec`),
     ]),
@@ -94,17 +94,17 @@ function placementWarnings(
   const atNodes = `${path}.affinity.nodeAffinity`;
   return [
     ...nodeLabelsWarnings(`${path}.nodeSelector`, nodeSelector),
-    ...each(ofNodes?.[required]?.nodeSelectorTerms, `${atNodes}.${required}.nodeSelectorTerms`, nodeTermWarnings),
-    ...each(ofNodes?.[preferred], `${atNodes}.${preferred}`, ({ preference }, at) =>
+    ...checkEach(ofNodes?.[required]?.nodeSelectorTerms, `${atNodes}.${required}.nodeSelectorTerms`, nodeTermWarnings),
+    ...checkEach(ofNodes?.[preferred], `${atNodes}.${preferred}`, ({ preference }, at) =>
       nodeTermWarnings(preference, `${at}.preference`),
     ),
-    ...each(topologySpreadConstraints, `${path}.topologySpreadConstraints`, (constraint, at) => [
+    ...checkEach(topologySpreadConstraints, `${path}.topologySpreadConstraints`, (constraint, at) => [
       ...nodeLabelWarnings(`${at}.topologyKey`, constraint.topologyKey),
       ...selectorWarnings(constraint, at),
     ]),
     ...(['podAffinity', 'podAntiAffinity'] as const).flatMap((name) => [
-      ...each(affinity[name]?.[required], `${path}.affinity.${name}.${required}`, selectorWarnings),
-      ...each(affinity[name]?.[preferred], `${path}.affinity.${name}.${preferred}`, ({ podAffinityTerm }, at) =>
+      ...checkEach(affinity[name]?.[required], `${path}.affinity.${name}.${required}`, selectorWarnings),
+      ...checkEach(affinity[name]?.[preferred], `${path}.affinity.${name}.${preferred}`, ({ podAffinityTerm }, at) =>
         selectorWarnings(podAffinityTerm, `${at}.podAffinityTerm`),
       ),
     ]),
@@ -130,15 +130,15 @@ function selectorWarnings(
 }
 
 function listWarnings({ hostAliases, imagePullSecrets, dnsConfig }: PodSpec, path: string): readonly string[] {
-  const repeatedIps = repeated(hostAliases, ({ ip }) => ip);
-  const repeatedNames = repeated(imagePullSecrets, ({ name = '' }) => name);
+  const repeatedIps = findRepeatedIndexes(hostAliases, ({ ip }) => ip);
+  const repeatedNames = findRepeatedIndexes(imagePullSecrets, ({ name = '' }) => name);
   return [
-    ...each(hostAliases, `${path}.hostAliases`, ({ ip }, at, index) => [
+    ...checkEach(hostAliases, `${path}.hostAliases`, ({ ip }, at, index) => [
       ...applicableWarnings([repeatedIps.has(index), `${at}.ip: duplicate ip "${ip}"`]),
       ...ipWarnings(`${at}.ip`, ip),
     ]),
-    ...each(dnsConfig?.nameservers, `${path}.dnsConfig.nameservers`, (ip, at) => ipWarnings(at, ip)),
-    ...each(imagePullSecrets, `${path}.imagePullSecrets`, ({ name = '' }, at, index) =>
+    ...checkEach(dnsConfig?.nameservers, `${path}.dnsConfig.nameservers`, (ip, at) => ipWarnings(at, ip)),
+    ...checkEach(imagePullSecrets, `${path}.imagePullSecrets`, ({ name = '' }, at, index) =>
       applicableWarnings(
         [repeatedNames.has(index), `${at}.name: duplicate name ${JSON.stringify(name)}`],
         [name === '', `${at}.name: invalid empty name ""`],
@@ -148,11 +148,11 @@ function listWarnings({ hostAliases, imagePullSecrets, dnsConfig }: PodSpec, pat
 }
 
 function containerWarnings({ resources, env }: Container, path: string): readonly string[] {
-  const repeatedNames = repeated(env, ({ name }) => name);
+  const repeatedNames = findRepeatedIndexes(env, ({ name }) => name);
   return [
     ...fractionalByteWarnings(`${path}.resources.limits`, resources?.limits),
     ...fractionalByteWarnings(`${path}.resources.requests`, resources?.requests),
-    ...each(env, `${path}.env`, ({ name, value = '' }, at, index) => {
+    ...checkEach(env, `${path}.env`, ({ name, value = '' }, at, index) => {
       // `PATH=$(PATH):/opt` builds on the earlier definition.
       const reference = `$(${name})`;
       if (!repeatedNames.has(index) || (value !== reference && value.includes(reference))) return [];

@@ -2,7 +2,7 @@
 import { getOwnEntry } from '../object-rules.ts';
 import { labelValueProblems, qualifiedNameProblems } from '../validation/names.ts';
 import { badRequest } from '../status.ts';
-import { fieldErrorText, invalid } from '../field-error.ts';
+import { fieldErrorText, invalidField } from '../field-error.ts';
 import { isInt64, type LabelOperator, type LabelRequirement, type LabelRequirements } from './label-selector.ts';
 
 const symbols = ['==', '!=', '=', '!', '(', ')', ',', '>', '<'];
@@ -81,13 +81,13 @@ function requirement(tokens: Tokens): LabelRequirement {
 function check({ key, operator, values }: LabelRequirement): void {
   const [keyProblem] = qualifiedNameProblems(key);
   if (keyProblem !== undefined)
-    throw badRequest(`unable to parse requirement: ${fieldErrorText(invalid('key', key, keyProblem))}`);
+    throw badRequest(`unable to parse requirement: ${fieldErrorText(invalidField('key', key, keyProblem))}`);
   for (const value of values) {
     const isBound = operator === 'greater' || operator === 'less';
     const problem = isBound ? boundProblem(value) : labelValueProblems(value)[0];
     if (problem === undefined) continue;
     const path = isBound ? 'values[0]' : `values[0][${key}]`;
-    throw badRequest(`unable to parse requirement: ${fieldErrorText(invalid(path, value, problem))}`);
+    throw badRequest(`unable to parse requirement: ${fieldErrorText(invalidField(path, value, problem))}`);
   }
 }
 

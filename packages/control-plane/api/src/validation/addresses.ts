@@ -1,7 +1,7 @@
 /** Addresses and ranges of addresses, with the texts of Kubernetes' checks. */
 import { isIP, isIPv4 } from 'node:net';
 import { ipNumber, ipText, parseIpRange, shortIpv6 } from '@flotilla/base';
-import { type FieldError, invalid } from '../field-error.ts';
+import { type FieldError, invalidField } from '../field-error.ts';
 
 export interface Range {
   readonly family: 4 | 6;
@@ -50,11 +50,11 @@ function isMapped(ip: string): boolean {
 
 /** @returns the errors of an invalid address, or of one that programs read differently. */
 export function ipErrors(field: string, ip: string): readonly FieldError[] {
-  if (hasLeadingZeros(ip)) return [invalid(field, ip, 'must not have leading 0s')];
+  if (hasLeadingZeros(ip)) return [invalidField(field, ip, 'must not have leading 0s')];
   if (isIP(ip) === 0 || ip.includes('%')) {
-    return [invalid(field, ip, 'must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)')];
+    return [invalidField(field, ip, 'must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)')];
   }
-  return isMapped(ip) ? [invalid(field, ip, 'must not be an IPv4-mapped IPv6 address')] : [];
+  return isMapped(ip) ? [invalidField(field, ip, 'must not be an IPv4-mapped IPv6 address')] : [];
 }
 
 /**
@@ -62,14 +62,14 @@ export function ipErrors(field: string, ip: string): readonly FieldError[] {
  * addresses of their own in 127.0.0.0/8. The API server of any other cluster rejects them in `externalIPs`.
  */
 export function endpointIpErrors(field: string, ip: string): readonly FieldError[] {
-  if (isIP(ip) === 0) return [invalid(field, ip, 'must be a valid IP address')];
-  if (ip === '0.0.0.0' || /^[0:]+$/u.test(ip)) return [invalid(field, ip, `may not be unspecified (${ip})`)];
+  if (isIP(ip) === 0) return [invalidField(field, ip, 'must be a valid IP address')];
+  if (ip === '0.0.0.0' || /^[0:]+$/u.test(ip)) return [invalidField(field, ip, `may not be unspecified (${ip})`)];
   const firstGroup = Number((ipNumber(ip) ?? 0n) >> 112n);
   const isLinkLocal = ip.startsWith('169.254.') || (firstGroup & 0xffc0) === 0xfe80;
-  if (isLinkLocal) return [invalid(field, ip, 'may not be in the link-local range (169.254.0.0/16, fe80::/10)')];
+  if (isLinkLocal) return [invalidField(field, ip, 'may not be in the link-local range (169.254.0.0/16, fe80::/10)')];
   const isLinkLocalMulticast = ip.startsWith('224.0.0.') || (firstGroup & 0xff0f) === 0xff02;
   const detail = 'may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)';
-  return isLinkLocalMulticast ? [invalid(field, ip, detail)] : [];
+  return isLinkLocalMulticast ? [invalidField(field, ip, detail)] : [];
 }
 
 /** Whether there is one address of each family, and no more. */
@@ -80,13 +80,13 @@ export function isDualStack(ips: readonly string[]): boolean {
 export function rangeErrors(field: string, cidr: string): readonly FieldError[] {
   const [address = '', length = ''] = cidr.split('/');
   if (hasLeadingZeros(address) || /^0\d/u.test(length)) {
-    return [invalid(field, cidr, 'must not have leading 0s in IP or prefix length')];
+    return [invalidField(field, cidr, 'must not have leading 0s in IP or prefix length')];
   }
   const range = parseRange(cidr);
-  if (!range) return [invalid(field, cidr, 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)')];
-  if (isMapped(address)) return [invalid(field, cidr, 'must not have an IPv4-mapped IPv6 address')];
+  if (!range) return [invalidField(field, cidr, 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)')];
+  if (isMapped(address)) return [invalidField(field, cidr, 'must not have an IPv4-mapped IPv6 address')];
   const isWhole = !range.bits.slice(range.prefixLength).includes('1');
-  return isWhole ? [] : [invalid(field, cidr, 'must not have bits set beyond the prefix length')];
+  return isWhole ? [] : [invalidField(field, cidr, 'must not have bits set beyond the prefix length')];
 }
 
 /** Warns of an address that is accepted, but is not spelled as programs that compare texts expect. */

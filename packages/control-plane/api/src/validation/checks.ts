@@ -1,6 +1,6 @@
 /** The checks that many kinds share; each returns the errors of one field. */
 import type { IntOrString } from '../object.ts';
-import { type FieldError, collectErrors, invalid, missing, notSupported } from '../field-error.ts';
+import { type FieldError, collectErrors, invalidField, requiredField, notSupported } from '../field-error.ts';
 import { parsePercent } from '../int-or-percent.ts';
 import { invalidAll } from './metadata.ts';
 import { dnsSubdomainProblems, portNameProblems, portNumberProblems } from './names.ts';
@@ -8,21 +8,21 @@ import { dnsSubdomainProblems, portNameProblems, portNumberProblems } from './na
 const negative = 'must be greater than or equal to 0';
 
 export function nonNegative(field: string, value: number | undefined): readonly FieldError[] {
-  return value !== undefined && value < 0 ? [invalid(field, value, negative)] : [];
+  return value !== undefined && value < 0 ? [invalidField(field, value, negative)] : [];
 }
 
 export function checkPositive(field: string, value: number | undefined): readonly FieldError[] {
-  return value !== undefined && value <= 0 ? [invalid(field, value, 'must be greater than zero')] : [];
+  return value !== undefined && value <= 0 ? [invalidField(field, value, 'must be greater than zero')] : [];
 }
 
 /** Both ends are allowed values. */
-export function within(
+export function checkRange(
   field: string,
   value: number | undefined,
   { min, max }: { readonly min: number; readonly max: number },
 ): readonly FieldError[] {
   return value !== undefined && (value < min || value > max)
-    ? [invalid(field, value, `must be between ${min} and ${max}, inclusive`)]
+    ? [invalidField(field, value, `must be between ${min} and ${max}, inclusive`)]
     : [];
 }
 
@@ -32,7 +32,7 @@ export function requireOneOf(
   value: string | undefined,
   supported: readonly string[],
 ): readonly FieldError[] {
-  if (value === undefined || value === '') return [missing(field)];
+  if (value === undefined || value === '') return [requiredField(field)];
   return supported.includes(value) ? [] : [notSupported(field, value, supported)];
 }
 
@@ -60,7 +60,7 @@ export function requireFormat(
   value: string | undefined,
   format: (value: string) => readonly string[],
 ): readonly FieldError[] {
-  return value === undefined || value === '' ? [missing(field)] : invalidAll(field, value, format(value));
+  return value === undefined || value === '' ? [requiredField(field)] : invalidAll(field, value, format(value));
 }
 
 /** As `requireFormat`, for a text that may be left out or empty. */
@@ -82,7 +82,7 @@ export function givenFormatted(
 }
 
 export function notEmpty(field: string, value: string | undefined, detail = ''): readonly FieldError[] {
-  return value === undefined || value === '' ? [missing(field, detail)] : [];
+  return value === undefined || value === '' ? [requiredField(field, detail)] : [];
 }
 
 /** The number or the name of a port. */
@@ -96,27 +96,27 @@ const percentText =
 /** A count that is not negative, or a percentage. */
 export function countOrPercent(field: string, value: IntOrString): readonly FieldError[] {
   if (typeof value === 'number') return nonNegative(field, value);
-  return parsePercent(value) === undefined ? [invalid(field, value, percentText)] : [];
+  return parsePercent(value) === undefined ? [invalidField(field, value, percentText)] : [];
 }
 
 export function atMostAll(field: string, value: IntOrString): readonly FieldError[] {
-  return (parsePercent(value) ?? 0) > 100 ? [invalid(field, value, 'must not be greater than 100%')] : [];
+  return (parsePercent(value) ?? 0) > 100 ? [invalidField(field, value, 'must not be greater than 100%')] : [];
 }
 
 const pathFormat = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
 
 /** `example.com/some/path`: a name that its owner's domain makes unique. */
 export function domainPrefixedPath(field: string, value: string): readonly FieldError[] {
-  if (value === '') return [missing(field)];
+  if (value === '') return [requiredField(field)];
   const slash = value.indexOf('/');
   const [host, path] = [value.slice(0, Math.max(slash, 0)), value.slice(slash + 1)];
   if (host === '' || path === '') {
-    return [invalid(field, value, 'must be a domain-prefixed path (such as "acme.io/foo")')];
+    return [invalidField(field, value, 'must be a domain-prefixed path (such as "acme.io/foo")')];
   }
   const isPath = new RegExp(`^${pathFormat}$`, 'u').test(path);
   return [
     ...invalidAll(field, host, dnsSubdomainProblems(host)),
-    ...(isPath ? [] : [invalid(field, path, `Invalid path (regex used for validation is '${pathFormat}')`)]),
+    ...(isPath ? [] : [invalidField(field, path, `Invalid path (regex used for validation is '${pathFormat}')`)]),
   ];
 }
 
@@ -129,11 +129,11 @@ export function wildcardAlone(
   what: string,
 ): readonly FieldError[] {
   if (values === undefined || values.length < 2 || !values.includes('*')) return [];
-  return [invalid(field, values, `if '*' is present, must not specify other ${what}`)];
+  return [invalidField(field, values, `if '*' is present, must not specify other ${what}`)];
 }
 
 /** Errors or warnings of each item of a list, with its path. */
-export function each<T, Told = FieldError>(
+export function checkEach<T, Told = FieldError>(
   items: readonly T[] | undefined,
   path: string,
   check: (item: T, path: string, index: number) => readonly Told[],
@@ -144,7 +144,10 @@ export function each<T, Told = FieldError>(
 const noIndexes: ReadonlySet<number> = new Set();
 
 /** Values that an earlier item has already; empty ones don't count. */
-export function repeated<T>(items: readonly T[] | undefined, valueOf: (item: T) => string): ReadonlySet<number> {
+export function findRepeatedIndexes<T>(
+  items: readonly T[] | undefined,
+  valueOf: (item: T) => string,
+): ReadonlySet<number> {
   if (items === undefined || items.length < 2) return noIndexes;
   const seen = new Set<string>();
   const again = new Set<number>();
@@ -161,8 +164,9 @@ const tokenMaxSeconds = 2 ** 32;
 
 /** Validates the `expirationSeconds` of a service account token. */
 export function tokenLifeErrors(field: string, seconds = tokenMinSeconds): readonly FieldError[] {
-  if (seconds < tokenMinSeconds) return [invalid(field, seconds, 'may not specify a duration less than 10 minutes')];
+  if (seconds < tokenMinSeconds)
+    return [invalidField(field, seconds, 'may not specify a duration less than 10 minutes')];
   return seconds > tokenMaxSeconds
-    ? [invalid(field, seconds, 'may not specify a duration larger than 2^32 seconds')]
+    ? [invalidField(field, seconds, 'may not specify a duration larger than 2^32 seconds')]
     : [];
 }

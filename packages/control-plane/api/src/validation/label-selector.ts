@@ -1,7 +1,7 @@
 /** Validation of LabelSelector objects, and of selectors that must match a template. */
 import type { LabelSelector, LabelSelectorRequirement } from '../object.ts';
-import { forbidden, invalid, missing, type FieldError } from '../field-error.ts';
-import { each } from './checks.ts';
+import { forbidden, invalidField, requiredField, type FieldError } from '../field-error.ts';
+import { checkEach } from './checks.ts';
 import { invalidAll, validateLabels } from './metadata.ts';
 import { labelValueProblems, qualifiedNameProblems } from './names.ts';
 
@@ -10,13 +10,13 @@ export function valuesFit({ operator, values = [] }: LabelSelectorRequirement, p
     case 'In':
     case 'NotIn':
       if (values.length > 0) return [];
-      return [missing(`${path}.values`, "must be specified when `operator` is 'In' or 'NotIn'")];
+      return [requiredField(`${path}.values`, "must be specified when `operator` is 'In' or 'NotIn'")];
     case 'Exists':
     case 'DoesNotExist':
       if (values.length === 0) return [];
       return [forbidden(`${path}.values`, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'")];
     default:
-      return [invalid(`${path}.operator`, operator, 'not a valid selector operator')];
+      return [invalidField(`${path}.operator`, operator, 'not a valid selector operator')];
   }
 }
 
@@ -25,7 +25,7 @@ export function requirementErrors(requirement: LabelSelectorRequirement, path: s
   return [
     ...valuesFit(requirement, path),
     ...invalidAll(`${path}.key`, key, qualifiedNameProblems(key)),
-    ...each(values, `${path}.values`, (value, at) => invalidAll(at, value, labelValueProblems(value))),
+    ...checkEach(values, `${path}.values`, (value, at) => invalidAll(at, value, labelValueProblems(value))),
   ];
 }
 
@@ -33,7 +33,7 @@ export function validateLabelSelector(selector: LabelSelector | undefined, path:
   if (selector === undefined) return [];
   return [
     ...validateLabels(selector.matchLabels, `${path}.matchLabels`),
-    ...each(selector.matchExpressions, `${path}.matchExpressions`, requirementErrors),
+    ...checkEach(selector.matchExpressions, `${path}.matchExpressions`, requirementErrors),
   ];
 }
 

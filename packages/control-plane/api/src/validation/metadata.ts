@@ -4,8 +4,8 @@ import {
   collectErrors,
   fieldErrorText,
   forbidden,
-  invalid,
-  missing,
+  invalidField,
+  requiredField,
   tooLong,
   type FieldError,
 } from '../field-error.ts';
@@ -25,7 +25,7 @@ export interface MetadataRules {
 const annotationsMaxBytes = 256 * 1024;
 
 export function invalidAll(field: string, value: unknown, problems: readonly string[]): readonly FieldError[] {
-  return problems.map((problem) => invalid(field, value, problem));
+  return problems.map((problem) => invalidField(field, value, problem));
 }
 
 export function validateLabels(labels: StringMap | undefined, path: string): readonly FieldError[] {
@@ -50,10 +50,10 @@ function validateOwner(owner: OwnerReference, path: string): readonly FieldError
   const version = parts.length > 2 ? '' : parts.at(-1);
   const empty = (['kind', 'name', 'uid'] as const).filter((key) => owner[key] === '');
   return [
-    ...(version === '' ? [invalid(`${path}.apiVersion`, owner.apiVersion, 'version must not be empty')] : []),
-    ...empty.map((key) => invalid(`${path}.${key}`, '', 'must not be empty')),
+    ...(version === '' ? [invalidField(`${path}.apiVersion`, owner.apiVersion, 'version must not be empty')] : []),
+    ...empty.map((key) => invalidField(`${path}.${key}`, '', 'must not be empty')),
     ...(owner.apiVersion === 'v1' && owner.kind === 'Event'
-      ? [invalid(path, owner, '/v1, Kind=Event is disallowed from being an owner')]
+      ? [invalidField(path, owner, '/v1, Kind=Event is disallowed from being an owner')]
       : []),
   ];
 }
@@ -64,7 +64,7 @@ function validateOwners(owners: readonly OwnerReference[], path: string): readon
   const clash =
     first && second
       ? [
-          invalid(
+          invalidField(
             path,
             owners,
             `Only one reference can have Controller set to true. Found "true" in references for ${first.kind}/${first.name} and ${second.kind}/${second.name}`,
@@ -83,7 +83,7 @@ export function finalizerErrors(field: string, name: string, ownField = field): 
     ...invalidAll(field, name, qualifiedNameProblems(name)),
     ...(isKnown
       ? []
-      : [invalid(ownField, name, 'name is neither a standard finalizer name nor is it fully qualified')]),
+      : [invalidField(ownField, name, 'name is neither a standard finalizer name nor is it fully qualified')]),
   ];
 }
 
@@ -115,21 +115,21 @@ function validateFinalizers(
         ? invalidAll(path, finalizer, qualifiedNameProblems(finalizer))
         : finalizerErrors(path, finalizer, `${path}[${index}]`),
     ),
-    ...(both ? [invalid(path, finalizers, 'finalizer orphan and foregroundDeletion cannot be both set')] : []),
+    ...(both ? [invalidField(path, finalizers, 'finalizer orphan and foregroundDeletion cannot be both set')] : []),
   ];
 }
 
 function validateNamespace(namespace: string, namespaced: boolean): readonly FieldError[] {
   const path = 'metadata.namespace';
   if (!namespaced) return namespace === '' ? [] : [forbidden(path, 'not allowed on this type')];
-  return namespace === '' ? [missing(path)] : invalidAll(path, namespace, dnsLabelProblems(namespace));
+  return namespace === '' ? [requiredField(path)] : invalidAll(path, namespace, dnsLabelProblems(namespace));
 }
 
 export function validateName({ name = '', generateName = '' }: ObjectMeta, nameRule: NameRule): readonly FieldError[] {
   // A prefix may end with a dash, because more letters follow. Kubernetes overlooks the letter before that dash too.
   const prefixProblems = generateName === '' ? [] : nameRule(generateName.replace(/.-$/u, 'a'));
   const prefixErrors = invalidAll('metadata.generateName', generateName, prefixProblems);
-  if (name === '') return [...prefixErrors, missing('metadata.name', 'name or generateName is required')];
+  if (name === '') return [...prefixErrors, requiredField('metadata.name', 'name or generateName is required')];
   return [...prefixErrors, ...invalidAll('metadata.name', name, nameRule(name))];
 }
 
@@ -139,7 +139,7 @@ export function validateMetadata(metadata: ObjectMeta, rules: MetadataRules): re
     ...validateName(metadata, nameRule),
     ...validateNamespace(metadata.namespace ?? '', namespaced),
     ...((metadata.generation ?? 0) < 0
-      ? [invalid('metadata.generation', metadata.generation, 'must be greater than or equal to 0')]
+      ? [invalidField('metadata.generation', metadata.generation, 'must be greater than or equal to 0')]
       : []),
     ...validateLabels(metadata.labels, 'metadata.labels'),
     ...validateAnnotations(metadata.annotations, 'metadata.annotations'),
@@ -152,13 +152,13 @@ export function validateMetadata(metadata: ObjectMeta, rules: MetadataRules): re
 export function fixedNameErrors({ name = '', generateName = '' }: ObjectMeta, wanted: string, detail: string) {
   return Object.entries({ generateName, name })
     .filter(([, value]) => value !== '' && value !== wanted)
-    .map(([field, value]) => invalid(`metadata.${field}`, value, detail));
+    .map(([field, value]) => invalidField(`metadata.${field}`, value, detail));
 }
 
 export const fieldIsImmutable = 'field is immutable';
 
-export function immutable(field: string, value: unknown, old: unknown): readonly FieldError[] {
-  return deepEqual(value, old) ? [] : [invalid(field, value, fieldIsImmutable)];
+export function checkImmutable(field: string, value: unknown, old: unknown): readonly FieldError[] {
+  return deepEqual(value, old) ? [] : [invalidField(field, value, fieldIsImmutable)];
 }
 
 const immutableMetadata = [
@@ -194,12 +194,12 @@ export function validateMetadataUpdate(
     ...validateMetadata(metadata, rules),
     ...newFinalizers(metadata, old),
     ...(resourceVersion === ''
-      ? [invalid('metadata.resourceVersion', resourceVersion, 'must be specified for an update')]
+      ? [invalidField('metadata.resourceVersion', resourceVersion, 'must be specified for an update')]
       : []),
     ...(generation < (old.generation ?? 0)
-      ? [invalid('metadata.generation', generation, 'must not be decremented')]
+      ? [invalidField('metadata.generation', generation, 'must not be decremented')]
       : []),
-    ...immutableMetadata.flatMap((key) => immutable(`metadata.${key}`, metadata[key], old[key])),
+    ...immutableMetadata.flatMap((key) => checkImmutable(`metadata.${key}`, metadata[key], old[key])),
   ];
 }
 

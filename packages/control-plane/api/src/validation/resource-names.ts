@@ -1,5 +1,5 @@
 /** The names of what containers ask for and quotas count, and how much of it there may be (`pkg/apis/core/helper`). */
-import { invalid, type FieldError } from '../field-error.ts';
+import { invalidField, type FieldError } from '../field-error.ts';
 import { parseQuantity } from '../units/quantity.ts';
 import { invalidAll } from './metadata.ts';
 import { qualifiedNameProblems } from './names.ts';
@@ -50,7 +50,7 @@ export function isQuotaResource(name: string): boolean {
 export function resourceNameErrors(field: string, name: string): readonly FieldError[] {
   const malformed = invalidAll(field, name, qualifiedNameProblems(name));
   if (malformed.length > 0 || name.includes('/') || name === 'storage' || isQuotaResource(name)) return malformed;
-  return [invalid(field, name, 'must be a standard resource type or fully qualified')];
+  return [invalidField(field, name, 'must be a standard resource type or fully qualified')];
 }
 
 /** Errors of the name of what a container may ask for. */
@@ -58,10 +58,10 @@ export function containerResourceErrors(field: string, name: string): readonly F
   const errors = resourceNameErrors(field, name);
   if (!name.includes('/')) {
     const isKnown = isHugePages(name) || ofContainers.some((known) => known === name);
-    return isKnown ? errors : [...errors, invalid(field, name, 'must be a standard resource for containers')];
+    return isKnown ? errors : [...errors, invalidField(field, name, 'must be a standard resource for containers')];
   }
   if (isNative(name) || isExtended(name)) return errors;
-  return [...errors, invalid(field, name, "doesn't follow extended resource name standard")];
+  return [...errors, invalidField(field, name, "doesn't follow extended resource name standard")];
 }
 
 /** An amount is not negative, and whole where the resource is. */
@@ -69,11 +69,13 @@ export function amountErrors(field: string, name: string, amount: string): reado
   const { nanos } = parseQuantity(amount);
   const isWhole = nanos % 1_000_000_000n === 0n;
   return [
-    ...(nanos < 0n ? [invalid(field, amount, 'must be greater than or equal to 0')] : []),
-    ...(!isWhole && (counted.includes(name) || isExtended(name)) ? [invalid(field, amount, 'must be an integer')] : []),
+    ...(nanos < 0n ? [invalidField(field, amount, 'must be greater than or equal to 0')] : []),
+    ...(!isWhole && (counted.includes(name) || isExtended(name))
+      ? [invalidField(field, amount, 'must be an integer')]
+      : []),
   ];
 }
 
 export function positiveAmountErrors(field: string, amount: string): readonly FieldError[] {
-  return parseQuantity(amount).nanos > 0n ? [] : [invalid(field, amount, 'must be greater than zero')];
+  return parseQuantity(amount).nanos > 0n ? [] : [invalidField(field, amount, 'must be greater than zero')];
 }

@@ -2,7 +2,7 @@
 import type { KubeObject, NodeSelector, ResourceList } from '../object.ts';
 import { getOwnEntry } from '../object-rules.ts';
 import { parseQuantity } from '../units/quantity.ts';
-import { each } from './checks.ts';
+import { checkEach } from './checks.ts';
 import { dnsLabelProblems } from './names.ts';
 
 const deprecatedNodeLabels: Readonly<Record<string, string>> = {
@@ -43,7 +43,7 @@ export function nodeTermWarnings(
   { matchExpressions }: NodeSelector['nodeSelectorTerms'][number],
   path: string,
 ): readonly string[] {
-  return each(matchExpressions, `${path}.matchExpressions`, ({ key }, at) => nodeLabelWarnings(`${at}.key`, key));
+  return checkEach(matchExpressions, `${path}.matchExpressions`, ({ key }, at) => nodeLabelWarnings(`${at}.key`, key));
 }
 
 const byteResources = ['memory', 'ephemeral-storage', 'storage'];

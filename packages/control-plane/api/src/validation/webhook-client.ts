@@ -1,5 +1,5 @@
 /** Validates a webhook's `clientConfig`: a URL or a Service reference. */
-import { type FieldError, invalid, missing } from '../field-error.ts';
+import { type FieldError, invalidField, requiredField } from '../field-error.ts';
 import type { admissionregistrationV1 as v1 } from '../object.ts';
 import { notEmpty } from './checks.ts';
 import { dnsSubdomainProblems, portNumberProblems } from './names.ts';
@@ -18,29 +18,33 @@ function urlErrors(text: string, path: string): readonly FieldError[] {
   const [, scheme = '', authority = ''] = /^(?:([a-z][a-z\d+.-]*):)?(?:\/\/([^/?#]*))?/iu.exec(text) ?? [];
   const absolute = authority === '' ? `https://host/${text}` : `https:${text.slice(text.indexOf('//'))}`;
   if (!URL.canParse(absolute))
-    return [missing(path, `url must be a valid URL: parse ${JSON.stringify(text)}: ${hostProblem(authority)}${form}`)];
+    return [
+      requiredField(path, `url must be a valid URL: parse ${JSON.stringify(text)}: ${hostProblem(authority)}${form}`),
+    ];
   const { username, password, hash, search } = new URL(absolute);
   const notPermitted = (what: string): string => `${what} not permitted in the URL`;
   return [
     ...(scheme.toLowerCase() === 'https'
       ? []
-      : [invalid(path, scheme, `'https' is the only allowed URL scheme${form}`)]),
-    ...(authority === '' ? [invalid(path, '', `host must be specified${form}`)] : []),
-    ...(username + password === '' ? [] : [invalid(path, username, notPermitted('user information is'))]),
-    ...(hash === '' ? [] : [invalid(path, hash.slice(1), notPermitted('fragments are'))]),
-    ...(search === '' ? [] : [invalid(path, search.slice(1), notPermitted('query parameters are'))]),
+      : [invalidField(path, scheme, `'https' is the only allowed URL scheme${form}`)]),
+    ...(authority === '' ? [invalidField(path, '', `host must be specified${form}`)] : []),
+    ...(username + password === '' ? [] : [invalidField(path, username, notPermitted('user information is'))]),
+    ...(hash === '' ? [] : [invalidField(path, hash.slice(1), notPermitted('fragments are'))]),
+    ...(search === '' ? [] : [invalidField(path, search.slice(1), notPermitted('query parameters are'))]),
   ];
 }
 
 function urlPathErrors(urlPath: string, path: string): readonly FieldError[] {
   if (urlPath === '' || urlPath === '/') return [];
-  if (urlPath === '//') return [invalid(path, urlPath, 'segment[0] may not be empty')];
+  if (urlPath === '//') return [invalidField(path, urlPath, 'segment[0] may not be empty')];
   const segments = urlPath.slice(1).replace(/\/$/u, '').split('/');
   return [
-    ...(urlPath.startsWith('/') ? [] : [invalid(path, urlPath, "must start with a '/'")]),
+    ...(urlPath.startsWith('/') ? [] : [invalidField(path, urlPath, "must start with a '/'")]),
     ...segments.flatMap((segment, index) => {
-      if (segment === '') return [invalid(path, urlPath, `segment[${index}] may not be empty`)];
-      return dnsSubdomainProblems(segment).map((problem) => invalid(path, urlPath, `segment[${index}]: ${problem}`));
+      if (segment === '') return [invalidField(path, urlPath, `segment[${index}] may not be empty`)];
+      return dnsSubdomainProblems(segment).map((problem) =>
+        invalidField(path, urlPath, `segment[${index}]: ${problem}`),
+      );
     }),
   ];
 }
@@ -49,7 +53,7 @@ function serviceErrors({ name, namespace, path: urlPath = '', port = 443 }: v1.S
   return [
     ...notEmpty(`${path}.name`, name),
     ...notEmpty(`${path}.namespace`, namespace),
-    ...portNumberProblems(port).map((problem) => invalid(`${path}.port`, port, `port is not valid: ${problem}`)),
+    ...portNumberProblems(port).map((problem) => invalidField(`${path}.port`, port, `port is not valid: ${problem}`)),
     ...urlPathErrors(urlPath, `${path}.path`),
   ];
 }
@@ -61,7 +65,7 @@ export function defaultClient(client: v1.WebhookClientConfig): v1.WebhookClientC
 
 export function clientErrors({ url, service }: v1.WebhookClientConfig, path: string): readonly FieldError[] {
   if ((url === undefined) === (service === undefined)) {
-    return [missing(path, 'exactly one of url or service is required')];
+    return [requiredField(path, 'exactly one of url or service is required')];
   }
   return [
     ...(url === undefined ? [] : urlErrors(url, `${path}.url`)),

@@ -1,5 +1,5 @@
 /** The rules of a claim's spec: of claims, of the templates in stateful sets, and of volumes that a pod has for itself. */
-import { type FieldError, invalid, missing } from '../field-error.ts';
+import { type FieldError, invalidField, requiredField } from '../field-error.ts';
 import type { PersistentVolumeClaimSpec, TypedObjectReference } from '../object.ts';
 import { deepEqual } from '../object-rules.ts';
 import { knownValue, notEmpty, optionalFormatted } from '../validation/checks.ts';
@@ -17,7 +17,7 @@ function sourceErrors(source: TypedObjectReference | undefined, path: string): r
     ...notEmpty(`${path}.name`, name),
     ...notEmpty(`${path}.kind`, kind),
     ...(apiGroup === '' && kind !== 'PersistentVolumeClaim'
-      ? [invalid(path, kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup")]
+      ? [invalidField(path, kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup")]
       : []),
     ...optionalFormatted(`${path}.apiGroup`, apiGroup, dnsSubdomainProblems),
     ...optionalFormatted(`${path}.namespace`, namespace, dnsLabelProblems),
@@ -29,19 +29,19 @@ function sourcesDiffer({ dataSource, dataSourceRef }: PersistentVolumeClaimSpec,
   if (!dataSource || !dataSourceRef) return [];
   const { namespace = '', ...sameShape } = dataSourceRef;
   if (namespace !== '') {
-    return [invalid(path, {}, 'may not be specified when dataSourceRef.namespace is specified')];
+    return [invalidField(path, {}, 'may not be specified when dataSourceRef.namespace is specified')];
   }
-  return deepEqual(dataSource, sameShape) ? [] : [invalid(path, {}, 'must match dataSourceRef')];
+  return deepEqual(dataSource, sameShape) ? [] : [invalidField(path, {}, 'must match dataSourceRef')];
 }
 
 export function validateClaimSpec(spec: PersistentVolumeClaimSpec, path: string): readonly FieldError[] {
   const storage = spec.resources?.requests?.['storage'];
   const storageField = `${path}.resources[storage]`;
   return [
-    ...(spec.accessModes?.length ? [] : [missing(`${path}.accessModes`, 'at least 1 access mode is required')]),
+    ...(spec.accessModes?.length ? [] : [requiredField(`${path}.accessModes`, 'at least 1 access mode is required')]),
     ...validateLabelSelector(spec.selector, `${path}.selector`),
     ...accessModeErrors(spec.accessModes, `${path}.accessModes`),
-    ...(storage === undefined ? [missing(storageField)] : positiveAmountErrors(storageField, storage)),
+    ...(storage === undefined ? [requiredField(storageField)] : positiveAmountErrors(storageField, storage)),
     ...optionalFormatted(`${path}.storageClassName`, spec.storageClassName, dnsSubdomainProblems),
     ...knownValue(`${path}.volumeMode`, spec.volumeMode, ['Block', 'Filesystem']),
     ...sourceErrors(spec.dataSource, `${path}.dataSource`),

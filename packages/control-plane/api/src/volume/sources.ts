@@ -1,5 +1,5 @@
 /** Sources of storage: each kind of source has a check, and a volume has exactly one source. */
-import { forbidden, invalid, missing, tooLong, type FieldError } from '../field-error.ts';
+import { forbidden, invalidField, requiredField, tooLong, type FieldError } from '../field-error.ts';
 import type { HostPathVolumeSource, NFSVolumeSource } from '../object.ts';
 import { knownValue, notEmpty } from '../validation/checks.ts';
 import { invalidAll } from '../validation/metadata.ts';
@@ -18,7 +18,7 @@ export function sourceErrors<Sources extends object>(
 ): readonly FieldError[] {
   const names = Object.keys(checks) as (keyof Sources & string)[];
   const [first, ...others] = names.filter((name) => volume[name] !== undefined);
-  if (first === undefined) return [missing(path, 'must specify a volume type')];
+  if (first === undefined) return [requiredField(path, 'must specify a volume type')];
   return [
     ...checks[first](volume[first] as NonNullable<Sources[typeof first]>, `${path}.${first}`),
     ...others.map((name) => forbidden(`${path}.${name}`, 'may not specify more than 1 volume type')),
@@ -33,7 +33,7 @@ export function requireSourceFields<Source extends object>(
     fields.flatMap((field) => {
       const value = source[field];
       const isEmpty = value === undefined || value === '' || (Array.isArray(value) && value.length === 0);
-      return isEmpty ? [missing(`${path}.${field}`)] : [];
+      return isEmpty ? [requiredField(`${path}.${field}`)] : [];
     });
 }
 
@@ -60,7 +60,7 @@ export function nfsErrors({ server, path }: NFSVolumeSource, at: string): readon
   return [
     ...notEmpty(`${at}.server`, server),
     ...notEmpty(`${at}.path`, path),
-    ...(path.startsWith('/') ? [] : [invalid(`${at}.path`, path, 'must be an absolute path')]),
+    ...(path.startsWith('/') ? [] : [invalidField(`${at}.path`, path, 'must be an absolute path')]),
   ];
 }
 
@@ -68,7 +68,7 @@ const driverMaxLength = 63;
 
 /** The name of a driver for the Container Storage Interface. */
 export function driverNameErrors(field: string, driver: string): readonly FieldError[] {
-  if (driver === '') return [missing(field)];
+  if (driver === '') return [requiredField(field)];
   return [
     ...(driver.length > driverMaxLength ? [tooLong(field, driverMaxLength)] : []),
     ...invalidAll(field, driver, dnsSubdomainProblems(driver.toLowerCase())),

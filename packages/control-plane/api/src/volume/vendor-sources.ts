@@ -2,7 +2,7 @@
  * Checks of the sources for particular storage systems, which predate CSI. Flotilla's kubelet mounts none of them; Kubernetes' kubelet
  * mounts some, and hands others to CSI drivers.
  */
-import { type FieldError, collectErrors, invalid, missing, notSupported } from '../field-error.ts';
+import { type FieldError, collectErrors, invalidField, requiredField, notSupported } from '../field-error.ts';
 import type { SecretReference, VolumeSource } from '../object.ts';
 import {
   requireFormat,
@@ -10,7 +10,7 @@ import {
   knownValue,
   notEmpty,
   optionalFormatted,
-  within,
+  checkRange,
 } from '../validation/checks.ts';
 import { dnsLabelProblems } from '../validation/names.ts';
 import { requireSourceFields } from './sources.ts';
@@ -42,8 +42,8 @@ function iscsiErrors(source: Source<'iscsi'>, at: string): readonly FieldError[]
   return [
     ...notEmpty(`${at}.targetPortal`, targetPortal),
     ...requireFormat(`${at}.iqn`, iqn, iscsiNameProblems),
-    ...within(`${at}.lun`, lun, luns),
-    ...(needsSecret && !secretRef ? [missing(`${at}.secretRef`)] : []),
+    ...checkRange(`${at}.lun`, lun, luns),
+    ...(needsSecret && !secretRef ? [requiredField(`${at}.secretRef`)] : []),
     ...givenFormatted(`${at}.initiatorname`, initiator, iscsiNameProblems),
   ];
 }
@@ -57,26 +57,26 @@ export function iscsiInterfaceErrors(
   if (iscsi?.initiatorName === undefined || `${name}:${iscsi.targetPortal}`.length <= 64) return [];
   const detail =
     'Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if iscsi.initiatorName is specified.';
-  return [invalid(`${at}.name`, name, detail)];
+  return [invalidField(`${at}.name`, name, detail)];
 }
 
 function fibreChannelErrors({ targetWWNs, wwids, lun }: Source<'fc'>, at: string): readonly FieldError[] {
   const field = `${at}.targetWWNs`;
-  if (!targetWWNs) return wwids ? [] : [missing(field, 'must specify either targetWWNs or wwids, but not both')];
+  if (!targetWWNs) return wwids ? [] : [requiredField(field, 'must specify either targetWWNs or wwids, but not both')];
   return [
-    ...(wwids ? [invalid(field, targetWWNs, 'targetWWNs and wwids can not be specified simultaneously')] : []),
-    ...(lun === undefined ? [missing(`${at}.lun`, 'lun is required if targetWWNs is specified')] : []),
-    ...within(`${at}.lun`, lun, luns),
+    ...(wwids ? [invalidField(field, targetWWNs, 'targetWWNs and wwids can not be specified simultaneously')] : []),
+    ...(lun === undefined ? [requiredField(`${at}.lun`, 'lun is required if targetWWNs is specified')] : []),
+    ...checkRange(`${at}.lun`, lun, luns),
   ];
 }
 
 function flockerErrors({ datasetName: name, datasetUUID: uuid }: Source<'flocker'>, at: string): readonly FieldError[] {
-  if (!name && !uuid) return [missing(at, 'one of datasetName and datasetUUID is required')];
+  if (!name && !uuid) return [requiredField(at, 'one of datasetName and datasetUUID is required')];
   return [
     ...(name && uuid
-      ? [invalid(at, 'resource', 'datasetName and datasetUUID can not be specified simultaneously')]
+      ? [invalidField(at, 'resource', 'datasetName and datasetUUID can not be specified simultaneously')]
       : []),
-    ...(name?.includes('/') ? [invalid(`${at}.datasetName`, name, "must not contain '/'")] : []),
+    ...(name?.includes('/') ? [invalidField(`${at}.datasetName`, name, "must not contain '/'")] : []),
   ];
 }
 
@@ -85,9 +85,9 @@ function quobyteErrors({ registry, tenant = '', volume }: Source<'quobyte'>, at:
   const arePairs = registry.split(',').every((pair) => /^(?:\[[^[\]]*\]|[^:[\]]*):[^:[\]]*$/u.test(pair));
   return [
     ...notEmpty(`${at}.registry`, registry, pairs),
-    ...(registry === '' || arePairs ? [] : [invalid(`${at}.registry`, registry, pairs)]),
+    ...(registry === '' || arePairs ? [] : [invalidField(`${at}.registry`, registry, pairs)]),
     ...(tenant.length > 64
-      ? [missing(`${at}.tenant`, 'must be a UUID and may not exceed a length of 64 characters')]
+      ? [requiredField(`${at}.tenant`, 'must be a UUID and may not exceed a length of 64 characters')]
       : []),
     ...notEmpty(`${at}.volume`, volume),
   ];
@@ -98,7 +98,7 @@ function flexErrors({ driver, options = {} }: Source<'flexVolume'>, at: string):
     ...notEmpty(`${at}.driver`, driver),
     ...collectErrors(Object.keys(options), (key) =>
       /(?:^|\.)(?:kubernetes|k8s)\.io$/iu.test(key.split('/')[0] ?? '')
-        ? [invalid(`${at}.options[${key}]`, key, 'kubernetes.io and k8s.io namespaces are reserved')]
+        ? [invalidField(`${at}.options[${key}]`, key, 'kubernetes.io and k8s.io namespaces are reserved')]
         : [],
     ),
   ];
@@ -125,11 +125,11 @@ export function vendorChecks({ isPersistent }: { readonly isPersistent: boolean 
   return {
     gcePersistentDisk: ({ pdName, partition }: Source<'gcePersistentDisk'>, at: string) => [
       ...notEmpty(`${at}.pdName`, pdName),
-      ...within(`${at}.partition`, partition, partitions),
+      ...checkRange(`${at}.partition`, partition, partitions),
     ],
     awsElasticBlockStore: ({ volumeID, partition }: Source<'awsElasticBlockStore'>, at: string) => [
       ...notEmpty(`${at}.volumeID`, volumeID),
-      ...within(`${at}.partition`, partition, partitions),
+      ...checkRange(`${at}.partition`, partition, partitions),
     ],
     iscsi: (source: Source<'iscsi'>, at: string) => [
       ...iscsiErrors(source, at),
@@ -153,7 +153,7 @@ export function vendorChecks({ isPersistent }: { readonly isPersistent: boolean 
     azureFile: (source: Source<'azureFile'> & { readonly secretNamespace?: string | undefined }, at: string) => [
       ...notEmpty(`${at}.secretName`, source.secretName),
       ...notEmpty(`${at}.shareName`, source.shareName),
-      ...(source.secretNamespace === '' ? [missing(`${at}.secretNamespace`)] : []),
+      ...(source.secretNamespace === '' ? [requiredField(`${at}.secretNamespace`)] : []),
     ],
     vsphereVolume: requireSourceFields<Source<'vsphereVolume'>>('volumePath'),
     photonPersistentDisk: requireSourceFields<Source<'photonPersistentDisk'>>('pdID'),

@@ -3,7 +3,7 @@
  * object stays while it has finalizers; a marked pod also stays until its kubelet deletes it again with grace period 0.
  * The write that removes the last of these holds also removes the object.
  */
-import { invalid, notSupported } from '../field-error.ts';
+import { invalidField, notSupported } from '../field-error.ts';
 import type { DeleteOptions, KubeObject, NamedMeta } from '../object.ts';
 import type { Resource, Strategy } from '../resource.ts';
 import { invalidObject } from '../status.ts';
@@ -15,7 +15,7 @@ const policies = ['Foreground', 'Background', 'Orphan'];
 export function checkDeleteOptions({ propagationPolicy: policy, orphanDependents, dryRun = [] }: DeleteOptions): void {
   const errors = [
     ...(policy !== undefined && orphanDependents !== undefined
-      ? [invalid('propagationPolicy', policy, 'orphanDependents and deletionPropagation cannot be both set')]
+      ? [invalidField('propagationPolicy', policy, 'orphanDependents and deletionPropagation cannot be both set')]
       : []),
     ...(policy === undefined || policies.includes(policy)
       ? []
@@ -65,7 +65,12 @@ export function livesOn(object: KubeObject): boolean {
 export type Deletion = { readonly type: 'delete' | 'keep' | 'put'; readonly object: KubeObject };
 
 /** Decides what a delete does to an object. @throws ApiError Invalid for invalid options. */
-export function deletion(resource: Resource, object: KubeObject, options: DeleteOptions, nowMs: number): Deletion {
+export function decideDeletion(
+  resource: Resource,
+  object: KubeObject,
+  options: DeleteOptions,
+  nowMs: number,
+): Deletion {
   checkDeleteOptions(options);
   const requested = options.gracePeriodSeconds;
   const granted = resource.strategy.gracePeriodSeconds(object, requested);

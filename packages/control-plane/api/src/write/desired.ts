@@ -4,7 +4,7 @@ import { applyInSteps } from '../apply/managed-fields.ts';
 import { rootPlace } from '../apply/shape.ts';
 import { typedProblem } from '../apply/typed-errors.ts';
 import { decodeBody, decodeObject } from '../decode-body.ts';
-import { forbidden, missing } from '../field-error.ts';
+import { forbidden, requiredField } from '../field-error.ts';
 import type { KubeObject } from '../object.ts';
 import { parseJson } from '../schema/parse-json.ts';
 import { patchInSteps } from '../patch/patch-object.ts';
@@ -13,7 +13,7 @@ import { badRequest, invalidObject, notFound } from '../status.ts';
 import { type Steps, noSteps } from '../steps.ts';
 import { checkManyEmptyItems } from './empty-items.ts';
 import { isApply, fieldsResetByEndpoint, requestWriter } from './managed-fields-after.ts';
-import { addressed, checkManyLabels } from './metadata.ts';
+import { matchToRequestUrl, checkManyLabels } from './metadata.ts';
 import type { WriteDependencies, WriteRequest } from './object-write.ts';
 import type { ServedPart } from './served-part.ts';
 import { groupResourceOf } from './target.ts';
@@ -27,7 +27,8 @@ export function desiredBy(request: WriteRequest, part: ServedPart, dependencies:
   if (request.operation === 'patch') return desiredByPatch(request, part);
   const { decoded, body, fieldValidation, target } = request;
   const object =
-    decoded ?? addressed(named(accepted(decodeBody(part.type, body, fieldValidation), request), request), target);
+    decoded ??
+    matchToRequestUrl(named(accepted(decodeBody(part.type, body, fieldValidation), request), request), target);
   return () => noSteps(object);
 }
 
@@ -42,7 +43,7 @@ function desiredByPatch(request: WriteRequest, { type, view, draft = view }: Ser
     if (!stored) throw notFound(groupResourceOf(target), target.name);
     const patched = yield* patchInSteps({ type, current: draft(stored), contentType, body, fieldValidation, screen });
     yield;
-    return addressed(named(accepted(patched, request), request), target);
+    return matchToRequestUrl(named(accepted(patched, request), request), target);
   };
 }
 
@@ -69,10 +70,10 @@ function desiredByApply(
   { clock }: WriteDependencies,
 ): Desired {
   const { target, body, force, fieldManager } = request;
-  if (fieldManager === '') throw invalidOptions([missing('fieldManager', 'is required for apply patch')]);
+  if (fieldManager === '') throw invalidOptions([requiredField('fieldManager', 'is required for apply patch')]);
   const fields = configurationOf(body);
   const { object } = decodeObject(type, fields);
-  checkManyLabels(addressed(object, target), target);
+  checkManyLabels(matchToRequestUrl(object, target), target);
   // Decoding drops empty values, which count here.
   const given = isRecord(fields) && isRecord(fields['metadata']) ? fields['metadata'] : {};
   if (given['managedFields']) throw badRequest('metadata.managedFields must be nil');
@@ -110,7 +111,7 @@ function desiredByApply(
     const applied = completed
       ? { ...completed, metadata: decoded({ apiVersion, kind: name, metadata: result.metadata }).metadata }
       : decoded(result);
-    return addressed(named({ ...applied, metadata: withVersion(applied, version) }, request), target);
+    return matchToRequestUrl(named({ ...applied, metadata: withVersion(applied, version) }, request), target);
   };
 }
 

@@ -1,11 +1,11 @@
 /** The rules of metadata that all writes share: what the server sets, and what nobody may change. */
 import { type Randomness, isRecord } from '@flotilla/base';
 import type { KubeObject, NamedMeta, ObjectMeta } from '../object.ts';
-import { collectErrors, invalid } from '../field-error.ts';
+import { collectErrors, invalidField } from '../field-error.ts';
 import { inOrder, withMetadata } from '../object-rules.ts';
 import type { Part } from '../resource.ts';
 import { badRequest, conflict, invalidObject } from '../status.ts';
-import { repeated } from '../validation/checks.ts';
+import { findRepeatedIndexes } from '../validation/checks.ts';
 import { validateLabels } from '../validation/metadata.ts';
 import { type Target, groupResourceOf } from './target.ts';
 
@@ -61,7 +61,7 @@ export function keptMetadata(
 export function withDistinctOwners(object: KubeObject, writer: { warn(text: string): void }): KubeObject {
   const { ownerReferences: owners = [] } = object.metadata;
   if (owners.length < 2) return object;
-  const again = repeated(owners, (owner) => JSON.stringify(inOrder(owner)));
+  const again = findRepeatedIndexes(owners, (owner) => JSON.stringify(inOrder(owner)));
   if (again.size === 0) return object;
   const uids = owners.filter((_, index) => again.has(index)).map(({ uid }) => uid);
   writer.warn(
@@ -90,7 +90,7 @@ export function checkManyLabels(value: unknown, { kind, name }: Target): void {
 }
 
 /** The body's namespace and name must match the URL, or be omitted. @throws ApiError BadRequest. */
-export function addressed<T extends KubeObject>(object: T, { kind, namespace, name }: Target): T {
+export function matchToRequestUrl<T extends KubeObject>(object: T, { kind, namespace, name }: Target): T {
   // A body may leave out what a stored object always has.
   const given: ObjectMeta = object.metadata;
   const { name: givenName = '' } = given;
@@ -134,7 +134,7 @@ export function checkVersion(sent: KubeObject, stored: KubeObject, target: Targe
   if (resourceVersion !== '' && resourceVersion !== '0') throw conflict(groupResourceOf(target), target.name);
   if (!(part.allowUnconditionalUpdate ?? target.kind.resource.strategy.allowUnconditionalUpdate)) {
     const { group, resource } = groupResourceOf(target);
-    const error = invalid('metadata.resourceVersion', 0, 'must be specified for an update');
+    const error = invalidField('metadata.resourceVersion', 0, 'must be specified for an update');
     // Kubernetes names the resource here, not the kind.
     throw invalidObject({ group, kind: resource }, target.name, [error]);
   }

@@ -11,7 +11,7 @@
  * Both rules are compares, so they hold on every API server, and also when the write would change nothing.
  */
 import { type GroupResource, badRequest, forbidden, leaderFenced } from '@flotilla/api';
-import { decodeUtf8, memoized } from '@flotilla/base';
+import { decodeUtf8, memoizeRecent } from '@flotilla/base';
 import { type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import { controllerAccounts, controllerManager } from '../authorization/bootstrap/bindings.ts';
 import { type Requester, electionIdentity } from '../request/user.ts';
@@ -44,7 +44,7 @@ function isBuiltInCandidate(user: string): boolean {
 }
 
 /** The keys of a fence, encoded once for all writes of its term. */
-const candidateAt = memoized(64, (key: string) => {
+const candidateAt = memoizeRecent(64, (key: string) => {
   const candidate = parseCandidateKey(key);
   if (!candidate) throw badRequest(`the fence's key ${JSON.stringify(key)} is not the key of a candidate`);
   const ownerKey = Buffer.from(leaseOwnerKey(candidate.lease));
@@ -54,7 +54,7 @@ const candidateAt = memoized(64, (key: string) => {
   return { name: candidate.name, key: ownKey, ownerKey, winnerKey, probes };
 });
 
-const noCampaigns = memoized(64, (identity: string): Pick<Guard, 'compares' | 'probes'> => {
+const noCampaigns = memoizeRecent(64, (identity: string): Pick<Guard, 'compares' | 'probes'> => {
   const campaigns = prefixRange(Buffer.from(campaignsPrefix(identity)));
   return {
     compares: [{ ...campaigns, target: 'createRevision', result: 'equal', operand: 0 }],

@@ -11,8 +11,8 @@ import {
   type Status,
   type Target,
   checkPreconditions,
-  deleted,
-  deletion,
+  deletedStatus,
+  decideDeletion,
   isReason,
   methodNotAllowed,
   notFound,
@@ -180,7 +180,7 @@ export function createRegistry(options: RegistryOptions): Registry {
       const { type, object } = await remove(target, deleteOptions, context, request);
       if (type !== 'delete' || target.kind.resource.strategy.deleteAnswer === 'object')
         return target.kind.fromStored(object);
-      return deleted(groupResourceOf(target), target.name, object.metadata.uid ?? '');
+      return deletedStatus(groupResourceOf(target), target.name, object.metadata.uid ?? '');
     },
 
     async deleteCollection(target, selector, deleteOptions, context) {
@@ -220,7 +220,7 @@ function objectRemover(
       async compute(stored) {
         if (!stored) throw notFound(groupResourceOf(target), target.name);
         checkPreconditions(deleteOptions.preconditions ?? {}, stored, target);
-        const ended = deletion(resource, stored, deleteOptions, clock.wallMs());
+        const ended = decideDeletion(resource, stored, deleteOptions, clock.wallMs());
         const attributes = admissionAttributes(request, { target, object: ended.object, current: stored }, write);
         return readers.decide(context.signal, async (cluster) => {
           // A mutating webhook can't change a deletion, but it can reject one.

@@ -1,7 +1,7 @@
 /** `pods/binding`, and the older resource `bindings`: an order to put a pod on a node. */
 import {
   type Binding,
-  addressed,
+  matchToRequestUrl,
   bindingModel,
   bodyType,
   decodeBody,
@@ -20,7 +20,7 @@ export function bindingHandlers(registry: Registry): SubresourceHandlers {
     async create(place, body, context, fieldManager) {
       const { object: sent, strictProblems } = decodeBody<Binding>(bindingType, body, context.fieldValidation);
       for (const problem of strictProblems) context.warn(problem);
-      const object = addressed(sent, place);
+      const object = matchToRequestUrl(sent, place);
       const target = { ...place, name: object.metadata.name };
       if (target.name === '') throw invalidObject(place.kind, '', [requiredField('metadata.name', 'name is required')]);
       const order = { operation: 'CREATE', target, subresource, object, bodyType: bindingType } as const;
@@ -31,7 +31,7 @@ export function bindingHandlers(registry: Registry): SubresourceHandlers {
           target: { ...target, kind: pods },
           subresource: 'binding',
           body,
-          decoded: admitted === object ? object : addressed(admitted, target),
+          decoded: admitted === object ? object : matchToRequestUrl(admitted, target),
           contentType: jsonType,
           fieldManager,
           force: false,

@@ -8,7 +8,7 @@ import {
   type Pod,
   type PodDisruptionBudget,
   type Target,
-  addressed,
+  matchToRequestUrl,
   bodyType,
   checkDeleteOptions,
   checkPreconditions,
@@ -96,7 +96,7 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
       const isDry = (options: DeleteOptions = {}): boolean => context.dryRun || (options.dryRun ?? []).includes('All');
       const current = await registry.get(target, '', '', context);
       // Admission comes first: an eviction that is rejected must not use up the budget.
-      const order = { ...request, target, object: addressed(object, target), current, bodyType: evictionType };
+      const order = { ...request, target, object: matchToRequestUrl(object, target), current, bodyType: evictionType };
       const asked = { ...context, dryRun: isDry(object.deleteOptions) };
       const { deleteOptions = {} } = await registry.admit(order, asked, (admitted) => admitted as Eviction);
       await evict(target, deleteOptions, {

@@ -7,7 +7,7 @@ import * as types from '../types/type.ts';
 import { sliceCodePoints } from '../values/code-points.ts';
 import {
   listElements,
-  failure,
+  createFailure,
   type Failure,
   type List,
   createList,
@@ -19,7 +19,7 @@ import {
 import { formatText } from './format-text.ts';
 import { dyn, int, listParameter as listOfType, string } from './parameters.ts';
 
-const outOfRange = (index: bigint): Failure => failure(`index out of range: ${index}`);
+const outOfRange = (index: bigint): Failure => createFailure(`index out of range: ${index}`);
 
 /**
  * Go's `strings.SplitN`: at most `limit` parts, the last of which is the remainder. A negative limit means no limit.
@@ -87,7 +87,7 @@ const joining: CostModel = {
 function join(list: List, separator: string, meter: Meter): Value {
   const parts: string[] = [];
   for (const element of listElements(list)) {
-    if (typeof element !== 'string') return failure(`join: invalid input: ${shortText(element)}`);
+    if (typeof element !== 'string') return createFailure(`join: invalid input: ${shortText(element)}`);
     meter.touchText(element.length + separator.length);
     parts.push(element);
   }
@@ -173,7 +173,7 @@ export const changeFunctions: Functions = new Map([
         gives: types.string,
         cost: changing,
         run([text, start, end]) {
-          if (start > end) return failure(`invalid substring range. start: ${start}, end: ${end}`);
+          if (start > end) return createFailure(`invalid substring range. start: ${start}, end: ${end}`);
           return (
             sliceCodePoints(text, start, end) ?? outOfRange(start < 0n || start > BigInt(textSize(text)) ? start : end)
           );

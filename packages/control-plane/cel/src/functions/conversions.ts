@@ -13,7 +13,7 @@ import {
   createTimestamp,
   timestampText,
 } from '../values/time.ts';
-import { failure, type Failure, typeNameOf, type Value } from '../values/value.ts';
+import { createFailure, type Failure, typeNameOf, type Value } from '../values/value.ts';
 import { any, bool, bytes, double, duration, int, string, timestamp, uint } from './parameters.ts';
 
 const from = <T extends Value>(
@@ -25,7 +25,7 @@ const from = <T extends Value>(
 
 const same = (of: Parameter): Overload => from(of, of.type, (value) => value);
 
-const noConversion = (to: string): Failure => failure(`type conversion error from 'string' to '${to}'`);
+const noConversion = (to: string): Failure => createFailure(`type conversion error from 'string' to '${to}'`);
 
 const truths = new Map([
   ...['1', 't', 'T', 'TRUE', 'true', 'True'].map((text) => [text, true] as const),
@@ -51,7 +51,7 @@ function wholeOf(value: number, max: number): bigint | undefined {
 function decodeValidUtf8(value: Uint8Array): string | Failure {
   const text = decodeUtf8(value);
   if (Buffer.compare(Buffer.from(text), value) === 0) return text;
-  return failure('invalid UTF-8 in bytes, cannot convert to string');
+  return createFailure('invalid UTF-8 in bytes, cannot convert to string');
 }
 
 const toBytes = stringScanCost({
@@ -97,7 +97,7 @@ export const conversions: Functions = new Map([
     'int',
     [
       same(int),
-      from(double, types.int, (value) => wholeOf(value, 2 ** 63) ?? failure('integer overflow')),
+      from(double, types.int, (value) => wholeOf(value, 2 ** 63) ?? createFailure('integer overflow')),
       from(duration, types.int, ({ nanos }) => nanos),
       from(string, types.int, (text) => {
         const value = parseWhole(text, /^[+-]?\d+$/u);
@@ -134,7 +134,7 @@ export const conversions: Functions = new Map([
       same(uint),
       from(double, types.uint, (value) => {
         const whole = value < 0 ? undefined : wholeOf(value, 2 ** 64);
-        return whole === undefined ? failure('unsigned integer overflow') : inUnsignedRange(whole);
+        return whole === undefined ? createFailure('unsigned integer overflow') : inUnsignedRange(whole);
       }),
       from(int, types.uint, inUnsignedRange),
       from(string, types.uint, (text) => {

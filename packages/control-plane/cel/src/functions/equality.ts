@@ -6,7 +6,7 @@ import { compareNumbers, asNumeric, type Sign, signOf } from '../values/number.t
 import {
   listElements,
   type Failure,
-  failure,
+  createFailure,
   hasKind,
   type JsonList,
   type List,
@@ -109,7 +109,7 @@ function compareTexts(a: string, b: string): Sign {
 
 export function compareValues(a: Value, b: Value): Sign | Failure {
   const [x, y] = [asNumeric(a), asNumeric(b)];
-  if (x !== undefined && y !== undefined) return compareNumbers(x, y) ?? failure('NaN values cannot be ordered');
+  if (x !== undefined && y !== undefined) return compareNumbers(x, y) ?? createFailure('NaN values cannot be ordered');
   if (typeof a === 'string' && typeof b === 'string') return compareTexts(a, b);
   if (typeof a === 'boolean' && typeof b === 'boolean') return signOf(Number(a) - Number(b));
   if (a instanceof Uint8Array && b instanceof Uint8Array) return signOf(Buffer.compare(a, b));

@@ -8,7 +8,7 @@ import { doubleText, fixedText, plainText } from '../values/number.ts';
 import { durationText, timestampText } from '../values/time.ts';
 import {
   listElements,
-  failure,
+  createFailure,
   type Failure,
   hasKind,
   valueKindOf,
@@ -49,7 +49,7 @@ const keyKinds = new Set(['string', 'bool', 'int', 'uint']);
 function mapText(value: Extract<Value, { kind: 'map' }>, meter: Meter): string | Failure {
   const odd = value.keys().find((key) => !keyKinds.has(valueKindOf(key)));
   if (odd !== undefined) {
-    return failure(`error during formatting: no formatting function for map key of type ${typeNameOf(odd)}`);
+    return createFailure(`error during formatting: no formatting function for map key of type ${typeNameOf(odd)}`);
   }
   const pairs = value.keys().map((key) => [innerText(key, meter), innerText(value.get(key) ?? null, meter)] as const);
   const sorted = pairs.toSorted(([a], [b]) => Number(compareValues(a, b)));
@@ -66,7 +66,7 @@ function stringText(value: Value, meter: Meter): string | Failure {
   if (typeof value !== 'object') return String(value);
   if (value instanceof Uint8Array) {
     const cause = 'could not convert argument "invalid UTF-8 in bytes, cannot convert to string" to string';
-    return bytesText(value) ?? failure(`error during formatting: ${cause}`);
+    return bytesText(value) ?? createFailure(`error during formatting: ${cause}`);
   }
   switch (value.kind) {
     case 'list': {
@@ -84,7 +84,7 @@ function stringText(value: Value, meter: Meter): string | Failure {
     case 'type':
       return value.name;
     default:
-      return failure(wrongType('s', typeNameOf(value)));
+      return createFailure(wrongType('s', typeNameOf(value)));
   }
 }
 
@@ -168,11 +168,11 @@ export function formatText(text: string, args: List, meter: Meter): string | Fai
       written += piece;
       continue;
     }
-    if (next >= args.size) return failure(`index ${next} out of range`);
-    if ('problem' in piece) return failure(piece.problem);
+    if (next >= args.size) return createFailure(`index ${next} out of range`);
+    if ('problem' in piece) return createFailure(piece.problem);
     meter.touchText(piece.precision);
     const value = args.at(next++);
-    const part = clauseText(piece, value, meter) ?? failure(wrongType(piece.letter, typeNameOf(value)));
+    const part = clauseText(piece, value, meter) ?? createFailure(wrongType(piece.letter, typeNameOf(value)));
     if (typeof part !== 'string') return part;
     meter.touchText(part.length);
     written += part;

@@ -21,7 +21,7 @@ import { checkedInt as inRange, checkedUint as inUnsignedRange } from '../values
 import { createDuration } from '../values/time.ts';
 import {
   listElements,
-  failure,
+  createFailure,
   type Failure,
   hasKind,
   type List,
@@ -53,7 +53,7 @@ function extreme(name: 'min' | 'max', elements: List): Value {
     if (typeof sign !== 'number') return sign;
     if (found === undefined || sign === (name === 'min' ? 1 : -1)) found = element;
   }
-  return found ?? failure(`${name} called on empty list`);
+  return found ?? createFailure(`${name} called on empty list`);
 }
 
 function isSorted(elements: List): Value {
@@ -119,7 +119,7 @@ function last(isItem: (index: number) => boolean, size: number): number {
 }
 
 function slice(elements: List, start: bigint, end: bigint): List | Failure {
-  const wrong = (detail: string): Failure => failure(`cannot slice(${start}, ${end}), ${detail}`);
+  const wrong = (detail: string): Failure => createFailure(`cannot slice(${start}, ${end}), ${detail}`);
   if (start < 0n || end < 0n) return wrong('negative indexes not supported');
   if (start > end) return wrong('start index must be less than or equal to end index');
   if (end > BigInt(elements.size)) return wrong(`list is length ${elements.size}`);
@@ -138,9 +138,9 @@ function flatten(elements: List, depth: bigint, meter: Meter): Value[] {
 
 /** Sorts the elements by their keys. */
 function sortBy(elements: List, keys: List): Value {
-  if (elements.size !== keys.size) return failure('lists of elements and keys differ in size');
+  if (elements.size !== keys.size) return createFailure('lists of elements and keys differ in size');
   const names = new Set(Array.from(listElements(keys), typeNameOf));
-  if (names.size > 1) return failure('list elements must have the same type');
+  if (names.size > 1) return createFailure('list elements must have the same type');
   const pairs = Array.from(listElements(elements), (element, index) => [keys.at(index), element] as const);
   return createList(pairs.toSorted(([a], [b]) => Number(compareValues(a, b))).map(([, element]) => element));
 }
@@ -158,8 +158,8 @@ function distinct(elements: List, meter: Meter): List {
 const maxRange = 1_000_000n;
 
 function range(size: bigint, meter: Meter): Value {
-  if (size < 0n) return failure(`lists.range: size must be non-negative, got ${size}`);
-  if (size > maxRange) return failure(`lists.range: size ${size} exceeds maximum allowed (${maxRange})`);
+  if (size < 0n) return createFailure(`lists.range: size must be non-negative, got ${size}`);
+  if (size > maxRange) return createFailure(`lists.range: size ${size} exceeds maximum allowed (${maxRange})`);
   meter.touch(Number(size));
   return createList(Array.from({ length: Number(size) }, (_, index) => BigInt(index)));
 }
@@ -247,7 +247,7 @@ export const listFunctions: Functions = new Map([
         gives: types.list(types.dyn),
         cost: flattening,
         run: ([elements, depth], meter) =>
-          depth < 0n ? failure('level must be non-negative') : createList(flatten(elements, depth, meter)),
+          depth < 0n ? createFailure('level must be non-negative') : createList(flatten(elements, depth, meter)),
       }),
     ],
   ],

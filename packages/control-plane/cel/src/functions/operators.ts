@@ -6,7 +6,7 @@ import * as types from '../types/type.ts';
 import { compareValues, areValuesEqual } from './equality.ts';
 import { checkedInt as inRange, type Sign, checkedUint as inUnsignedRange } from '../values/number.ts';
 import { subtractTimestamps, createDuration, createTimestamp } from '../values/time.ts';
-import { listElements, failure, type Failure, costSizeOf, type Value } from '../values/value.ts';
+import { listElements, createFailure, type Failure, costSizeOf, type Value } from '../values/value.ts';
 import { concatenateLists } from './concatenate.ts';
 import {
   any,
@@ -62,11 +62,11 @@ const binary = <T extends Value>(type: Parameter<T>, run: (x: T, y: T) => Value,
   globalOverload({ takes: [type, type], gives: type.type, ...(cost && { cost }), run: ([x, y]) => run(x, y) });
 
 function divided(x: bigint, y: bigint, divide: (x: bigint, y: bigint) => Value): Value {
-  return y === 0n ? failure('division by zero') : divide(x, y);
+  return y === 0n ? createFailure('division by zero') : divide(x, y);
 }
 
 function remainder(x: bigint, y: bigint, divide: (x: bigint, y: bigint) => Value): Value {
-  return y === 0n ? failure('modulus by zero') : divide(x, y);
+  return y === 0n ? createFailure('modulus by zero') : divide(x, y);
 }
 
 const arithmetic: Functions = new Map([

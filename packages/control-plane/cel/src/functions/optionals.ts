@@ -3,7 +3,7 @@ import { type Functions, memberOverload, globalOverload } from './declaration.ts
 import * as types from '../types/type.ts';
 import {
   listElements,
-  failure,
+  createFailure,
   hasKind,
   type List,
   createList,
@@ -25,7 +25,7 @@ function isZero(value: Value): boolean {
 function unwrap(values: List): Value {
   const present: Value[] = [];
   for (const element of listElements(values)) {
-    if (!hasKind(element, 'optional')) return failure('value is not optional');
+    if (!hasKind(element, 'optional')) return createFailure('value is not optional');
     if (element.value !== undefined) present.push(element.value);
   }
   return createList(present);
@@ -46,7 +46,7 @@ export const optionalFunctions: Functions = new Map([
       memberOverload({
         takes: [optional],
         gives: a,
-        run: ([{ value }]) => value ?? (value === null ? null : failure('optional.none() dereference')),
+        run: ([{ value }]) => value ?? (value === null ? null : createFailure('optional.none() dereference')),
       }),
     ],
   ],

@@ -5,7 +5,7 @@ import { type CostModel, finding, matching, reading, stringScanCost, searching }
 import { type Functions, memberOverload, type Overload, globalOverload } from './declaration.ts';
 import * as types from '../types/type.ts';
 import { toCodePointIndex, toCodeUnitIndex } from '../values/code-points.ts';
-import { failure, type Failure, hasKind, type List, createList, textSize, type Value } from '../values/value.ts';
+import { createFailure, type Failure, hasKind, type List, createList, textSize, type Value } from '../values/value.ts';
 import { int, string } from './parameters.ts';
 import { patternFor } from './pattern.ts';
 
@@ -15,7 +15,7 @@ const forwards: Find = (text, part, unit) => text.indexOf(part, unit);
 const backwards: Find = (text, part, unit) => text.lastIndexOf(part, unit);
 
 function indexFrom(find: Find, [text, part, offset]: readonly [string, string, bigint]): Value {
-  if (offset < 0n) return failure(`index out of range: ${offset}`);
+  if (offset < 0n) return createFailure(`index out of range: ${offset}`);
   const size = BigInt(textSize(text));
   if (part === '') return offset > size ? size : offset;
   return offset >= size ? -1n : toCodePointIndex(text, find(text, part, toCodeUnitIndex(text, offset)));
@@ -48,7 +48,7 @@ function matches([text, pattern]: readonly [string, string], meter: Meter): Valu
 /** The first `limit` matches, or all of them if `limit` is negative. */
 function findAll([text, pattern, limit]: readonly [string, string, bigint], meter: Meter): List | Failure {
   const ready = patternFor(pattern, text, meter);
-  if ('message' in ready) return failure(`Illegal regex: ${ready.message}`);
+  if ('message' in ready) return createFailure(`Illegal regex: ${ready.message}`);
   const found: string[] = [];
   const matcher = ready.matcher(text);
   const size = ready.programSize();

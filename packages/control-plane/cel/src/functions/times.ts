@@ -2,7 +2,7 @@
 import { type Functions, memberOverload, type Overload } from './declaration.ts';
 import * as types from '../types/type.ts';
 import { localMs } from '../values/time.ts';
-import { failure, type Failure, type Timestamp, type Value } from '../values/value.ts';
+import { createFailure, type Failure, type Timestamp, type Value } from '../values/value.ts';
 import { duration, string, timestamp } from './parameters.ts';
 
 /** Formatters of recently used time zones, which are expensive to create. */
@@ -21,7 +21,7 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
 /** The UTC offset in minutes at that time, for a time zone (`Europe/Berlin`) or an offset (`-08:00`, `2:30`). */
 function offsetOf(zone: string, { nanos }: Timestamp): number | Failure {
   const [, sign = '', hours = '', minutes = ''] = /^([+-]?)(\d+):(\d+)$/u.exec(zone) ?? [];
-  if (Number(minutes) > 59) return failure(`timezone offset minutes out of range [0, 59]: ${zone}`);
+  if (Number(minutes) > 59) return createFailure(`timezone offset minutes out of range [0, 59]: ${zone}`);
   if (hours !== '') return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes));
   if (zone === '' || zone === 'UTC') return 0;
   try {
@@ -32,7 +32,7 @@ function offsetOf(zone: string, { nanos }: Timestamp): number | Failure {
     const [, east, hour = '0', minute = '0'] = /([+-])(\d+):(\d+)/u.exec(name) ?? [];
     return (east === '-' ? -1 : 1) * (Number(hour) * 60 + Number(minute));
   } catch (error) {
-    if (error instanceof RangeError) return failure(`unknown time zone ${zone}`);
+    if (error instanceof RangeError) return createFailure(`unknown time zone ${zone}`);
     throw error;
   }
 }

@@ -2,7 +2,15 @@
 import { growingList, settledList } from '../functions/concatenate.ts';
 import { accumulatorName, type Fold } from '../syntax/expression.ts';
 import { growingMap } from '../values/map.ts';
-import { listElements, failure, hasKind, type List, typeNameOf, type Value, type ValueMap } from '../values/value.ts';
+import {
+  listElements,
+  createFailure,
+  hasKind,
+  type List,
+  typeNameOf,
+  type Value,
+  type ValueMap,
+} from '../values/value.ts';
 import type { Locals, Planner, Run, Step } from './step.ts';
 
 /** The values of the two iteration variables, one pair per iteration. */
@@ -44,7 +52,7 @@ export function planFold(node: Fold, planner: Planner, locals: Locals): Step {
       const items = range(frame);
       if (hasKind(items, 'failure')) return items;
       if (!hasKind(items, 'list') && !hasKind(items, 'map'))
-        return failure(`got '${typeNameOf(items)}', expected iterable type`);
+        return createFailure(`got '${typeNameOf(items)}', expected iterable type`);
       const { slots } = frame;
       slots[gathered] = undefined;
       for (const turn of turnsOf(items, isPair)) {

@@ -1,6 +1,6 @@
 /** Field selection and indexing: `a.b`, `a[b]`, `a.?b`, `a[?b]` and `has(a.b)`. Each step of a path costs one unit. */
 import {
-  failure,
+  createFailure,
   type Failure,
   hasKind,
   none,
@@ -15,8 +15,8 @@ import { type Frame, pathStep, stepResolver, type Run, type Step } from './step.
 function indexOf(key: Value): number | Failure {
   if (typeof key === 'bigint') return Number(key);
   if (hasKind(key, 'uint')) return Number(key.value);
-  if (typeof key !== 'number') return failure(`unsupported index type '${typeNameOf(key)}' in list`);
-  return Number.isInteger(key) ? key : failure(`unsupported index value ${key} in list`);
+  if (typeof key !== 'number') return createFailure(`unsupported index type '${typeNameOf(key)}' in list`);
+  return Number.isInteger(key) ? key : createFailure(`unsupported index value ${key} in list`);
 }
 
 /** @returns undefined if there is no such field or index. */
@@ -30,7 +30,7 @@ function find(container: Value, key: Value): Value | undefined {
 }
 
 function missing(container: Value, key: Value): Failure {
-  return failure(`${hasKind(container, 'list') ? 'index out of bounds' : 'no such key'}: ${shortText(key)}`);
+  return createFailure(`${hasKind(container, 'list') ? 'index out of bounds' : 'no such key'}: ${shortText(key)}`);
 }
 
 /** Optional chaining: a step on an optional value is optional too. */

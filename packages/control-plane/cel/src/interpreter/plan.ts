@@ -14,7 +14,7 @@ import type {
 } from '../syntax/expression.ts';
 import type { Checked } from '../checker/check.ts';
 import { createMap } from '../values/map.ts';
-import { failure, hasKind, createList, type Value } from '../values/value.ts';
+import { createFailure, hasKind, createList, type Value } from '../values/value.ts';
 import { planCall } from './call.ts';
 import { planFold } from './fold.ts';
 import { planSelect } from './path.ts';
@@ -24,7 +24,9 @@ import { constantStep, type Frame, type Locals, pathStep, type Planner, type Run
 function readElement({ isOptional }: Element, run: Run, frame: Frame): Value | undefined {
   const value = run(frame);
   if (!isOptional || hasKind(value, 'failure')) return value;
-  return hasKind(value, 'optional') ? value.value : failure('cannot initialize optional entry from non-optional value');
+  return hasKind(value, 'optional')
+    ? value.value
+    : createFailure('cannot initialize optional entry from non-optional value');
 }
 
 function planList({ elements }: ListLiteral, plan: (node: Expression) => Step): Step {
@@ -103,7 +105,7 @@ function planName(node: Identifier | Select, name: string, checked: Checked, loc
   if (checked.types.get(node)?.kind === 'type') return constantStep({ kind: 'type', name });
   return pathStep((frame) => {
     const value = frame.variable(name);
-    return value === undefined ? failure(`no such attribute(s): ${name}`) : value;
+    return value === undefined ? createFailure(`no such attribute(s): ${name}`) : value;
   });
 }
 

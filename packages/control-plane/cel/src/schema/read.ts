@@ -2,10 +2,10 @@
 import { isRecord } from '@flotilla/base';
 import { jsonList, jsonMap, jsonObject, type Read } from '../values/json.ts';
 import { parseDuration, parseTimestamp } from '../values/time.ts';
-import { type Duration, failure, type Failure, type JsonList, type Value } from '../values/value.ts';
+import { type Duration, createFailure, type Failure, type JsonList, type Value } from '../values/value.ts';
 import { mapValueSchema, isObjectOfItsOwn, type SchemaKeywords, withObjectFields } from './keywords.ts';
 
-const unlike = (expected: string): Failure => failure(`invalid data, expected ${expected}`);
+const unlike = (expected: string): Failure => createFailure(`invalid data, expected ${expected}`);
 
 const unitNanos: readonly (readonly [RegExp, bigint])[] = [
   [/^(?:ns|nano.*)$/iu, 1n],
@@ -29,13 +29,13 @@ function parseFreeDuration(text: string): Duration | undefined {
 
 /** A time without a zone is UTC. */
 const readTime = (text: string): Value =>
-  parseTimestamp(text) ?? parseTimestamp(`${text}Z`) ?? failure(`Invalid date-time formatted string ${text}`);
+  parseTimestamp(text) ?? parseTimestamp(`${text}Z`) ?? createFailure(`Invalid date-time formatted string ${text}`);
 
 const formats: Readonly<Record<string, (text: string) => Value>> = {
   byte: (text) => Buffer.from(text, 'base64'),
-  date: (text) => parseTimestamp(`${text}T00:00:00Z`) ?? failure(`Invalid date formatted string ${text}`),
+  date: (text) => parseTimestamp(`${text}T00:00:00Z`) ?? createFailure(`Invalid date formatted string ${text}`),
   'date-time': readTime,
-  duration: (text) => parseDuration(text) ?? parseFreeDuration(text) ?? failure(`Invalid duration ${text}`),
+  duration: (text) => parseDuration(text) ?? parseFreeDuration(text) ?? createFailure(`Invalid duration ${text}`),
 };
 
 function readerOfText({ format = '' }: SchemaKeywords): Read {
@@ -88,13 +88,14 @@ function readerOfType(schema: SchemaKeywords): Read {
     case 'boolean':
       return (json) => (typeof json === 'boolean' ? json : unlike('bool'));
     default:
-      return () => failure(`invalid type, got ${schema.type ?? ''}`);
+      return () => createFailure(`invalid type, got ${schema.type ?? ''}`);
   }
 }
 
 /** Returns the converter for a schema. For a whole resource, pass its schema through `withObjectFields` first. */
 export function schemaReader(schema: SchemaKeywords): Read {
   const read = readerOfType(schema);
-  const ofNull = schema.nullable === true ? null : failure('invalid data, got null for schema with nullable=false');
+  const ofNull =
+    schema.nullable === true ? null : createFailure('invalid data, got null for schema with nullable=false');
   return (json) => (json === null || json === undefined ? ofNull : read(json));
 }

@@ -1,5 +1,5 @@
 /** Maps that expressions create. Keys are strings, booleans and numbers; 1, 1u and 1.0 are the same key. */
-import { failure, type Failure, hasKind, shortText, type Value, type ValueMap } from './value.ts';
+import { createFailure, type Failure, hasKind, shortText, type Value, type ValueMap } from './value.ts';
 
 /** @returns undefined for a value that can't be a key. */
 function keyText(key: Value): string | undefined {
@@ -28,8 +28,8 @@ export function growingMap(): GrowingMap {
     keys: () => Array.from(entries.values(), ([key]) => key),
     insert(key, value) {
       const text = keyText(key);
-      if (text === undefined) return failure('unsupported key type');
-      if (entries.has(text)) return failure(`insert failed: key ${shortText(key)} already exists`);
+      if (text === undefined) return createFailure('unsupported key type');
+      if (entries.has(text)) return createFailure(`insert failed: key ${shortText(key)} already exists`);
       entries.set(text, [key, value]);
       return undefined;
     },

@@ -1,5 +1,5 @@
 /** Arithmetic and ordering of 64-bit integers and doubles. */
-import { failure, type Failure, hasKind, type Uint, type Value } from './value.ts';
+import { createFailure, type Failure, hasKind, type Uint, type Value } from './value.ts';
 
 const minInt64 = -(2n ** 63n);
 const maxInt64 = 2n ** 63n - 1n;
@@ -9,11 +9,11 @@ export const inInt64 = (value: bigint): boolean => value >= minInt64 && value <=
 export const inUint64 = (value: bigint): boolean => value >= 0n && value <= maxUint64;
 
 export function checkedInt(value: bigint): bigint | Failure {
-  return inInt64(value) ? value : failure('integer overflow');
+  return inInt64(value) ? value : createFailure('integer overflow');
 }
 
 export function checkedUint(value: bigint): Uint | Failure {
-  return inUint64(value) ? { kind: 'uint', value } : failure('unsigned integer overflow');
+  return inUint64(value) ? { kind: 'uint', value } : createFailure('unsigned integer overflow');
 }
 
 export type Sign = -1 | 0 | 1;

@@ -1,6 +1,6 @@
 /** Timestamps (RFC 3339) and durations (Go's syntax), with nanosecond precision. */
 import { inInt64, plainText } from './number.ts';
-import { type Duration, failure, type Failure, type Timestamp } from './value.ts';
+import { type Duration, createFailure, type Failure, type Timestamp } from './value.ts';
 
 const nanosPerSecond = 1_000_000_000n;
 /** The first second of the year 1, and the last one of the year 9999. */
@@ -20,18 +20,18 @@ const units: Readonly<Record<string, bigint>> = {
 
 export function createTimestamp(nanos: bigint, offsetMinutes = 0): Timestamp | Failure {
   const seconds = toWholeSeconds(nanos);
-  if (seconds < minSeconds || seconds > maxSeconds) return failure('timestamp overflow');
+  if (seconds < minSeconds || seconds > maxSeconds) return createFailure('timestamp overflow');
   return { kind: 'timestamp', nanos, offsetMinutes };
 }
 
 export function createDuration(nanos: bigint): Duration | Failure {
-  return inInt64(nanos) ? { kind: 'duration', nanos } : failure('duration overflow');
+  return inInt64(nanos) ? { kind: 'duration', nanos } : createFailure('duration overflow');
 }
 
 /** The first timestamp minus the second. */
 export function subtractTimestamps(a: Timestamp, b: Timestamp): Duration | Failure {
   const nanos = a.nanos - b.nanos;
-  return inInt64(nanos) ? { kind: 'duration', nanos } : failure('integer overflow');
+  return inInt64(nanos) ? { kind: 'duration', nanos } : createFailure('integer overflow');
 }
 
 /** Whole seconds, rounded down. */

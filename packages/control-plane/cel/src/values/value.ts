@@ -128,12 +128,12 @@ export function shortText(value: Value): string {
   return typeof value === 'object' && value !== null ? typeNameOf(value) : String(value);
 }
 
-export function failure(message: string): Failure {
+export function createFailure(message: string): Failure {
   return { kind: 'failure', message };
 }
 
 /** The error for operands that match no overload. */
-export const noOverload = failure('no such overload');
+export const noOverload = createFailure('no such overload');
 
 export function createList(values: readonly Value[]): List {
   return { kind: 'list', size: values.length, at: (index) => values[index] ?? null };

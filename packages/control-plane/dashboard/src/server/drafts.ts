@@ -4,7 +4,7 @@ import { stringify } from 'yaml';
 import { qualifiedKindName } from '../objects/kinds.ts';
 import { findServedResource } from './discovery.ts';
 import { describeRequestError } from './request.ts';
-import { replace } from './writes.ts';
+import { replaceObject } from './writes.ts';
 
 /** A draft is checked once the user has not typed for this long. */
 export const typingPauseMs = 400;
@@ -45,7 +45,7 @@ export function rebaseDraft({ text, base }: Draft, current: KubeObject): string 
 
 export async function checkDraft(draft: Draft, current: KubeObject): Promise<Verdict> {
   try {
-    const { result, warnings } = await replace(current, { yaml: rebaseDraft(draft, current), dryRun: true });
+    const { result, warnings } = await replaceObject(current, { yaml: rebaseDraft(draft, current), dryRun: true });
     const text = 'The server would accept this.';
     return warnings
       ? { tone: 'waiting', text: `${text} Warnings: ${warnings}`, result }

@@ -68,7 +68,7 @@ interface YamlAnswer {
   readonly warnings: string | undefined;
 }
 
-export const replace = (object: KubeObject, draft: YamlRequest): Promise<YamlAnswer> =>
+export const replaceObject = (object: KubeObject, draft: YamlRequest): Promise<YamlAnswer> =>
   sendYaml('PUT', pathTo(object), draft);
 
 /** Unknown and duplicate fields are rejected. */

@@ -6,7 +6,7 @@ import { checkDraft, formatYaml, rebaseDraft } from '../../dist/server/drafts.js
 import {
   drainNode,
   deleteObject,
-  replace,
+  replaceObject,
   restartWorkload,
   rollBack,
   runNow,
@@ -108,7 +108,7 @@ void t.test('a draft is checked by a strict dry run, and applied by a strict upd
     result: web,
   });
   t.strictSame(await check(), { tone: 'bad', text: 'invalid' });
-  await replace(web, { yaml: 'kind: X', dryRun: false });
+  await replaceObject(web, { yaml: 'kind: X', dryRun: false });
   const strict = `${path}${manager}&fieldValidation=Strict`;
   t.strictSame(paths().slice(2), [`${strict}&dryRun=All`, strict]);
   for (const sent of requests)

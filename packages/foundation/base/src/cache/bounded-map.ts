@@ -36,7 +36,7 @@ export function createBoundedMap<K, V>(capacity: number, dropped?: (value: V) =>
 }
 
 /** Returns a pure function that keeps its results for the last `capacity` arguments. */
-export function memoized<K, V extends object>(capacity: number, compute: (key: K) => V): (key: K) => V {
+export function memoizeRecent<K, V extends object>(capacity: number, compute: (key: K) => V): (key: K) => V {
   const results = createBoundedMap<K, V>(capacity);
   return (key) => {
     let result = results.get(key);

@@ -11,7 +11,7 @@ import { Readable, type Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { getSystemErrorName } from 'node:util';
 import { assert } from '../assert.ts';
-import { type CommandOptions, needsWrapper, wrap } from './wrapper.ts';
+import { type CommandOptions, needsWrapper, wrapCommand } from './wrapper.ts';
 
 export type { ChildProcess, StdioOptions } from 'node:child_process';
 export { findNodeProgram, nodeCopyVariable } from './node-program.ts';
@@ -69,7 +69,7 @@ export function spawnConfirmed(
 }
 
 function start(file: string, args: readonly string[], options: SpawnOptions, statusFd?: number): node.ChildProcess {
-  const wrapped = wrap({ file, args, options }, statusFd);
+  const wrapped = wrapCommand({ file, args, options }, statusFd);
   // Node builds its errors from these two fields, on the next tick.
   return Object.assign(node.spawn(wrapped.file, wrapped.args, wrapped.options), {
     spawnfile: file,
@@ -135,7 +135,7 @@ export function runProgramSync(
   [file = '', ...args]: readonly string[],
   options: Pick<CommandOptions, 'env'> = {},
 ): ProgramResult {
-  const wrapped = wrap({ file, args, options });
+  const wrapped = wrapCommand({ file, args, options });
   const { status, stdout, stderr, error } = node.spawnSync(wrapped.file, wrapped.args, {
     ...wrapped.options,
     encoding: 'utf8',

@@ -30,7 +30,10 @@ export function needsWrapper({ uid, gid }: CommandOptions): boolean {
  * @param statusFd a descriptor of the child that receives errno if the exec fails
  * @throws OperatingError `SPAWN_UNSUPPORTED`
  */
-export function wrap<Options extends CommandOptions>(command: Command<Options>, statusFd?: number): Command<Options> {
+export function wrapCommand<Options extends CommandOptions>(
+  command: Command<Options>,
+  statusFd?: number,
+): Command<Options> {
   const { file, args, options } = command;
   if (!needsWrapper(options)) return command;
   const { env = process.env, cwd = '.', uid, gid, stdio, cgroupFiles = [] } = options;

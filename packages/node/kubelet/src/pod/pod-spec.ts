@@ -29,7 +29,7 @@ const referencePattern = /\$(?:\$|\(([^)]*)\))/g;
 /** After the last `)`, each `$(` would make the pattern search the whole rest. */
 const endOfReferences = (text: string): number => text.lastIndexOf(')') + 1;
 
-/** Returns the names of the variables that {@link expand} would look up. */
+/** Returns the names of the variables that {@link expandVariables} would look up. */
 export function referencedVariables(text: string): string[] {
   return [...text.slice(0, endOfReferences(text)).matchAll(referencePattern)].flatMap(([, name]) => name ?? []);
 }
@@ -38,7 +38,11 @@ export function referencedVariables(text: string): string[] {
  * Expands `$(NAME)` in a command, argument or value. An undefined variable is left as is, and `$$` escapes `$`.
  * @param spend is charged for the values that are inserted
  */
-export function expand(text: string, variables: ReadonlyMap<string, string>, spend = execBudget('values')): string {
+export function expandVariables(
+  text: string,
+  variables: ReadonlyMap<string, string>,
+  spend = execBudget('values'),
+): string {
   const end = endOfReferences(text);
   const expanded = text.slice(0, end).replaceAll(referencePattern, (whole, name: string | undefined) => {
     if (name === undefined) return '$';

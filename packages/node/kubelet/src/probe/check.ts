@@ -14,7 +14,7 @@ import { type Dial, OperatingError, checkedDial, errorMessageOf, sleep, type Clo
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import { connectService, grpc, healthService, openChannel } from '@flotilla/wire';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
-import { expand } from '../pod/pod-spec.ts';
+import { expandVariables } from '../pod/pod-spec.ts';
 import { execBudget } from '../pod/size-budget.ts';
 import { httpGet } from './http-get.ts';
 
@@ -70,7 +70,7 @@ function commandOf(command: readonly string[], { container, isHook }: CheckTarge
   if (isHook === true) return command;
   const variables = new Map((container.env ?? []).map(({ name, value = '' }) => [name, value]));
   const spend = execBudget('probe arguments');
-  return command.map((word) => expand(word, variables, spend));
+  return command.map((word) => expandVariables(word, variables, spend));
 }
 
 /** Runs the action of a probe once. Never rejects. */

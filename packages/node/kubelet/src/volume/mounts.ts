@@ -6,7 +6,7 @@ import { OperatingError } from '@flotilla/base';
 import type { Mount, MountPropagation } from '@flotilla/cri';
 import { isBelow } from '@flotilla/linux';
 import { isFilledFromImage } from '../pod/docker-annotations.ts';
-import { expand } from '../pod/pod-spec.ts';
+import { expandVariables } from '../pod/pod-spec.ts';
 import { execBudget } from '../pod/size-budget.ts';
 import type { VolumePaths } from './pod-volumes.ts';
 import { toProjectedSource } from './projection.ts';
@@ -40,7 +40,7 @@ export function buildContainerMounts(
       const message = `volume "${name}" requested recursive read-only mode, but it is not supported by the runtime`;
       throw new OperatingError('CONTAINER_CONFIG', message);
     }
-    const within = subPath || (subPathExpr ? expand(subPathExpr, variables, spend) : '');
+    const within = subPath || (subPathExpr ? expandVariables(subPathExpr, variables, spend) : '');
     const image = volumeImages.get(name);
     if (image !== undefined) {
       return {

@@ -2,7 +2,7 @@ import t from 'tap';
 import type { Container, ContainerStatus, Pod, PodSpec } from '@flotilla/api';
 import {
   createRestartBackoff,
-  expand,
+  expandVariables,
   computePodPhase,
   planPod,
   type ContainerView,
@@ -235,12 +235,12 @@ t.test('references to variables expand as in Kubernetes', (t) => {
     '$(B)': '$(A)',
     '100$': '100$',
   };
-  for (const [text, expected] of Object.entries(cases)) t.equal(expand(text, variables), expected, text);
+  for (const [text, expected] of Object.entries(cases)) t.equal(expandVariables(text, variables), expected, text);
   t.end();
 });
 
 t.test('references that are never closed expand in linear time', (t) => {
   const unclosed = '$('.repeat(1_000_000);
-  t.ok(expand(`$(A)${unclosed}$$`, new Map([['A', 'a']])) === `a${unclosed}$`);
+  t.ok(expandVariables(`$(A)${unclosed}$$`, new Map([['A', 'a']])) === `a${unclosed}$`);
   t.end();
 });

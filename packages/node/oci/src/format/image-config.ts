@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { OperatingError, isRecord } from '@flotilla/base';
 import type { ContainerConfig, Image } from '@flotilla/cri';
 import { type Accounts, resolveUser } from './image-user.ts';
-import { parseDocument, unusable } from './manifest.ts';
+import { parseDocument, unusableImageError } from './manifest.ts';
 
 export interface ImageConfig {
   readonly entrypoint: readonly string[];
@@ -28,7 +28,8 @@ export function parseImageConfig(bytes: Uint8Array): ImageConfig {
   const config = isRecord(document['config']) ? document['config'] : {};
   const rootfs = isRecord(document['rootfs']) ? document['rootfs'] : {};
   const diffIds = textsOf(rootfs['diff_ids']);
-  if (!diffIds.every((id) => /^sha256:[0-9a-f]{64}$/.test(id))) throw unusable('its config lists no layer digests');
+  if (!diffIds.every((id) => /^sha256:[0-9a-f]{64}$/.test(id)))
+    throw unusableImageError('its config lists no layer digests');
   const text = (name: string): string => (typeof config[name] === 'string' ? config[name] : '');
   return {
     entrypoint: textsOf(config['Entrypoint']),

@@ -63,21 +63,22 @@ export function sha256Digest(bytes: Uint8Array): string {
 /** @throws OperatingError `IMAGE_PULL_FAILED` */
 export function parseManifest(bytes: Uint8Array): Manifest | ImageIndex {
   const document = parseDocument(bytes, 'manifest');
-  if (isAmbiguous(document)) throw unusable('its manifest claims to be both a manifest and an index');
+  if (isAmbiguous(document)) throw unusableImageError('its manifest claims to be both a manifest and an index');
   if (Array.isArray(document['manifests'])) return { manifests: document['manifests'].map(descriptorOf) };
   const { schemaVersion, config, layers } = document;
   if (schemaVersion === 1) {
-    throw unusable(
+    throw unusableImageError(
       'Docker schema 1 manifests are not supported, as in containerd 2; convert it with `skopeo copy --format v2s2`',
     );
   }
   if (!Array.isArray(layers) || config === undefined) {
-    throw unusable('its manifest is neither OCI nor Docker v2 schema 2');
+    throw unusableImageError('its manifest is neither OCI nor Docker v2 schema 2');
   }
   const described = descriptorOf(config);
   if (!configTypes.some((type) => type === described.mediaType))
-    throw unusable(`it is not a container image but ${described.mediaType}`);
-  if (layers.length > maxLayers) throw unusable(`it has ${layers.length} layers; the maximum is ${maxLayers}`);
+    throw unusableImageError(`it is not a container image but ${described.mediaType}`);
+  if (layers.length > maxLayers)
+    throw unusableImageError(`it has ${layers.length} layers; the maximum is ${maxLayers}`);
   return { config: described, layers: layers.map(descriptorOf) };
 }
 
@@ -97,7 +98,7 @@ export function choosePlatform({ manifests }: ImageIndex, wanted: Platform): Des
   const compatible = manifests.find(({ platform }) => platform && runs(older, platform));
   if (compatible) return compatible;
   const has = manifests.flatMap(({ platform }) => (platform ? [formatPlatform(platform)] : []));
-  throw unusable(
+  throw unusableImageError(
     `no match for platform in manifest: the node is ${formatPlatform(wanted)}, the image is for ${has.join(', ')}`,
   );
 }
@@ -105,7 +106,7 @@ export function choosePlatform({ manifests }: ImageIndex, wanted: Platform): Des
 /** @throws OperatingError `IMAGE_PULL_FAILED` */
 export function parseDocument(bytes: Uint8Array, what: string): Readonly<Record<string, unknown>> {
   const document = parseJson(bytes, what);
-  if (!isRecord(document)) throw unusable(`its ${what} is not an object`);
+  if (!isRecord(document)) throw unusableImageError(`its ${what} is not an object`);
   return document;
 }
 
@@ -114,20 +115,20 @@ export function parseJson(bytes: Uint8Array, what: string): unknown {
   try {
     return JSON.parse(Buffer.from(bytes).toString());
   } catch (error) {
-    throw unusable(`its ${what} is not valid JSON`, error);
+    throw unusableImageError(`its ${what} is not valid JSON`, error);
   }
 }
 
-export function unusable(why: string, cause?: unknown): OperatingError {
+export function unusableImageError(why: string, cause?: unknown): OperatingError {
   return new OperatingError('IMAGE_PULL_FAILED', `the image can't be used: ${why}`, { cause });
 }
 
 function descriptorOf(value: unknown): Descriptor {
-  if (!isRecord(value)) throw unusable('a descriptor in its manifest is not an object');
+  if (!isRecord(value)) throw unusableImageError('a descriptor in its manifest is not an object');
   const { mediaType = '', digest, size, urls, platform, annotations } = value;
   const isDigest = typeof digest === 'string' && /^sha256:[0-9a-f]{64}$/.test(digest);
   if (typeof mediaType !== 'string' || !isDigest || !Number.isSafeInteger(size) || Number(size) < 0) {
-    throw unusable('a descriptor in its manifest lacks a media type, a sha256 digest or a size');
+    throw unusableImageError('a descriptor in its manifest lacks a media type, a sha256 digest or a size');
   }
   return {
     mediaType,

@@ -7,7 +7,7 @@
  * Directories, symlinks and whiteouts are kept in memory, up to a limit. Files are listed on disk, and have none.
  */
 import { posix } from 'node:path';
-import { unusable } from '../format/manifest.ts';
+import { unusableImageError } from '../format/manifest.ts';
 import type { PathList } from './path-list.ts';
 import {
   type FileMetadata,
@@ -18,7 +18,7 @@ import {
   formatHeader,
   readFileMetadata,
   newHeader,
-  padding,
+  blockPadding,
   tarTypes,
   withOwner,
 } from './tar.ts';
@@ -82,7 +82,8 @@ function pathCounter(below: readonly LayerEntries[]): CountPath {
   let bytes = 0;
   const count: CountPath = (path) => {
     bytes += (64 + path.length) * Math.ceil(depthOf(path) / 16);
-    if (bytes > indexMaxBytes) throw unusable('it has too many directories and symlinks, or their paths are too long');
+    if (bytes > indexMaxBytes)
+      throw unusableImageError('it has too many directories and symlinks, or their paths are too long');
   };
   for (const layer of below) for (const path of layer.directories.keys()) count(path);
   return count;
@@ -151,7 +152,7 @@ export function translateLayer(
       const isUnpacked = !isSkipped(path, position++) && add({ ...given, path, link });
       if (isUnpacked) yield format({ ...given, path: path || '.', link });
       for await (const chunk of given.content) if (isUnpacked) yield chunk;
-      if (isUnpacked) yield padding(given.size);
+      if (isUnpacked) yield blockPadding(given.size);
     }
     const additions = await additionsTo(layer, below, count);
     for (const path of additions.whiteouts) {
@@ -175,13 +176,13 @@ export function resolvePath(path: string, symlinks: ReadonlyMap<string, string>,
     const target = pending.length > 0 ? symlinks.get(next) : undefined;
     if (target === undefined) resolved = next;
     else if ((followed += 1) > maxSymlinks || target.length > pathMaxBytes)
-      throw unusable(`its path "${path}" has too many symlinks`);
+      throw unusableImageError(`its path "${path}" has too many symlinks`);
     else {
       count(next + target);
       if (target.startsWith('/')) resolved = '';
       pending.push(...splitEntryPath(target).reverse());
     }
-    if (resolved.length > pathMaxBytes) throw unusable('a layer has a path of more than 4096 bytes');
+    if (resolved.length > pathMaxBytes) throw unusableImageError('a layer has a path of more than 4096 bytes');
   }
   return resolved;
 }

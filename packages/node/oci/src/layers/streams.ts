@@ -91,7 +91,7 @@ interface Sink {
 }
 
 /** Writes with backpressure: resolves when the stream accepts more data, or has closed. */
-export async function feed(stream: Sink, chunk: Buffer): Promise<void> {
+export async function writeWithBackpressure(stream: Sink, chunk: Buffer): Promise<void> {
   if (stream.destroyed || stream.write(chunk)) return;
   await new Promise<void>((resolve) => {
     const settle = (): void => {

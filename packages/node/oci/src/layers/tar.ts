@@ -3,7 +3,7 @@
  * out. Strings hold one byte a character (latin1): file names and extended attributes need not be UTF-8, which
  * `tar-stream` assumes.
  */
-import { unusable } from '../format/manifest.ts';
+import { unusableImageError } from '../format/manifest.ts';
 
 export const blockBytes = 512;
 
@@ -59,12 +59,12 @@ export async function* readTar(chunks: AsyncIterator<Buffer>): AsyncGenerator<Ta
     const block = await input.upTo(blockBytes);
     if (block.every((byte) => byte === 0)) return;
     if (block.length < blockBytes || numberOf(block, 'checksum') !== checksumOf(block))
-      throw unusable('a layer is not a tar archive');
+      throw unusableImageError('a layer is not a tar archive');
     const type = readTextField(block, 'type');
     if ('xgLK'.includes(type) && type !== '') {
       const size = numberOf(block, 'size');
       metadataBytes += size;
-      if (metadataBytes > metadataMaxBytes) throw unusable('a layer has a tar header of more than 1 MiB');
+      if (metadataBytes > metadataMaxBytes) throw unusableImageError('a layer has a tar header of more than 1 MiB');
       const text = (await input.upTo(size + paddingOf(size))).toString('latin1', 0, size);
       if (type === 'x') for (const [key, value] of parseRecords(text)) records.set(key, value);
       else if (type !== 'g') records.set(longNames[type] ?? '', untilNul(text));
@@ -83,11 +83,11 @@ function headerOf(block: Buffer, records: ReadonlyMap<string, string>): TarHeade
   const path = records.get('GNU.sparse.name') ?? records.get('path') ?? `${prefix}/${readTextField(block, 'name')}`;
   const link = records.get('linkpath') ?? readTextField(block, 'link');
   const type = readTextField(block, 'type') || (path.endsWith('/') ? tarTypes.directory : tarTypes.file);
-  if (!/^[0-7]$/.test(type)) throw unusable(`a layer has an entry of the unknown type "${type}"`);
+  if (!/^[0-7]$/.test(type)) throw unusableImageError(`a layer has an entry of the unknown type "${type}"`);
   // Only files have content, whatever the size says.
   const size = /[1-6]/.test(type) ? 0 : Number(records.get('size') ?? numberOf(block, 'size'));
   if (!Number.isSafeInteger(size) || size < 0 || `${path}${link}`.includes('\0'))
-    throw unusable('a layer has an invalid tar header');
+    throw unusableImageError('a layer has an invalid tar header');
   return { type, path, link, size, block, records };
 }
 
@@ -96,7 +96,7 @@ function* parseRecords(text: string): Generator<[string, string]> {
   for (let at = 0; at < text.length;) {
     const length = Number.parseInt(text.slice(at, at + 20), 10);
     const [, key, value = ''] = /^\d+ ([^=]+)=(.*)\n$/s.exec(text.slice(at, at + length)) ?? [];
-    if (key === undefined) throw unusable('a layer has an invalid PAX header');
+    if (key === undefined) throw unusableImageError('a layer has an invalid PAX header');
     if (value !== '' || key.startsWith('SCHILY.xattr.')) yield [key, value];
     at += length;
   }
@@ -143,7 +143,7 @@ export function formatHeader({ type, path, link, size, block, records }: TarHead
   const pax = Buffer.alloc(blockBytes);
   pax.write(ustarMagic, fields.magic[0], 'latin1');
   setNumber(pax, 'size', text.length);
-  return Buffer.concat([sealed(pax, 'x'), text, padding(text.length), sealed(Buffer.from(block), type)]);
+  return Buffer.concat([sealed(pax, 'x'), text, blockPadding(text.length), sealed(Buffer.from(block), type)]);
 }
 
 function formatRecord([key, value]: readonly [string, string]): string {
@@ -159,7 +159,7 @@ function sealed(block: Buffer, type: string): Buffer {
 }
 
 /** The zeros that fill the last block of some content. */
-export function padding(size: number): Buffer {
+export function blockPadding(size: number): Buffer {
   return Buffer.alloc(paddingOf(size));
 }
 
@@ -222,7 +222,7 @@ function byteReader(chunks: AsyncIterator<Buffer>) {
     async *exactly(length: number): AsyncGenerator<Buffer> {
       for (let missing = length; missing > 0;) {
         const part = await take(missing);
-        if (!part) throw unusable('a layer ends in the middle of a file');
+        if (!part) throw unusableImageError('a layer ends in the middle of a file');
         yield part;
         missing -= part.length;
       }

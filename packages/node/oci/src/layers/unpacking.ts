@@ -21,10 +21,10 @@ import {
 import { commitDraft, draftPath, draftPollMs, isBeingMade } from '../store/drafts.ts';
 import { spaceGuard, freeBytes, NoSpaceError } from '../store/free-space.ts';
 import { type ImageStore, type LayerSummary, type StoredImage, isSummary, layerSummary } from '../store/image-store.ts';
-import { unusable } from '../format/manifest.ts';
+import { unusableImageError } from '../format/manifest.ts';
 import { type LayerEntries, type Replacements, translateLayer } from './entries.ts';
 import { createPathList, readPathList } from './path-list.ts';
-import { feed, readArchive, splitStream } from './streams.ts';
+import { writeWithBackpressure, readArchive, splitStream } from './streams.ts';
 import { type FileMetadata, type MapOwner, readTar } from './tar.ts';
 
 /** Below a layer's directory. */
@@ -86,7 +86,7 @@ export function createUnpacker({ store, users, keptIds, clock }: UnpackerOptions
       if (existsSync(blob) && (await digestOfFile(blob)) === digest) throw error;
       // Without the blob the image is not present, so the kubelet pulls it again.
       rmSync(blob, { force: true });
-      throw unusable(`its layer ${digest} was damaged on disk; it must be pulled or loaded again`, error);
+      throw unusableImageError(`its layer ${digest} was damaged on disk; it must be pulled or loaded again`, error);
     }
   };
 
@@ -162,7 +162,7 @@ async function unpackLayer(layer: LayerOnDisk): Promise<void> {
     writeJson(join(draft, layerSummary), { ...(await surveyOf(draft, users)), canOverlay });
     // One syncfs(2) costs less than an fsync for each of thousands of files.
     const { code, stderr } = await runProgram(['sync', '-f', draft], { env: toolEnvironment() });
-    if (code !== 0) throw unusable(`a layer can't be written to disk: ${stderr.trim()}`);
+    if (code !== 0) throw unusableImageError(`a layer can't be written to disk: ${stderr.trim()}`);
     await commitDraft(draft, path);
   } catch (error) {
     await removeTree(draft);
@@ -190,7 +190,7 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacemen
       }
     } catch (error) {
       if (error instanceof NoSpaceError) throw error;
-      throw unusable(`a layer can't be decompressed: ${errorMessageOf(error)}`, error);
+      throw unusableImageError(`a layer can't be decompressed: ${errorMessageOf(error)}`, error);
     }
   })();
   try {
@@ -205,14 +205,16 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacemen
     const { archive, directories, whiteouts, replacements } = translateLayer(readTar(chunks), options);
     const { canOverlay, failure } = await untar(archive, { target, users });
     if (failure !== undefined) {
-      if (skipped.size > 0 || replacements.size === 0) throw unusable(`a layer can't be unpacked: ${failure}`);
+      if (skipped.size > 0 || replacements.size === 0)
+        throw unusableImageError(`a layer can't be unpacked: ${failure}`);
       await removeTree(target);
       return await unpackInto(draft, layer, replacements);
     }
     // What follows the end marker counts for the digest.
     while ((await chunks.next()).done !== true);
     const found = `sha256:${hash.digest('hex')}`;
-    if (found !== diffId) throw unusable(`a layer has the digest ${found}, but the image config says ${diffId}`);
+    if (found !== diffId)
+      throw unusableImageError(`a layer has the digest ${found}, but the image config says ${diffId}`);
     writeFileSync(join(draft, whiteoutsName), whiteouts.map((path) => `./${path}\0`).join(''), 'latin1');
     writeJson(join(draft, directoriesName), [...directories]);
     return canOverlay;
@@ -258,7 +260,7 @@ export async function untar(
   const writing = (async () => {
     for await (const chunk of archive) {
       beforeWrite(chunk.length);
-      await feed(child.stdin, chunk);
+      await writeWithBackpressure(child.stdin, chunk);
     }
   })().finally(() => child.stdin.end());
   // `tar` must have exited before its files are removed.

@@ -18,7 +18,7 @@ import {
   choosePlatform,
   sha256Digest,
   parseManifest,
-  unusable,
+  unusableImageError,
   type Descriptor,
   type Manifest,
   type Platform,
@@ -57,7 +57,7 @@ export async function pullImage(
   const { store, registry, clock } = options;
   const { manifest, bytes, digest, named } = await findManifest(options, request);
   const { config, layers } = manifest;
-  if (config.size > documentMaxBytes) throw unusable(`its config is larger than ${documentMaxBytes} bytes`);
+  if (config.size > documentMaxBytes) throw unusableImageError(`its config is larger than ${documentMaxBytes} bytes`);
   const holder = { process: identifyChild(process.pid) };
   const releases = [store.hold({ holder, blobs: [digest, ...blobDigestsOf(manifest)], layers: [] })];
   const bring = (blob: Descriptor, signal: AbortSignal): Promise<void> =>
@@ -122,7 +122,7 @@ async function findManifest({ registry, platform }: PullOptions, request: PullRe
     if ('config' in manifest) return { manifest, bytes, digest, named };
     reference = choosePlatform(manifest, platform).digest;
   }
-  throw unusable('its indexes are nested too deeply');
+  throw unusableImageError('its indexes are nested too deeply');
 }
 
 /** The first failure aborts the others. */

@@ -19,7 +19,7 @@ import { errorCodeOf, isRecord } from '@flotilla/base';
 import { type ProcessIdentity, isRunning, readJson, removeTree, writeJson } from '@flotilla/linux';
 import { isLivingDraft, writeDurably } from './drafts.ts';
 import { chainIds, parseImageConfig, type ImageConfig } from '../format/image-config.ts';
-import { sha256Digest, parseManifest, unusable, type Descriptor, type Manifest } from '../format/manifest.ts';
+import { sha256Digest, parseManifest, unusableImageError, type Descriptor, type Manifest } from '../format/manifest.ts';
 
 /** One name of an image. */
 export interface ImageRecord {
@@ -246,7 +246,7 @@ export function blobDigestsOf({ config, layers }: Manifest): readonly string[] {
 /** @throws OperatingError `IMAGE_PULL_FAILED` */
 export function storedImage(manifest: Manifest, config: ImageConfig): StoredImage {
   if (config.diffIds.length !== manifest.layers.length)
-    throw unusable('its config and its manifest list different numbers of layers');
+    throw unusableImageError('its config and its manifest list different numbers of layers');
   return { id: manifest.config.digest, manifest, config, chains: chainIds(config.diffIds) };
 }
 

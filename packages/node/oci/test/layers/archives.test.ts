@@ -8,7 +8,7 @@ import { createDirectory, describeFailure } from '@flotilla/linux/test/support/b
 import { type LayerEntries, type TranslationOptions, resolvePath, translateLayer } from '../../dist/layers/entries.js';
 import { readImageFile } from '../../dist/layers/image-files.js';
 import { createPathList, readPathList } from '../../dist/layers/path-list.js';
-import { feed, splitStream } from '../../dist/layers/streams.js';
+import { writeWithBackpressure, splitStream } from '../../dist/layers/streams.js';
 import { formatHeader, readFileMetadata, newHeader, readTar } from '../../dist/layers/tar.js';
 import { writeFiles } from '../support/build-files.ts';
 import { type LayerEntry, packTar } from '../support/image-bench.ts';
@@ -283,15 +283,15 @@ t.test('a list of paths is written in parts, and read back with all its bytes', 
 
 t.test('a full stream is fed again when it has drained or closed', async (t) => {
   const stream = new PassThrough({ highWaterMark: 4 });
-  await feed(stream, Buffer.from('a'));
+  await writeWithBackpressure(stream, Buffer.from('a'));
   for (const relieve of [() => stream.read() as unknown, () => stream.destroy()]) {
-    const feeding = feed(stream, Buffer.alloc(100)).then(() => 'fed');
+    const feeding = writeWithBackpressure(stream, Buffer.alloc(100)).then(() => 'fed');
     t.equal(await Promise.race([feeding, setImmediate('waiting')]), 'waiting');
     relieve();
     await feeding;
     t.strictSame([stream.listenerCount('drain'), stream.listenerCount('close')], [0, 0]);
   }
-  await feed(stream, Buffer.from('a'));
+  await writeWithBackpressure(stream, Buffer.from('a'));
 });
 
 t.test('a file of an unpacked image is read as overlayfs would show it, and never from outside', async (t) => {

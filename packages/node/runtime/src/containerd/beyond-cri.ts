@@ -7,7 +7,7 @@ import { type Clock, OperatingError, sleep } from '@flotilla/base';
 import type { ContainerConfig } from '@flotilla/cri';
 import { parseSignal } from '@flotilla/linux';
 import { runtime } from '@flotilla/wire/cri';
-import { type CriClient, failed, isNotFound, unlessGone } from './cri-client.ts';
+import { type CriClient, withRuntimeErrors, isNotFound, unlessGone } from './cri-client.ts';
 import { stopSignalAnnotation } from './to-wire.ts';
 
 /** The parts of an OCI runtime spec that are read or changed. */
@@ -26,9 +26,10 @@ const exitPollMs = 100;
 export async function completeSpec({ native }: CriClient, id: string, config: ContainerConfig): Promise<void> {
   const { rlimits = [], network } = config;
   if (rlimits.length === 0 && !network) return;
-  const read = (containerId: string): Promise<string> => failed(native.readSpec(containerId), 'INVALID_CONTAINER');
+  const read = (containerId: string): Promise<string> =>
+    withRuntimeErrors(native.readSpec(containerId), 'INVALID_CONTAINER');
   const ownerSpec = network?.type === 'container' ? await read(network.container_id) : undefined;
-  await failed(native.writeSpec(id, editSpec(await read(id), config, ownerSpec)), 'INVALID_CONTAINER');
+  await withRuntimeErrors(native.writeSpec(id, editSpec(await read(id), config, ownerSpec)), 'INVALID_CONTAINER');
 }
 
 /**

@@ -18,7 +18,7 @@ import {
   parseImageName,
   writeArchive,
 } from '@flotilla/oci';
-import { type CriClient, failed } from './cri-client.ts';
+import { type CriClient, withRuntimeErrors } from './cri-client.ts';
 import { type ImageImportOptions, importArchive } from './image-import.ts';
 
 interface CheckedPullOptions extends ImageImportOptions {
@@ -62,7 +62,7 @@ export function withCheckedPulls(images: ImageService, options: CheckedPullOptio
       const { check, shared } = request;
       const parsed = parseImageName(request.image.image);
       if (!check || shared || registries.allowsLoopback(parsed.host)) return images.pullImage(request, { signal });
-      const { info } = await failed(client.runtime.Status({ verbose: true }), 'IMAGE_PULL_FAILED');
+      const { info } = await withRuntimeErrors(client.runtime.Status({ verbose: true }), 'IMAGE_PULL_FAILED');
       const configured = configuredFor(parsed.host, JSON.parse(info['config'] ?? '{}'));
       if (configured === 'every registry') await checkRegistry(parsed.host, check);
       if (configured !== undefined) return images.pullImage(request, { signal });

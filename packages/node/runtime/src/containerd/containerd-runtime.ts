@@ -15,7 +15,7 @@ import { toSafeInteger } from '@flotilla/wire';
 import { withCheckedPulls } from './checked-pull.ts';
 import { readSettings } from './containerd-settings.ts';
 import { createCriContainers } from './cri-containers.ts';
-import { failed, openCriClient } from './cri-client.ts';
+import { withRuntimeErrors, openCriClient } from './cri-client.ts';
 import { createImageService } from './cri-images.ts';
 import { criStreaming } from './cri-streaming.ts';
 import { statsFromWire } from './from-wire.ts';
@@ -97,12 +97,12 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     stats: {
       async listContainerStats({ filter }) {
         const answer = client.runtime.ListContainerStats({ filter: containerFilterToWire(filter) });
-        const { stats } = await failed(answer, 'RUNTIME_FAILED');
+        const { stats } = await withRuntimeErrors(answer, 'RUNTIME_FAILED');
         return { stats: stats.flatMap((one) => statsFromWire(one) ?? []) };
       },
       async writableLayer({ container_id: id }) {
         const answer = client.runtime.ListContainerStats({ filter: containerFilterToWire({ id }) });
-        const [stats] = (await failed(answer, 'RUNTIME_FAILED')).stats;
+        const [stats] = (await withRuntimeErrors(answer, 'RUNTIME_FAILED')).stats;
         const { used_bytes: bytes, inodes_used: inodes } = stats?.writable_layer ?? {};
         return { bytes: toSafeInteger(bytes?.value), inodes: toSafeInteger(inodes?.value) };
       },

@@ -47,16 +47,16 @@ export function isNotFound(error: unknown): boolean {
 }
 
 /** Converts a failed call's error: `RUNTIME_UNAVAILABLE` if containerd was unreachable, and `code` otherwise. */
-export function failure(error: unknown, code: string): OperatingError {
+export function toRuntimeError(error: unknown, code: string): OperatingError {
   const isUnreachable = isRpcError(error, StatusCode.UNAVAILABLE) || isRpcError(error, StatusCode.CANCELLED);
   const message = isUnreachable ? `containerd can't be reached: ${errorMessageOf(error)}` : errorMessageOf(error);
   return new OperatingError(isUnreachable ? 'RUNTIME_UNAVAILABLE' : code, message, { cause: error });
 }
 
 /** Awaits a call. A failure gets the code `code`, or `absence` if containerd reports "not found". */
-export function failed<T>(answer: Promise<T>, code: string, absence = code): Promise<T> {
+export function withRuntimeErrors<T>(answer: Promise<T>, code: string, absence = code): Promise<T> {
   return answer.catch((error: unknown) => {
-    throw failure(error, isNotFound(error) ? absence : code);
+    throw toRuntimeError(error, isNotFound(error) ? absence : code);
   });
 }
 

@@ -7,7 +7,7 @@ import { StatusCode, isRpcError } from '@flotilla/wire';
 import { fittedLimits, podLimits } from '../pod-cgroup.ts';
 import { completeSpec, stopWithSignal } from './beyond-cri.ts';
 import { ContainerWatch } from './container-watch.ts';
-import { type CriClient, failed, failure, isNotFound, unlessGone } from './cri-client.ts';
+import { type CriClient, withRuntimeErrors, toRuntimeError, isNotFound, unlessGone } from './cri-client.ts';
 import { fillVolumes } from './ctr.ts';
 import { containerFromWire, containerStatusFromWire, sandboxFromWire, sandboxStatusFromWire } from './from-wire.ts';
 import { type CgroupDriver, locatePodCgroup } from './pod-cgroups.ts';
@@ -59,9 +59,9 @@ export function createCriContainers(options: CriContainersOptions): CriContainer
 
 function createQueries({ client: { runtime }, nodeAddress }: CriContainersOptions): Queries {
   return {
-    version: () => failed(runtime.Version({}), 'RUNTIME_FAILED'),
+    version: () => withRuntimeErrors(runtime.Version({}), 'RUNTIME_FAILED'),
     async status() {
-      const { status } = await failed(runtime.Status({}), 'RUNTIME_FAILED');
+      const { status } = await withRuntimeErrors(runtime.Status({}), 'RUNTIME_FAILED');
       const conditions = (status?.conditions ?? []).map(({ type, status: holds, reason, message }) => ({
         type: type as 'RuntimeReady' | 'NetworkReady',
         status: holds ?? false,
@@ -71,7 +71,7 @@ function createQueries({ client: { runtime }, nodeAddress }: CriContainersOption
       return { status: { conditions } };
     },
     async podSandboxStatus({ pod_sandbox_id: id }) {
-      const { status } = await failed(
+      const { status } = await withRuntimeErrors(
         runtime.PodSandboxStatus({ pod_sandbox_id: id }),
         'RUNTIME_FAILED',
         'SANDBOX_NOT_FOUND',
@@ -80,11 +80,17 @@ function createQueries({ client: { runtime }, nodeAddress }: CriContainersOption
       return { status: sandboxStatusFromWire(status, nodeAddress) };
     },
     async listPodSandbox({ filter }) {
-      const answer = await failed(runtime.ListPodSandbox({ filter: sandboxFilterToWire(filter) }), 'RUNTIME_FAILED');
+      const answer = await withRuntimeErrors(
+        runtime.ListPodSandbox({ filter: sandboxFilterToWire(filter) }),
+        'RUNTIME_FAILED',
+      );
       return { items: answer.items.map((item) => sandboxFromWire(item)) };
     },
     async listContainers({ filter }) {
-      const answer = await failed(runtime.ListContainers({ filter: containerFilterToWire(filter) }), 'RUNTIME_FAILED');
+      const answer = await withRuntimeErrors(
+        runtime.ListContainers({ filter: containerFilterToWire(filter) }),
+        'RUNTIME_FAILED',
+      );
       return { containers: answer.containers.map((item) => containerFromWire(item)) };
     },
   };
@@ -114,7 +120,7 @@ function createPodLifecycle({ client, cgroups, podMaxPids, queries, watch }: Con
     async runPodSandbox({ config, runtime_handler = '' }) {
       mkdirSync(config.log_directory, { recursive: true });
       const { metadata } = config;
-      const running = failed(
+      const running = withRuntimeErrors(
         runtime.RunPodSandbox({ config: sandboxConfigToWire(config, cgroups), runtime_handler }),
         'SANDBOX_FAILED',
       );
@@ -132,7 +138,7 @@ function createPodLifecycle({ client, cgroups, podMaxPids, queries, watch }: Con
       while (endings.has(id)) await endings.get(id)?.catch(() => undefined);
       await end(id, async () => {
         await tearDown(id);
-        await failed(unlessGone(runtime.RemovePodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
+        await withRuntimeErrors(unlessGone(runtime.RemovePodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
       });
     },
   };
@@ -174,7 +180,7 @@ function createContainerLifecycle(context: Context): ContainerLifecycle {
           config: containerConfigToWire({ ...gated, mounts }, place),
           sandbox_config: sandboxConfigToWire(sandbox_config, cgroups),
         };
-        return (await failed(runtime.CreateContainer(request), 'INVALID_CONTAINER')).container_id;
+        return (await withRuntimeErrors(runtime.CreateContainer(request), 'INVALID_CONTAINER')).container_id;
       });
       watch.created(id, status);
       await completeSpec(client, id, config).catch((error: unknown) =>
@@ -188,23 +194,23 @@ function createContainerLifecycle(context: Context): ContainerLifecycle {
         watch.reached(id, 'STARTED');
       } catch (error) {
         watch.announce();
-        throw failure(error, isNotFound(error) ? 'CONTAINER_NOT_FOUND' : 'CONTAINER_START_FAILED');
+        throw toRuntimeError(error, isNotFound(error) ? 'CONTAINER_NOT_FOUND' : 'CONTAINER_START_FAILED');
       } finally {
         await pins.release(id);
       }
       await fitPodOf(id);
     },
     async stopContainer(request, { signal } = {}) {
-      await unlessAborted(failed(stopWithSignal(context, request), 'CONTAINER_STOP_FAILED'), signal);
+      await unlessAborted(withRuntimeErrors(stopWithSignal(context, request), 'CONTAINER_STOP_FAILED'), signal);
       watch.announce();
     },
     async updateContainerResources({ container_id, linux }) {
       const answer = runtime.UpdateContainerResources({ container_id, linux });
-      await failed(answer, 'RUNTIME_FAILED', 'CONTAINER_NOT_FOUND');
+      await withRuntimeErrors(answer, 'RUNTIME_FAILED', 'CONTAINER_NOT_FOUND');
       await fitPodOf(container_id);
     },
     async removeContainer({ container_id }) {
-      await failed(unlessGone(runtime.RemoveContainer({ container_id })), 'CONTAINER_STOP_FAILED');
+      await withRuntimeErrors(unlessGone(runtime.RemoveContainer({ container_id })), 'CONTAINER_STOP_FAILED');
       watch.reached(container_id, 'DELETED');
       await pins.release(container_id);
     },
@@ -219,7 +225,7 @@ function createContainerAccess({
 }: Context): Pick<RuntimeService, 'containerStatus' | 'execSync'> {
   return {
     async containerStatus({ container_id: id }) {
-      const { status } = await failed(
+      const { status } = await withRuntimeErrors(
         runtime.ContainerStatus({ container_id: id }),
         'RUNTIME_FAILED',
         'CONTAINER_NOT_FOUND',
@@ -234,7 +240,7 @@ function createContainerAccess({
     async execSync({ container_id, cmd, timeout }, { signal } = {}) {
       const request = { container_id, cmd: [...cmd], timeout: Math.ceil(timeout) };
       const answer = runtime.ExecSync(request).catch((error: unknown) => {
-        throw failure(error, execFailure(error));
+        throw toRuntimeError(error, execFailure(error));
       });
       return unlessAborted(answer, signal);
     },

@@ -9,7 +9,7 @@ import {
 } from '@flotilla/base';
 import type { Image, ImageService } from '@flotilla/cri';
 import { type RegistrySettings, loopbackRemedy, parseImageName } from '@flotilla/oci';
-import { type CriClient, failed, failure } from './cri-client.ts';
+import { type CriClient, withRuntimeErrors, toRuntimeError } from './cri-client.ts';
 import { readDockerSettings } from './ctr.ts';
 import { filesystemFromWire, imageFromWire } from './from-wire.ts';
 
@@ -17,8 +17,8 @@ export function createImageService(client: CriClient, endpoint: string, registri
   const { images } = client;
   return {
     async listImages({ filter }) {
-      const answer = await failed(images.ListImages(filter ? { filter } : {}), 'IMAGE_LIST_FAILED');
-      const pause = await failed(sandboxImageId(client), 'IMAGE_LIST_FAILED');
+      const answer = await withRuntimeErrors(images.ListImages(filter ? { filter } : {}), 'IMAGE_LIST_FAILED');
+      const pause = await withRuntimeErrors(sandboxImageId(client), 'IMAGE_LIST_FAILED');
       const all = answer.images.map(imageFromWire);
       return {
         images: all.map((one) => ({ ...one, pinned: one.pinned || one.id === pause, isLocal: hasLocalTag(one) })),
@@ -26,7 +26,7 @@ export function createImageService(client: CriClient, endpoint: string, registri
     },
     async imageStatus({ image, verbose }) {
       checkName(image.image);
-      const { image: found } = await failed(images.ImageStatus({ image }), 'IMAGE_LIST_FAILED');
+      const { image: found } = await withRuntimeErrors(images.ImageStatus({ image }), 'IMAGE_LIST_FAILED');
       if (!found) return {};
       const status = imageFromWire(found);
       return { image: verbose === true ? { ...status, ...(await readDockerSettings(endpoint, status)) } : status };
@@ -36,15 +36,15 @@ export function createImageService(client: CriClient, endpoint: string, registri
       const metadata = sandbox && { sandbox_config: { metadata: sandbox.metadata } };
       const pull = images.PullImage({ image, ...(auth && { auth }), ...metadata }).catch((error: unknown) => {
         const isUnreachable = errorMessageOf(error).startsWith('RegistryUnavailable');
-        throw failure(error, isUnreachable ? 'REGISTRY_UNAVAILABLE' : 'IMAGE_PULL_FAILED');
+        throw toRuntimeError(error, isUnreachable ? 'REGISTRY_UNAVAILABLE' : 'IMAGE_PULL_FAILED');
       });
       return { image_ref: (await unlessAborted(pull, signal)).image_ref };
     },
     async removeImage({ image }) {
-      await failed(images.RemoveImage({ image }), 'IMAGE_REMOVE_FAILED');
+      await withRuntimeErrors(images.RemoveImage({ image }), 'IMAGE_REMOVE_FAILED');
     },
     async imageFsInfo() {
-      const { image_filesystems: filesystems } = await failed(images.ImageFsInfo({}), 'IMAGE_LIST_FAILED');
+      const { image_filesystems: filesystems } = await withRuntimeErrors(images.ImageFsInfo({}), 'IMAGE_LIST_FAILED');
       return { image_filesystems: filesystems.map(filesystemFromWire) };
     },
   };

@@ -12,7 +12,7 @@ import {
   type StreamingService,
   errorStreamMaxBytes,
 } from '@flotilla/cri';
-import { failed, type CriClient } from './cri-client.ts';
+import { withRuntimeErrors, type CriClient } from './cri-client.ts';
 import { type CtrOptions, execAsUser, signalTask } from './ctr-tasks.ts';
 import { terminalAnnotation } from './to-wire.ts';
 
@@ -22,19 +22,19 @@ export function criStreaming({ runtime }: CriClient, containers: RuntimeService,
       if (user !== undefined) return execAsUser(ctr, { container_id, cmd, tty, stdin, user });
       const streams = { tty, stdin, stdout: true, stderr: !tty };
       const answer = runtime.Exec({ container_id, cmd: [...cmd], ...streams });
-      const { url } = await failed(answer, 'EXEC_FAILED', 'CONTAINER_NOT_FOUND');
+      const { url } = await withRuntimeErrors(answer, 'EXEC_FAILED', 'CONTAINER_NOT_FOUND');
       return connectProgram(await connect(url, 'v4.channel.k8s.io'), { tty, stdin });
     },
     async attach({ container_id, stdin }) {
       const tty = await hasTerminal(containers, container_id);
       const answer = runtime.Attach({ container_id, stdin, tty, stdout: true, stderr: !tty });
-      const { url } = await failed(answer, 'EXEC_FAILED', 'CONTAINER_NOT_FOUND');
+      const { url } = await withRuntimeErrors(answer, 'EXEC_FAILED', 'CONTAINER_NOT_FOUND');
       return connectProgram(await connect(url, 'v4.channel.k8s.io'), { tty, stdin });
     },
     signal: (request) => signalTask(ctr, request),
     async dialPod({ pod_sandbox_id, port }) {
       const answer = runtime.PortForward({ pod_sandbox_id, port: [port] });
-      const { url } = await failed(answer, 'EXEC_FAILED', 'SANDBOX_NOT_FOUND');
+      const { url } = await withRuntimeErrors(answer, 'EXEC_FAILED', 'SANDBOX_NOT_FOUND');
       const session = await connect(url, 'portforward.k8s.io');
       const named = { port: String(port), requestid: '0' };
       const error = await session.open(new Map(Object.entries({ ...named, streamtype: 'error' })));

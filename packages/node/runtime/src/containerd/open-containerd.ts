@@ -34,10 +34,13 @@ export async function checkContainerd(endpoint: string): Promise<string | undefi
  * @throws OperatingError `RUNTIME_UNAVAILABLE`, `RUNTIME_FAILED`
  */
 export async function listContainerdPods(endpoint: string): Promise<readonly string[]> {
-  const { failed, openCriClient } = await import('./cri-client.ts');
+  const { withRuntimeErrors, openCriClient } = await import('./cri-client.ts');
   const client = openCriClient(endpoint);
   try {
-    const { items } = await failed(client.runtime.ListPodSandbox({}, { timeoutMs: 60_000 }), 'RUNTIME_FAILED');
+    const { items } = await withRuntimeErrors(
+      client.runtime.ListPodSandbox({}, { timeoutMs: 60_000 }),
+      'RUNTIME_FAILED',
+    );
     return [...new Set(items.map(({ metadata }) => `${metadata?.namespace}/${metadata?.name}`))].sort();
   } finally {
     client.close();
@@ -49,7 +52,7 @@ export async function listContainerdPods(endpoint: string): Promise<readonly str
  * @returns the error of each pod that is left
  */
 export async function endContainerdPods(endpoint: string): Promise<readonly string[]> {
-  const { failed, openCriClient } = await import('./cri-client.ts');
+  const { withRuntimeErrors, openCriClient } = await import('./cri-client.ts');
   const { stopSandbox } = await import('./stop-sandbox.ts');
   const client = openCriClient(endpoint);
   const remove = async (id: string): Promise<void> => {
@@ -57,7 +60,7 @@ export async function endContainerdPods(endpoint: string): Promise<readonly stri
     await client.runtime.RemovePodSandbox({ pod_sandbox_id: id });
   };
   try {
-    const { items } = await failed(client.runtime.ListPodSandbox({}), 'RUNTIME_FAILED');
+    const { items } = await withRuntimeErrors(client.runtime.ListPodSandbox({}), 'RUNTIME_FAILED');
     const results = await Promise.allSettled(items.map(({ id }) => remove(id ?? '')));
     return results.flatMap((result) => (result.status === 'rejected' ? errorMessageOf(result.reason) : []));
   } finally {

@@ -5,7 +5,7 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessageOf } from '@flotilla/base';
-import { type CriClient, failed, unlessGone } from './cri-client.ts';
+import { type CriClient, withRuntimeErrors, unlessGone } from './cri-client.ts';
 
 /** Has a file `NETWORK-SANDBOX-INTERFACE` for each attachment. containerd has no setting for it. */
 const cniResultsDirectory = '/var/lib/cni/results';
@@ -16,7 +16,7 @@ const cniResultsDirectory = '/var/lib/cni/results';
  */
 export async function stopSandbox({ runtime }: CriClient, id: string, cniResults = cniResultsDirectory): Promise<void> {
   const stop = (): Promise<void> =>
-    failed(unlessGone(runtime.StopPodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
+    withRuntimeErrors(unlessGone(runtime.StopPodSandbox({ pod_sandbox_id: id })), 'SANDBOX_STOP_FAILED');
   try {
     await stop();
   } catch (error) {

@@ -27,7 +27,7 @@ import { runProgram, spawn } from '@flotilla/base/child-process';
 import {
   type Cgroup,
   createSocketFactory,
-  identify,
+  identifyProcess,
   identifyChild,
   isRunning,
   newUserNamespaceArgs,
@@ -198,7 +198,7 @@ export function nodeNetworkName(nodeName: string): string {
  */
 export function joinClusterNamespaces(pid: number, nodeName: string): ClusterNamespaces {
   const network = nodeNetwork(pid, nodeName);
-  const identity = identify(pid);
+  const identity = identifyProcess(pid);
   const isOwn = statSync(network, { throwIfNoEntry: false })?.ino === statSync('/proc/self/ns/net').ino;
   if (!identity || !isOwn) {
     const message = `this process is not in the network namespace of node ${nodeName} (cluster namespaces of process ${pid})`;

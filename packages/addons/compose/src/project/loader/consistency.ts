@@ -1,5 +1,5 @@
 /** The rules that span several keys, checked after all files are merged. */
-import { invalid } from './document.ts';
+import { invalidFileError } from './document.ts';
 import { type Project, resourceKinds, resourcesUsedBy } from './project.ts';
 import type { Service } from './schema.ts';
 import { isZero } from './shapes.ts';
@@ -9,10 +9,10 @@ type Problem = readonly [path: readonly string[], message: string];
 
 /** @throws OperatingError `COMPOSE_INVALID` for the first problem */
 export function checkConsistency(project: Project): void {
-  for (const [path, message] of resourceProblems(project)) throw invalid(project.positionOf(path), message);
+  for (const [path, message] of resourceProblems(project)) throw invalidFileError(project.positionOf(path), message);
   for (const [name, service] of Object.entries(project.services)) {
     const [problem] = [...referenceProblems(project, name, service), ...conflicts(service), ...watchProblems(service)];
-    if (problem) throw invalid(project.positionOf(['services', name, ...problem[0]]), problem[1]);
+    if (problem) throw invalidFileError(project.positionOf(['services', name, ...problem[0]]), problem[1]);
   }
   checkCycles(project);
 }
@@ -97,7 +97,7 @@ function checkCycles(project: Project): void {
   function visit(name: string, chain: readonly string[]): void {
     if (chain.includes(name)) {
       const cycle = [...chain.slice(chain.indexOf(name)), name].join(' -> ');
-      throw invalid(project.positionOf(['services', name, 'depends_on']), `dependency cycle: ${cycle}`);
+      throw invalidFileError(project.positionOf(['services', name, 'depends_on']), `dependency cycle: ${cycle}`);
     }
     if (cleared.has(name)) return;
     for (const other of Object.keys(project.services[name]?.depends_on ?? {})) visit(other, [...chain, name]);

@@ -43,12 +43,12 @@ export interface Document {
 }
 
 /** Formats a message as `compose.yaml:7: services.web.ports[0]: message`. */
-export function located({ file, line, path }: Position, message: string): string {
+export function messageAt({ file, line, path }: Position, message: string): string {
   return `${file}:${line}: ${path.length > 0 ? `${pathText(path)}: ` : ''}${message}`;
 }
 
-export function invalid(position: Position, message: string): OperatingError {
-  return new OperatingError('COMPOSE_INVALID', located(position, message));
+export function invalidFileError(position: Position, message: string): OperatingError {
+  return new OperatingError('COMPOSE_INVALID', messageAt(position, message));
 }
 
 /** Returns the node at `path`, or its nearest ancestor. */
@@ -67,7 +67,7 @@ export const valueLength = 100;
 export function newBudget(): Spend {
   let left = 1_000_000;
   return (position, values) => {
-    if ((left -= values) < 0) throw invalid(position, 'the project expands without bound');
+    if ((left -= values) < 0) throw invalidFileError(position, 'the project expands without bound');
   };
 }
 
@@ -83,16 +83,16 @@ export function parseDocuments(text: string, file: string): readonly Document[] 
   return parseAllDocuments(text, { schema: 'failsafe', lineCounter, prettyErrors: false, uniqueKeys: false }).map(
     (document) => {
       const [error] = document.errors;
-      if (error) throw invalid(at(error.pos[0], []), error.message);
+      if (error) throw invalidFileError(at(error.pos[0], []), error.message);
       const resets: Path[] = [];
       const anchored = anchoredValues(document);
       let nodeCount = 0;
 
       function resolved(yaml: unknown, position: Position): unknown {
         if (++nodeCount > maxNodes || position.path.length > maxDepth)
-          throw invalid({ ...position, path: position.path.slice(0, 3) }, 'aliases expand without bound');
+          throw invalidFileError({ ...position, path: position.path.slice(0, 3) }, 'aliases expand without bound');
         if (!isAlias(yaml)) return yaml;
-        if (!anchored.get(yaml)) throw invalid(position, `unknown anchor "${yaml.source}"`);
+        if (!anchored.get(yaml)) throw invalidFileError(position, `unknown anchor "${yaml.source}"`);
         return anchored.get(yaml);
       }
 
@@ -102,14 +102,15 @@ export function parseDocuments(text: string, file: string): readonly Document[] 
         position: Position,
         depth: number,
       ): Map<string, { value: unknown; offset: number }> {
-        if (depth > maxDepth) throw invalid(position, 'aliases expand without bound');
+        if (depth > maxDepth) throw invalidFileError(position, 'aliases expand without bound');
         const pairs = new Map<string, { value: unknown; offset: number }>();
         const own = new Set<unknown>();
         for (const pair of map.items) {
           const key = resolved(pair.key, position);
-          if (!isScalar(key)) throw invalid(position, 'keys must be strings');
+          if (!isScalar(key)) throw invalidFileError(position, 'keys must be strings');
           const offset = key.range?.[0] ?? 0;
-          if (own.has(key.value)) throw invalid(at(offset, position.path), `keys must be unique: ${String(key.value)}`);
+          if (own.has(key.value))
+            throw invalidFileError(at(offset, position.path), `keys must be unique: ${String(key.value)}`);
           own.add(key.value);
           if (key.value !== '<<') {
             pairs.set(String(key.value), { value: pair.value, offset });
@@ -118,7 +119,7 @@ export function parseDocuments(text: string, file: string): readonly Document[] 
           const value = resolved(pair.value, position);
           for (const item of isSeq(value) ? value.items : [value]) {
             const merged = resolved(item, position);
-            if (!isMap(merged)) throw invalid(position, '<< takes a mapping or a list of mappings');
+            if (!isMap(merged)) throw invalidFileError(position, '<< takes a mapping or a list of mappings');
             for (const [name, one] of pairsOf(merged, position, depth + 1)) if (!pairs.has(name)) pairs.set(name, one);
           }
         }
@@ -150,7 +151,7 @@ export function parseDocuments(text: string, file: string): readonly Document[] 
 
       const start = at(document.range[0], []);
       const [root] = convert(document.contents, start);
-      if (root?.type !== 'mapping') throw invalid(start, 'the top level must be a mapping');
+      if (root?.type !== 'mapping') throw invalidFileError(start, 'the top level must be a mapping');
       return { root, resets };
     },
   );

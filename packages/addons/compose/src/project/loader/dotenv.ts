@@ -1,5 +1,5 @@
 /** Compose's dialect of `.env` files, which `env_file` and `label_file` use too. */
-import { type Position, type Spend, invalid, valueLength } from './document.ts';
+import { type Position, type Spend, invalidFileError, valueLength } from './document.ts';
 import { type Variables, interpolate } from './interpolation.ts';
 
 const escapes: Readonly<Record<string, string>> = {
@@ -46,7 +46,7 @@ export function readDotenv({ file, text, spend }: DotenvFile, values: Map<string
       return interpolate(unquoted.trimEnd(), position, scope);
     }
     const quoted = take(quote === '"' ? /"([^"\\]*(?:\\[^][^"\\]*)*)"/y : /'([^'\\]*(?:\\[^][^'\\]*)*)'/y)?.[1];
-    if (quoted === undefined) throw invalid(position, 'unterminated quoted value');
+    if (quoted === undefined) throw invalidFileError(position, 'unterminated quoted value');
     if (quote === "'") return quoted.replaceAll("\\'", "'");
     const unescaped = quoted.replace(/\\(0[0-3][0-7]{2}|.)/g, (all, code: string) =>
       code.length > 1 ? String.fromCharCode(Number.parseInt(code, 8)) : (escapes[code] ?? all),
@@ -57,7 +57,7 @@ export function readDotenv({ file, text, spend }: DotenvFile, values: Map<string
   while (offset < text.length) {
     if (take(/\s+|#[^\n]*/y)) continue;
     const [, name, separator] = take(/(?:export[ \t]+)?([\p{L}\p{N}_.[\]-]+)[ \t\r]*(?:([=:])[ \t]*|(?=\n|$))/uy) ?? [];
-    if (name === undefined) throw invalid({ file, line, path: [] }, 'expected NAME=value');
+    if (name === undefined) throw invalidFileError({ file, line, path: [] }, 'expected NAME=value');
     const position = { file, line, path: [name] };
     const value = separator ? takeValue(position) : variables.lookup(name);
     spend(position, 1 + (value?.length ?? 0) / valueLength);

@@ -1,5 +1,5 @@
 /** Variable substitution: `$V`, `${V}`, `${V:-default}`, `${V:?error}`, `${V:+replacement}` and their forms without the colon. */
-import { type Node, type Position, type Spend, invalid, valueLength } from './document.ts';
+import { type Node, type Position, type Spend, invalidFileError, valueLength } from './document.ts';
 
 export type Warn = (position: Position, message: string) => void;
 
@@ -29,7 +29,7 @@ export function interpolateNode(node: Node, variables: Variables & { readonly sp
 /** @throws OperatingError `COMPOSE_INVALID` for malformed syntax, or a required variable without a value */
 export function interpolate(template: string, position: Position, variables: Variables, nesting = 0): string {
   const malformed = () =>
-    invalid(position, `invalid interpolation format in ${JSON.stringify(template)}; write $$ for a literal $`);
+    invalidFileError(position, `invalid interpolation format in ${JSON.stringify(template)}; write $$ for a literal $`);
   const expand = (text: string): string => interpolate(text, position, variables, nesting + 1);
   if (nesting > maxNesting) throw malformed();
 
@@ -42,7 +42,7 @@ export function interpolate(template: string, position: Position, variables: Var
     if (isSet) return value;
     if (operator === '-') return expand(word);
     if (operator === '?')
-      throw invalid(position, `required variable ${name} is missing a value${word && `: ${expand(word)}`}`);
+      throw invalidFileError(position, `required variable ${name} is missing a value${word && `: ${expand(word)}`}`);
     variables.warn(position, `the ${name} variable is not set; defaulting to a blank string`);
     return '';
   }
@@ -59,7 +59,8 @@ export function interpolate(template: string, position: Position, variables: Var
       reference.lastIndex = end + 1;
     } else result += match[0] === '$$' ? '$' : substitute(match[0].slice(1));
     done = reference.lastIndex;
-    if (result.length - done > growthMaxLength) throw invalid(position, 'its variables expand to more than 1 MiB');
+    if (result.length - done > growthMaxLength)
+      throw invalidFileError(position, 'its variables expand to more than 1 MiB');
   }
   return result + template.slice(done);
 }

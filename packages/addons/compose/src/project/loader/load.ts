@@ -5,7 +5,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
 import { checkConsistency } from './consistency.ts';
-import { type Node, type Position, located, findNearestNode, newBudget } from './document.ts';
+import { type Node, type Position, messageAt, findNearestNode, newBudget } from './document.ts';
 import { type Warn, interpolate } from './interpolation.ts';
 import { type Environment, type Loading, documentCache, loadModel, withEnvFiles } from './model.ts';
 import { normalizeService, withFilesRead } from './normalize.ts';
@@ -38,7 +38,7 @@ const overrideNames = ['compose', 'docker-compose'].flatMap((stem) => [
 export function loadProject(options: LoadOptions): Project {
   const warned = new Set<string>();
   const warn: Warn = (position, message) => {
-    const line = located(position, message);
+    const line = messageAt(position, message);
     if (!warned.has(line)) options.warn(line);
     warned.add(line);
   };

@@ -10,7 +10,7 @@ import {
   type Document,
   type Node,
   type Position,
-  invalid,
+  invalidFileError,
   maxDepth,
   findNearestNode,
   parseDocuments,
@@ -20,7 +20,7 @@ import { readDotenv } from './dotenv.ts';
 import { interpolateNode } from './interpolation.ts';
 import { absolutePath } from './scalars.ts';
 import { type Model, type Service, composeFile, service as serviceShape } from './schema.ts';
-import { type Reading, buildDictionary, mapValues, merged } from './shapes.ts';
+import { type Reading, buildDictionary, mapValues, mergeValues } from './shapes.ts';
 
 export type Environment = ReadonlyMap<string, string>;
 
@@ -61,7 +61,7 @@ export function readText(file: string, from?: Position): string {
   } catch (error) {
     const message =
       errorCodeOf(error) === 'ENOENT' ? `${file} does not exist` : `can't read ${file}: ${errorMessageOf(error)}`;
-    throw from ? invalid(from, message) : new OperatingError('COMPOSE_INVALID', message, { cause: error });
+    throw from ? invalidFileError(from, message) : new OperatingError('COMPOSE_INVALID', message, { cause: error });
   }
 }
 
@@ -94,11 +94,11 @@ export function loadModel(files: readonly string[], loading: Loading, from?: Pos
   let model: Model = {};
   for (const file of files) {
     if (from && loading.including.includes(file))
-      throw invalid(from, `include cycle: ${[...loading.including, file].join(' includes ')}`);
+      throw invalidFileError(from, `include cycle: ${[...loading.including, file].join(' includes ')}`);
     for (const parsed of loading.documentsOf(file, from)) {
       const document = interpolated(parsed, loading);
       const own = readDocument(document, { ...loading, including: [...loading.including, file] });
-      model = merged(composeFile, without(model, document.resets), own);
+      model = mergeValues(composeFile, without(model, document.resets), own);
     }
   }
   return withDirectoryDefaults(model, loading);
@@ -118,12 +118,12 @@ function readDocument(document: Document, loading: Loading): Model {
   for (const { path: files, env_file: envFiles = [], project_directory: given } of include) {
     const directory = given ?? dirname(files[0] ?? '');
     const environment = withEnvFiles(loading.environment, { ...loading, files: envFiles, directory, from });
-    included = merged(composeFile, included, loadModel(files, { ...loading, directory, environment }, from));
+    included = mergeValues(composeFile, included, loadModel(files, { ...loading, directory, environment }, from));
   }
   loading.roots.push(root);
-  const model = merged(composeFile, without(included, resets), own);
+  const model = mergeValues(composeFile, without(included, resets), own);
   if (Object.keys(model.services ?? {}).length > maxServices)
-    throw invalid(findNearestNode(root, ['services']), `there are more than ${maxServices} services`);
+    throw invalidFileError(findNearestNode(root, ['services']), `there are more than ${maxServices} services`);
   const source = { ...document, serviceNamed: (name: string) => model.services?.[name] };
   return { ...model, services: mapValues(model.services, (one, name) => extended({ name, one, source }, loading, [])) };
 }
@@ -143,17 +143,18 @@ function extended(
   if (!reference) return one;
   const position = findNearestNode(source.root, ['services', name, 'extends']);
   const link = `${name} in ${source.root.file}`;
-  if (chain.includes(link)) throw invalid(position, `circular reference: ${[...chain, link].join(' extends ')}`);
-  if (chain.length > maxDepth) throw invalid(position, 'nested too deeply');
+  if (chain.includes(link))
+    throw invalidFileError(position, `circular reference: ${[...chain, link].join(' extends ')}`);
+  if (chain.length > maxDepth) throw invalidFileError(position, 'nested too deeply');
   const baseSource = reference.file === undefined ? source : sourceOf(reference.file, position, loading);
   const base = baseSource.serviceNamed(reference.service);
-  if (!base) throw invalid(position, `no service "${reference.service}" in ${baseSource.root.file}`);
+  if (!base) throw invalidFileError(position, `no service "${reference.service}" in ${baseSource.root.file}`);
   const resets = source.resets
     .filter((path) => path[0] === 'services' && path[1] === name)
     .map((path) => path.slice(2));
   const whole = extended({ name: reference.service, one: base, source: baseSource }, loading, [...chain, link]);
   loading.spend(position, countValues(whole));
-  return merged(serviceShape, without(whole, resets), own);
+  return mergeValues(serviceShape, without(whole, resets), own);
 }
 
 function countValues(value: unknown): number {
@@ -165,7 +166,7 @@ function countValues(value: unknown): number {
 /** Only the services that are extended are read, with paths relative to their own file. */
 function sourceOf(file: string, from: Position, loading: Loading): Source {
   const [parsed] = loading.documentsOf(file, from);
-  if (!parsed) throw invalid(from, `${file} is empty`);
+  if (!parsed) throw invalidFileError(from, `${file} is empty`);
   const document = interpolated(parsed, loading);
   function serviceNamed(name: string): Service | undefined {
     const node = findNearestNode(document.root, ['services', name]);

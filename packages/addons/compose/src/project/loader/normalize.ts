@@ -1,6 +1,6 @@
 /** Makes explicit what a merged service implies: defaults, implicit dependencies, and the contents of its `env_file`s. */
 import { existsSync } from 'node:fs';
-import { type Position, type Spend, invalid } from './document.ts';
+import { type Position, type Spend, invalidFileError } from './document.ts';
 import { readDotenv, readRawEnv } from './dotenv.ts';
 import type { Warn } from './interpolation.ts';
 import { type Environment, readText } from './model.ts';
@@ -22,7 +22,7 @@ export function normalizeService(service: Service, { environment, at }: ServiceC
   const { build, deploy, scale, secrets } = service;
   const joinsDefault = isZero(service.networks) && !service.network_mode && !service.provider;
   const declared = mapValues(service.depends_on, (dependency, name) => {
-    if (!dependency.condition) throw invalid(at('depends_on', name), 'condition is required');
+    if (!dependency.condition) throw invalidFileError(at('depends_on', name), 'condition is required');
     return { required: true, ...dependency };
   });
   return {

@@ -2,9 +2,9 @@
 import { readFileSync, statSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
-import { type Position, invalid } from './document.ts';
+import { type Position, invalidFileError } from './document.ts';
 import { type Model, type Service, composeFile } from './schema.ts';
-import { type Dictionary, buildDictionary, mapValues, printed } from './shapes.ts';
+import { type Dictionary, buildDictionary, mapValues, printValue } from './shapes.ts';
 
 export const resourceKinds = ['networks', 'volumes', 'secrets', 'configs', 'models'] as const;
 export type ResourceKind = (typeof resourceKinds)[number];
@@ -79,7 +79,7 @@ export function withoutUnusedResources(project: Project): Project {
 
 /** Returns what `docker compose config` prints. Each `$` is doubled, so that the result can be loaded again. */
 export function canonicalForm(project: Project): unknown {
-  const document = { ...(printed<Model>(composeFile, project) as object), ...project.extensions };
+  const document = { ...(printValue<Model>(composeFile, project) as object), ...project.extensions };
   return JSON.parse(JSON.stringify(document).replaceAll('$', () => '$$'));
 }
 
@@ -99,7 +99,7 @@ export function inDependencyOrder(project: Project): readonly (readonly [name: s
 /** Reads a secret or a config. @throws OperatingError `COMPOSE_INVALID` */
 export function readSecretOrConfig(project: Project, section: 'secrets' | 'configs', name: string): Buffer {
   const { file, environment, content }: Project['configs'][string] = project[section][name] ?? {};
-  const fail = (message: string) => invalid(project.positionOf([section, name]), message);
+  const fail = (message: string) => invalidFileError(project.positionOf([section, name]), message);
   if (file !== undefined) {
     if (statSync(file, { throwIfNoEntry: false })?.isFile()) return readFileSync(file);
     throw fail(`${file} is not a file`);

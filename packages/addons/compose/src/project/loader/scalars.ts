@@ -1,7 +1,7 @@
 /** The shapes of single values. Numbers and booleans may be written as strings, since that is what interpolation yields. */
 import { isAbsolute, join, resolve } from 'node:path';
 import { durationMs } from '@flotilla/base';
-import { type Node, invalid } from './document.ts';
+import { type Node, invalidFileError } from './document.ts';
 import type { Reading, Shape } from './shapes.ts';
 
 /** @param parse returns undefined for a text that is not `meaning` */
@@ -10,7 +10,10 @@ function scalar<T>(meaning: string, parse: (text: string, node: Node) => T | und
     read(node) {
       const value = 'text' in node ? parse(node.text, node) : undefined;
       if (value !== undefined) return value;
-      throw invalid(node, `must be ${meaning}, not ${'text' in node ? JSON.stringify(node.text) : `a ${node.type}`}`);
+      throw invalidFileError(
+        node,
+        `must be ${meaning}, not ${'text' in node ? JSON.stringify(node.text) : `a ${node.type}`}`,
+      );
     },
   };
 }
@@ -20,7 +23,7 @@ export const string = scalar('a string (quote it)', (text, node) => (node.type =
 /** Any scalar, as text. */
 export const text = scalar('a string, a number or a boolean', (value) => value);
 
-export const matching = (pattern: RegExp, meaning: string): Shape<string> =>
+export const stringMatching = (pattern: RegExp, meaning: string): Shape<string> =>
   scalar(meaning, (value) => (pattern.test(value) ? value : undefined));
 
 export const oneOf = <const T extends string>(...choices: T[]): Shape<T> =>

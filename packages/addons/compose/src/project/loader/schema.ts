@@ -2,7 +2,7 @@
  * Every key of the Compose Specification, as Docker Compose 5.5 reads, merges and prints it. Canonical values keep the file's key names.
  * Paths are absolute, durations are milliseconds, and sizes are bytes.
  */
-import { type Node, invalid } from './document.ts';
+import { type Node, invalidFileError } from './document.ts';
 import {
   absolutePath,
   boolean,
@@ -14,7 +14,7 @@ import {
   fileMode,
   float,
   integer,
-  matching,
+  stringMatching,
   oneOf,
   path,
   string,
@@ -24,17 +24,17 @@ import {
   type Reading,
   type Shape,
   type ValueOf,
-  always,
+  alwaysPrinted,
   dictionary,
   readMappingEntries,
   readSequenceItems,
   list,
-  merged,
+  mergeValues,
   nullable,
   orOne,
   orShort,
-  printed,
-  replaced,
+  printValue,
+  replacedOnMerge,
   struct,
   uniqueByKey,
   withZero,
@@ -50,8 +50,8 @@ const strings = list(string);
 const stringSet = uniqueByKey(strings);
 const labels = dictionary(text, (item) => [assignment(item)[0], assignment(item)[1] ?? '']);
 /** A name without a value is `null`, until it is looked up in the project's environment. */
-const variables = dictionary(replaced(nullable(text)), assignment);
-const command = always(replaced(orShort(nullable(strings), splitWords)), null);
+const variables = dictionary(replacedOnMerge(nullable(text)), assignment);
+const command = alwaysPrinted(replacedOnMerge(orShort(nullable(strings), splitWords)), null);
 
 const hosts = uniqueByKey<string>({
   read: (node, reading) =>
@@ -68,7 +68,7 @@ const hosts = uniqueByKey<string>({
 const softAndHard = struct({ soft: integer, hard: integer }, ['soft', 'hard']);
 const ulimits = dictionary<number | ValueOf<typeof softAndHard>>({
   read: (node, reading) => (node.type === 'mapping' ? softAndHard : integer).read(node, reading),
-  print: (limit) => (typeof limit === 'number' ? limit || {} : printed(softAndHard, limit)),
+  print: (limit) => (typeof limit === 'number' ? limit || {} : printValue(softAndHard, limit)),
 });
 
 const fileReference = orShort(
@@ -117,7 +117,7 @@ const watchRule = struct(
     path,
     action: oneOf('rebuild', 'sync', 'restart', 'sync+restart', 'sync+exec'),
     target: string,
-    exec: always(hook, { command: null }),
+    exec: alwaysPrinted(hook, { command: null }),
     include: orOne(strings),
     ignore: orOne(strings),
     initial_sync: boolean,
@@ -131,7 +131,7 @@ function capitalized<T>(shape: Shape<T>): Shape<T> {
   const capitalize = ([key, value]: [string, unknown]) => [key.replace(/^./, (c) => c.toUpperCase()), value] as const;
   return {
     ...shape,
-    print: (value) => Object.fromEntries(Object.entries(printed(shape, value) as object).map(capitalize)),
+    print: (value) => Object.fromEntries(Object.entries(printValue(shape, value) as object).map(capitalize)),
   };
 }
 const deviceRates = list(capitalized(struct({ path: string, rate: bytes })));
@@ -147,7 +147,8 @@ const deviceRequests = list<ValueOf<typeof deviceRequest>>({
   ...deviceRequest,
   read(node, reading) {
     const request = deviceRequest.read(node, reading);
-    if (request.device_ids && 'count' in request) throw invalid(node, 'count and device_ids are mutually exclusive');
+    if (request.device_ids && 'count' in request)
+      throw invalidFileError(node, 'count and device_ids are mutually exclusive');
     return request.device_ids ? request : { count: -1, ...request };
   },
 });
@@ -175,14 +176,14 @@ const deploy = struct({
   labels,
   update_config: updateConfig,
   rollback_config: updateConfig,
-  resources: always(resources, {}),
+  resources: alwaysPrinted(resources, {}),
   restart_policy: struct({
     condition: string,
     delay: withZero(duration),
     max_attempts: withZero(count),
     window: withZero(duration),
   }),
-  placement: always(
+  placement: alwaysPrinted(
     struct({ constraints: strings, preferences: list(struct({ spread: string })), max_replicas_per_node: count }),
     {},
   ),
@@ -200,7 +201,7 @@ const envFile = orShort(struct({ path, required: boolean, format: oneOf('raw') }
 }));
 
 const healthcheck = struct({
-  test: replaced(orShort(strings, (line) => ['CMD-SHELL', line])),
+  test: replacedOnMerge(orShort(strings, (line) => ['CMD-SHELL', line])),
   timeout: withZero(duration),
   interval: withZero(duration),
   retries: withZero(count),
@@ -213,7 +214,7 @@ const logging = struct({ driver: string, options: dictionary(text) });
 type Logging = ValueOf<typeof logging>;
 /** One driver's options mean nothing to another. */
 const mergeLogging = (base: Logging, override: Logging): Logging =>
-  base.driver && override.driver && base.driver !== override.driver ? override : merged(logging, base, override);
+  base.driver && override.driver && base.driver !== override.driver ? override : mergeValues(logging, base, override);
 
 const attachment = struct({
   aliases: stringSet,
@@ -266,7 +267,7 @@ const longMount = struct(
     bind: {
       ...bindOptions,
       print: ({ create_host_path: creates, ...rest }: ValueOf<typeof bindOptions>) =>
-        printed(bindOptions, creates === false ? { ...rest, create_host_path: false } : rest),
+        printValue(bindOptions, creates === false ? { ...rest, create_host_path: false } : rest),
     },
     volume: struct({ labels, nocopy: boolean, subpath: string }),
     tmpfs: struct({ size: bytes, mode: count }),
@@ -279,7 +280,7 @@ function readLongMount(node: Node, reading: Reading): Mount {
   const mount = longMount.read(node, reading);
   const target = cleanPath(mount.target);
   if (mount.type !== 'bind') return { ...mount, target };
-  if (!mount.source) throw invalid(node, 'a bind mount needs a source');
+  if (!mount.source) throw invalidFileError(node, 'a bind mount needs a source');
   return { ...mount, target, source: absolutePath(mount.source, reading) };
 }
 
@@ -301,7 +302,7 @@ export const service = struct({
   cgroup_parent: string,
   command,
   configs: fileReferences(''),
-  container_name: matching(/[a-zA-Z0-9][\w.-]+/, 'a name of two or more letters, digits, _, . and -'),
+  container_name: stringMatching(/[a-zA-Z0-9][\w.-]+/, 'a name of two or more letters, digits, _, . and -'),
   cpu_count: count,
   cpu_percent: float,
   cpu_period: integer,
@@ -363,7 +364,7 @@ export const service = struct({
   privileged: boolean,
   profiles: stringSet,
   provider: struct({ type: string, options: dictionary(orShort(list(text), (one) => [one])) }, ['type']),
-  pull_policy: matching(
+  pull_policy: stringMatching(
     /^(always|never|build|if_not_present|missing|refresh|daily|weekly|every_(\d+[wdhms])+)$/,
     'always, never, missing, build, daily, weekly or every_DURATION',
   ),
@@ -416,7 +417,7 @@ function named<T>(item: Shape<T>) {
   const shape = dictionary(item);
   function read(node: Node, reading: Reading) {
     for (const [name, value] of readMappingEntries(node))
-      if (!/^[\w.-]+$/.test(name)) throw invalid(value, 'a name may contain only letters, digits, _, . and -');
+      if (!/^[\w.-]+$/.test(name)) throw invalidFileError(value, 'a name may contain only letters, digits, _, . and -');
     return shape.read(node, reading);
   }
   return { ...shape, read };
@@ -432,13 +433,13 @@ export const composeFile = struct({
   version: text,
   name: string,
   include: list(orShort(include, (given, _, reading) => ({ path: [absolutePath(given, reading)] }))),
-  services: always(named(service), {}),
+  services: alwaysPrinted(named(service), {}),
   networks: named(
     resource(
       struct({
         ...common,
         ...driver,
-        ipam: always(
+        ipam: alwaysPrinted(
           struct({ driver: string, config: uniqueByKey(list(addressPool), (pool) => pool.subnet), options: labels }),
           {},
         ),

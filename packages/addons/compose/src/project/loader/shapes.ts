@@ -4,7 +4,7 @@
  */
 import { stableJson } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
-import { type Node, type Spend, invalid } from './document.ts';
+import { type Node, type Spend, invalidFileError } from './document.ts';
 import type { Warn } from './interpolation.ts';
 
 export interface Reading {
@@ -41,16 +41,20 @@ export function mapValues<T, U>(values: Dictionary<T> | undefined, map: (value: 
   return buildDictionary(Object.entries(values ?? {}).map(([key, value]) => [key, map(value, key)]));
 }
 
-export const merged = <T>(shape: Shape<T>, base: T | undefined, override: T): T =>
+export const mergeValues = <T>(shape: Shape<T>, base: T | undefined, override: T): T =>
   shape.merge && base !== undefined ? shape.merge(base, override) : override;
 
-export const printed = <T>(shape: Shape<T>, value: T): unknown => (shape.print ? shape.print(value) : value);
+export const printValue = <T>(shape: Shape<T>, value: T): unknown => (shape.print ? shape.print(value) : value);
 
 export const withZero = <T>(shape: Shape<T>): Shape<T> => ({ ...shape, printsZero: true });
 
-export const replaced = <T>(shape: Shape<T>): Shape<T> => ({ ...shape, merge: (_, override) => override });
+export const replacedOnMerge = <T>(shape: Shape<T>): Shape<T> => ({ ...shape, merge: (_, override) => override });
 
-export const always = <T>(shape: Shape<T>, absent: unknown): Shape<T> => ({ ...shape, printsZero: true, absent });
+export const alwaysPrinted = <T>(shape: Shape<T>, absent: unknown): Shape<T> => ({
+  ...shape,
+  printsZero: true,
+  absent,
+});
 
 /** Adds a short syntax: a scalar is read by `parse`. */
 export function orShort<T>(
@@ -66,18 +70,18 @@ export function nullable<T>(shape: Shape<T>): Shape<T | null> {
   return {
     takesNull: true,
     read: (node, reading) => (node.type === 'null' ? null : shape.read(node, reading)),
-    merge: (base, override) => (override === null ? base : merged(shape, base ?? undefined, override)),
-    print: (value) => (value === null ? null : printed(shape, value)),
+    merge: (base, override) => (override === null ? base : mergeValues(shape, base ?? undefined, override)),
+    print: (value) => (value === null ? null : printValue(shape, value)),
   };
 }
 
 export function readSequenceItems(node: Node): readonly Node[] {
-  if (node.type !== 'list') throw invalid(node, 'must be a list');
+  if (node.type !== 'list') throw invalidFileError(node, 'must be a list');
   return node.items;
 }
 
 export function readMappingEntries(node: Node): ReadonlyMap<string, Node> {
-  if (node.type !== 'mapping') throw invalid(node, 'must be a mapping');
+  if (node.type !== 'mapping') throw invalidFileError(node, 'must be a mapping');
   return node.entries;
 }
 
@@ -89,7 +93,7 @@ export function list<T>(item: Shape<T>): Shape<readonly T[]> {
       const present = new Set(base.map(stableJson));
       return [...base, ...override.filter((one) => !present.has(stableJson(one)))];
     },
-    print: (items) => items.map((one) => printed(item, one)),
+    print: (items) => items.map((one) => printValue(item, one)),
   };
 }
 
@@ -120,18 +124,20 @@ export function dictionary<T>(
         return buildDictionary([...readMappingEntries(node)].map(([key, one]) => [key, value.read(one, reading)]));
       return buildDictionary(
         node.items.map((item) => {
-          if (item.type !== 'string') throw invalid(item, 'must be a string');
+          if (item.type !== 'string') throw invalidFileError(item, 'must be a string');
           return parseItem(item.text, item, reading);
         }),
       );
     },
     merge: (base, override) =>
-      buildDictionary(Object.entries({ ...base, ...mapValues(override, (one, key) => merged(value, base[key], one)) })),
+      buildDictionary(
+        Object.entries({ ...base, ...mapValues(override, (one, key) => mergeValues(value, base[key], one)) }),
+      ),
     print: (values) =>
       Object.fromEntries(
         Object.entries(values)
           .toSorted(([a], [b]) => (a < b ? -1 : 1))
-          .map(([key, one]) => [key, printed(value, one)]),
+          .map(([key, one]) => [key, printValue(value, one)]),
       ),
   };
 }
@@ -153,23 +159,24 @@ export function struct<F extends Fields, R extends keyof F & string = never>(
       const result: Record<string, unknown> = {};
       for (const [key, value] of readMappingEntries(node)) {
         const shape = shapes.get(key);
-        if (!shape && !key.startsWith('x-')) throw invalid(value, unknownKey(key, [...shapes.keys()]));
+        if (!shape && !key.startsWith('x-')) throw invalidFileError(value, unknownKey(key, [...shapes.keys()]));
         if (shape && (value.type !== 'null' || shape.takesNull)) result[key] = shape.read(value, reading);
       }
       const missing = required.find((key) => !(key in result));
-      if (missing !== undefined) throw invalid(node, `${missing} is required`);
+      if (missing !== undefined) throw invalidFileError(node, `${missing} is required`);
       return result as Struct<F, R>;
     },
     merge(base: Dictionary<unknown>, override: Dictionary<unknown>) {
       const result = { ...base };
-      for (const [key, shape] of shapes) if (key in override) result[key] = merged(shape, base[key], override[key]);
+      for (const [key, shape] of shapes)
+        if (key in override) result[key] = mergeValues(shape, base[key], override[key]);
       return result as Struct<F, R>;
     },
     print: (value: Dictionary<unknown>) =>
       Object.fromEntries(
         [...shapes].flatMap(([key, shape]) => {
           if (value[key] === undefined) return shape.absent === undefined ? [] : [[key, shape.absent]];
-          return isZero(value[key]) && !shape.printsZero ? [] : [[key, printed(shape, value[key])]];
+          return isZero(value[key]) && !shape.printsZero ? [] : [[key, printValue(shape, value[key])]];
         }),
       ),
   };

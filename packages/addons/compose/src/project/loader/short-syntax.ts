@@ -1,13 +1,14 @@
 /** Parsers for the one-line forms of ports, volumes, devices, hosts and commands. Each throws `COMPOSE_INVALID`. */
 import { isIP } from 'node:net';
 import { posix } from 'node:path';
-import { type Position, invalid } from './document.ts';
+import { type Position, invalidFileError } from './document.ts';
 import { absolutePath } from './scalars.ts';
 import type { Reading } from './shapes.ts';
 
 /** Parses `[[IP:]HOST:]PORT[/PROTOCOL]`, where HOST and PORT may be ranges. */
 export function parsePorts(spec: string, position: Position, { spend }: Reading) {
-  const fail = (problem: string) => invalid(position, `${problem} in "${spec}"; the form is [[IP:]HOST:]PORT[/udp]`);
+  const fail = (problem: string) =>
+    invalidFileError(position, `${problem} in "${spec}"; the form is [[IP:]HOST:]PORT[/udp]`);
   function range(text: string): { first: number; length: number } {
     const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
     if (!(Number(first) <= Number(last) && Number(last) <= 65_535)) throw fail(`invalid port "${text}"`);
@@ -40,7 +41,7 @@ export const cleanPath = (path: string): string => posix.normalize(path).replace
 export function parseMount(spec: string, position: Position, reading: Reading) {
   const parts = spec.split(':');
   if (parts.length > 3 || parts.includes(''))
-    throw invalid(position, `invalid volume "${spec}"; the form is [SOURCE:]TARGET[:OPTIONS]`);
+    throw invalidFileError(position, `invalid volume "${spec}"; the form is [SOURCE:]TARGET[:OPTIONS]`);
   const [source = '', target = '', flags = ''] = parts.length === 1 ? ['', spec] : parts;
   if (spec.length <= 2) return { type: 'volume', target: cleanPath(target) } as const;
   const options = flags.split(',');
@@ -66,14 +67,15 @@ export function parseMount(spec: string, position: Position, reading: Reading) {
 /** Parses `SOURCE[:TARGET[:PERMISSIONS]]`. */
 export function parseDevice(spec: string, position: Position) {
   const [source = '', target, permissions = 'rwm', ...rest] = spec.split(':');
-  if (rest.length > 0) throw invalid(position, `invalid device "${spec}"; the form is SOURCE[:TARGET[:PERMISSIONS]]`);
+  if (rest.length > 0)
+    throw invalidFileError(position, `invalid device "${spec}"; the form is SOURCE[:TARGET[:PERMISSIONS]]`);
   return { source, target: target || source, permissions };
 }
 
 /** Parses `HOST=IP[,IP]` or `HOST:IP` into one `HOST=IP` for each address. */
 export function parseHosts(spec: string, position: Position): string[] {
   const [, host, addresses] = /^([^=]+)=(.*)$/.exec(spec) ?? /^([^:]+):(.*)$/.exec(spec) ?? [];
-  if (addresses === undefined) throw invalid(position, `invalid host "${spec}"; the form is HOST=IP`);
+  if (addresses === undefined) throw invalidFileError(position, `invalid host "${spec}"; the form is HOST=IP`);
   return addresses.split(',').map((address) => `${host}=${address.replace(/^\[(.*)\]$/, '$1')}`);
 }
 
@@ -86,7 +88,8 @@ export function splitWords(command: string, position: Position, { warn }: Readin
   let word: string | undefined;
   while (token.lastIndex < command.length) {
     const match = token.exec(command);
-    if (!match) throw invalid(position, 'unbalanced quotes or parentheses; quote them, or write the command as a list');
+    if (!match)
+      throw invalidFileError(position, 'unbalanced quotes or parentheses; quote them, or write the command as a list');
     const [, space, single, double, substitution, plain, operator] = match;
     if (operator !== undefined) {
       warn(position, `no shell runs this command, so all from "${operator}" on is dropped; use sh -c '…'`);

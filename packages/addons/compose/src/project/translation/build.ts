@@ -1,5 +1,5 @@
 /** The keys of a build whose absence would change what goes into the image, and the comparison of platforms. */
-import { invalid } from '../loader/document.ts';
+import { invalidFileError } from '../loader/document.ts';
 import type { Project } from '../loader/project.ts';
 import { isZero } from '../loader/shapes.ts';
 
@@ -29,7 +29,7 @@ export function isMachinePlatform(platform: string): boolean {
 export function checkBuild(project: Project, name: string): void {
   const { platform, build = {} } = project.services[name] ?? {};
   const refuse = (path: readonly string[], message: string): never => {
-    throw invalid(project.positionOf(['services', name, ...path]), message);
+    throw invalidFileError(project.positionOf(['services', name, ...path]), message);
   };
   if (!['', 'default', 'none', 'host'].includes(build.network ?? ''))
     refuse(['build', 'network'], `not supported, and the build must not run outside the network ${build.network}`);

@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { ipNumber, parseIpRange } from '@flotilla/base';
 import { toObjectName } from '../../stack-service/names.ts';
 import type { NetworkAttachment, Task } from '../../stack-service/stack-service.ts';
-import { invalid } from '../loader/document.ts';
+import { invalidFileError } from '../loader/document.ts';
 import type { Project } from '../loader/project.ts';
 import type { Service } from '../loader/schema.ts';
 import type { Context } from './context.ts';
@@ -152,7 +152,10 @@ function checkNetwork(key: string, { project, warn }: Context): boolean {
   for (const [option, value] of Object.entries(options)) {
     const position = path('driver_opts', option);
     if (restrictingOptions.get(option)?.test(value) === false)
-      throw invalid(project.positionOf(position), 'not supported, and the network would be more open without it');
+      throw invalidFileError(
+        project.positionOf(position),
+        'not supported, and the network would be more open without it',
+      );
     // There is no bridge on the machine that could have a name.
     if (!restrictingOptions.has(option) && option !== 'com.docker.network.bridge.name')
       warn(position, 'ignored: not supported');
@@ -161,7 +164,10 @@ function checkNetwork(key: string, { project, warn }: Context): boolean {
   if (ipam.driver && ipam.driver !== 'default') warn(path('ipam', 'driver'), 'ignored: not supported');
   if (driver && driver !== 'bridge' && driver !== 'overlay') {
     if (driver !== 'macvlan' && driver !== 'ipvlan')
-      throw invalid(project.positionOf(path('driver')), 'not supported, and the traffic would take another way');
+      throw invalidFileError(
+        project.positionOf(path('driver')),
+        'not supported, and the traffic would take another way',
+      );
     return warn(path('driver'), "ignored: the services get no addresses in this machine's network") ?? false;
   }
   if (ipam.config?.length) {

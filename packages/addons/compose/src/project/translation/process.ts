@@ -2,7 +2,7 @@
 import { constants } from 'node:os';
 import type { StringMap, Ulimit } from '@flotilla/api';
 import type { Task } from '../../stack-service/stack-service.ts';
-import { type Subject, seconds, unlessEmpty } from './subject.ts';
+import { type Subject, toWholeSeconds, unlessEmpty } from './subject.ts';
 
 const lastSignal = 64;
 /** SIGRTMIN as the C library defines it on Linux. */
@@ -26,7 +26,7 @@ export function translateProcess(subject: Subject): Partial<Task> {
     postStart: hookCommand('post_start', subject),
     preStop: hookCommand('pre_stop', subject),
     stopSignal: stopSignalOf(subject),
-    stopGraceSeconds: graceMs === 0 ? 0 : seconds(graceMs),
+    stopGraceSeconds: graceMs === 0 ? 0 : toWholeSeconds(graceMs),
   };
 }
 

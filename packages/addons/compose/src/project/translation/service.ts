@@ -16,7 +16,7 @@ import { translatePorts } from './ports.ts';
 import { translateProcess } from './process.ts';
 import { translateSecurity } from './security.ts';
 import { translateStorage } from './storage.ts';
-import { type Subject, compact, createSubject, seconds, unlessEmpty } from './subject.ts';
+import { type Subject, unlessAllUndefined, createSubject, toWholeSeconds, unlessEmpty } from './subject.ts';
 
 /** On a StackService: its name in the compose file. */
 export const nameAnnotation = 'compose.flotilla.dev/name';
@@ -98,8 +98,14 @@ function taskOf(subject: Subject): Task {
     healthcheck: healthcheckOf(service),
     restart: restartOf(subject),
     ...translateNetworking(subject),
-    limits: compact({ cpus: cpus > 0 ? cpus : undefined, memoryBytes: memoryBytes > 0 ? memoryBytes : undefined }),
-    reservations: compact({ cpus: reservations?.cpus, memoryBytes: reservations?.memory || service.mem_reservation }),
+    limits: unlessAllUndefined({
+      cpus: cpus > 0 ? cpus : undefined,
+      memoryBytes: memoryBytes > 0 ? memoryBytes : undefined,
+    }),
+    reservations: unlessAllUndefined({
+      cpus: reservations?.cpus,
+      memoryBytes: reservations?.memory || service.mem_reservation,
+    }),
     placement: placementOf(subject),
   };
 }
@@ -114,14 +120,14 @@ function pullPolicyOf({ service: { pull_policy: policy = 'missing', build }, war
 
 function healthcheckOf({ healthcheck = {} }: Service): Task['healthcheck'] {
   if (healthcheck.disable) return { test: ['NONE'] };
-  return compact({
+  return unlessAllUndefined({
     test: unlessEmpty(healthcheck.test),
-    intervalSeconds: seconds(healthcheck.interval),
-    timeoutSeconds: seconds(healthcheck.timeout),
+    intervalSeconds: toWholeSeconds(healthcheck.interval),
+    timeoutSeconds: toWholeSeconds(healthcheck.timeout),
     retries: healthcheck.retries || undefined,
-    startPeriodSeconds: seconds(healthcheck.start_period),
+    startPeriodSeconds: toWholeSeconds(healthcheck.start_period),
     // Docker uses it only during the start period.
-    startIntervalSeconds: healthcheck.start_period ? seconds(healthcheck.start_interval) : undefined,
+    startIntervalSeconds: healthcheck.start_period ? toWholeSeconds(healthcheck.start_interval) : undefined,
   });
 }
 
@@ -130,7 +136,7 @@ function restartOf({ service: { restart, deploy = {} }, choose }: Subject): Rest
   const { restart_policy: policy, mode = 'replicated' } = deploy;
   if (policy) {
     const condition = choose('deploy.restart_policy.condition', policy.condition, ['any', 'on-failure', 'none']);
-    return compact({ condition, maxAttempts: policy.max_attempts || undefined });
+    return unlessAllUndefined({ condition, maxAttempts: policy.max_attempts || undefined });
   }
   if (!restart && (mode !== 'replicated' || deploy.update_config || deploy.rollback_config)) return undefined;
   const [, attempts] = /^on-failure:(\d+)$/.exec(restart ?? '') ?? [];
@@ -143,7 +149,7 @@ function placementOf(subject: Subject): Task['placement'] {
   const { service, context, warn } = subject;
   const { constraints = [], preferences, max_replicas_per_node: most = 0 } = service.deploy?.placement ?? {};
   const places = context.node === undefined ? constraints : [`node.hostname==${context.node}`];
-  return compact({
+  return unlessAllUndefined({
     constraints: unlessEmpty([...places, ...platformConstraints(subject)]),
     spread: unlessEmpty(preferences?.flatMap(({ spread }) => spread ?? [])),
     maxReplicasPerNode:
@@ -164,9 +170,9 @@ function policyOf(key: 'update_config' | 'rollback_config', { service, choose }:
   if (!config) return undefined;
   return {
     parallelism: config.parallelism,
-    delaySeconds: seconds(config.delay),
+    delaySeconds: toWholeSeconds(config.delay),
     order: config.order,
-    monitorSeconds: seconds(config.monitor),
+    monitorSeconds: toWholeSeconds(config.monitor),
     maxFailureRatio: config.max_failure_ratio,
     failureAction: choose(`deploy.${key}.failure_action`, config.failure_action, ['pause', 'continue', 'rollback']),
   };

@@ -11,7 +11,7 @@ import {
 } from '@flotilla/api';
 import { toObjectName, shortHash, volumeNameAnnotation } from '../../stack-service/names.ts';
 import type { FileMount, Mount } from '../../stack-service/stack-service.ts';
-import { invalid } from '../loader/document.ts';
+import { invalidFileError } from '../loader/document.ts';
 import { type Project, readSecretOrConfig, withServices } from '../loader/project.ts';
 import { parseBytes } from '../loader/scalars.ts';
 import type { Service, Mount as ServiceMount } from '../loader/schema.ts';
@@ -56,7 +56,10 @@ export function withInheritedVolumes(project: Project, warn: Context['warn']): P
       const mounts = source in services && !chain.includes(source) ? mountsOf(source, [...chain, name]) : [];
       const shared = mounts.filter(({ type }) => type !== 'tmpfs');
       if (shared.length === 0 || shared.some((mount) => !mount.source))
-        throw invalid(project.positionOf(path), `${entry} must be a service whose volumes all have a name or a path`);
+        throw invalidFileError(
+          project.positionOf(path),
+          `${entry} must be a service whose volumes all have a name or a path`,
+        );
       warn(path, `only the mounts in the file are shared, and not the VOLUME directories of the image of ${source}`);
       return shared.map((mount) => ({ ...mount, ...(mode === 'ro' && { read_only: true }) }));
     });
@@ -88,7 +91,7 @@ function mountOf(mount: ServiceMount, path: readonly string[], context: Context)
   const common = { target: posix.resolve('/', target), readOnly: mount.read_only || undefined };
   if (type === 'tmpfs') return { type, ...common, sizeBytes: mount.tmpfs?.size || undefined };
   if (type === 'bind') return bindOf(mount, path, context);
-  if (type !== 'volume') throw invalid(context.project.positionOf(path), `the type ${type} is not supported`);
+  if (type !== 'volume') throw invalidFileError(context.project.positionOf(path), `the type ${type} is not supported`);
   const volume = { type, ...common, noCopy: options?.nocopy, subPath: options?.subpath };
   if (!source) return volume;
 
@@ -104,7 +107,7 @@ function mountOf(mount: ServiceMount, path: readonly string[], context: Context)
   if (driver !== 'local' || Object.keys(driverOptions).length > 0) {
     const key = driver === 'local' ? 'driver_opts' : 'driver';
     const advice = 'mount it on the machine and use a bind mount, or create a claim for it and write external: true';
-    throw invalid(
+    throw invalidFileError(
       project.positionOf(['volumes', source, key]),
       `not supported, and the data would be kept somewhere else: ${advice}`,
     );
@@ -147,7 +150,8 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
   } as const;
   if (context.sharesFiles) {
     if (existsSync(source)) return hostPath;
-    if (!bind || bind.create_host_path === false) throw invalid(project.positionOf(path), `${source} does not exist`);
+    if (!bind || bind.create_host_path === false)
+      throw invalidFileError(project.positionOf(path), `${source} does not exist`);
     context.addDirectory(source);
     return hostPath;
   }
@@ -205,7 +209,7 @@ function fileOf(
   }
   const content = readSecretOrConfig(project, section, source);
   if (content.length > contentMaxBytes)
-    throw invalid(project.positionOf([section, source]), 'is larger than 1 MiB: use a volume');
+    throw invalidFileError(project.positionOf([section, source]), 'is larger than 1 MiB: use a volume');
   if (file !== undefined && !context.sharesFiles) warnIfOutsideProject(file, [section, source], context);
   const annotations = labelsToAnnotations(labels, [section, source, 'labels'], context);
   return { ...mount, name: addContent({ kind, stem: source, content, annotations }, context) };

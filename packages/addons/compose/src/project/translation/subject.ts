@@ -1,5 +1,5 @@
 /** The translation's context, narrowed to one service, and the small conversions that all its parts use. */
-import { invalid } from '../loader/document.ts';
+import { invalidFileError } from '../loader/document.ts';
 import type { Service } from '../loader/schema.ts';
 import { isZero } from '../loader/shapes.ts';
 import type { Context } from './context.ts';
@@ -19,7 +19,7 @@ export interface Subject {
 export function createSubject(name: string, service: Service, context: Context): Subject {
   const pathOf = (key: string): string[] => ['services', name, ...key.split('.')];
   const refuse = (key: string, message: string): never => {
-    throw invalid(context.project.positionOf(pathOf(key)), message);
+    throw invalidFileError(context.project.positionOf(pathOf(key)), message);
   };
   return {
     name,
@@ -34,7 +34,7 @@ export function createSubject(name: string, service: Service, context: Context):
   };
 }
 
-export const seconds = (ms: number | undefined): number | undefined => (ms ? Math.ceil(ms / 1000) : undefined);
+export const toWholeSeconds = (ms: number | undefined): number | undefined => (ms ? Math.ceil(ms / 1000) : undefined);
 
 export const unlessEmpty = <T>(value: T): T | undefined => (isZero(value) ? undefined : value);
 
@@ -43,5 +43,5 @@ export const givenEntries = (list: readonly string[] | undefined): readonly stri
   unlessEmpty(list?.filter((entry) => entry !== ''));
 
 /** Returns undefined for an object without a defined value. */
-export const compact = <T extends object>(value: T): T | undefined =>
+export const unlessAllUndefined = <T extends object>(value: T): T | undefined =>
   Object.values(value).some((one) => one !== undefined) ? value : undefined;

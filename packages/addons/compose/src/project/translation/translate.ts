@@ -2,7 +2,7 @@
 import type { KubeObject } from '@flotilla/api';
 import { findSpecProblems } from '../../plan/problems.ts';
 import type { StackService } from '../../stack-service/stack-service.ts';
-import { invalid, located } from '../loader/document.ts';
+import { invalidFileError, messageAt } from '../loader/document.ts';
 import { type Project, inDependencyOrder, withoutUnusedResources } from '../loader/project.ts';
 import { mapValues } from '../loader/shapes.ts';
 import { findBuildLimits } from './build.ts';
@@ -32,10 +32,10 @@ export interface Translation {
 export function buildWarnings(project: Project): readonly string[] {
   const ignored = ignoredKeys({ services: mapValues(project.services, ({ build }) => ({ build })) });
   return [
-    ...ignored.map((path) => located(project.positionOf(path), 'ignored: not supported')),
+    ...ignored.map((path) => messageAt(project.positionOf(path), 'ignored: not supported')),
     ...Object.keys(project.services).flatMap((name) =>
       findBuildLimits(project, name).map(([key, text]) =>
-        located(project.positionOf(['services', name, 'build', key]), text),
+        messageAt(project.positionOf(['services', name, 'build', key]), text),
       ),
     ),
   ];
@@ -49,7 +49,7 @@ export function translate(given: Project, { sharesFiles, node }: Pick<Context, '
   const warnings = new Set<string>();
   const sharedVolumes = new Map<string, SharedVolume>();
   const usedNetworks = new Map<string, ProjectNetwork>();
-  const warn: Context['warn'] = (path, message) => void warnings.add(located(given.positionOf(path), message));
+  const warn: Context['warn'] = (path, message) => void warnings.add(messageAt(given.positionOf(path), message));
   const uid = sharesFiles ? process.getuid?.() : undefined;
   const user = uid ? `${uid}:${process.getgid?.()}` : undefined;
   const project = withInheritedVolumes(applyUserNamespaceMode(withKeptIds(given, uid), user), warn);
@@ -73,12 +73,12 @@ export function translate(given: Project, { sharesFiles, node }: Pick<Context, '
   const translated = inDependencyOrder(project).map(([name, service]) => {
     const position = project.positionOf(['services', name]);
     if (!service.image && !service.build)
-      throw invalid(position, 'needs an image or a build: providers are not supported');
+      throw invalidFileError(position, 'needs an image or a build: providers are not supported');
     const own = pinned?.has(name) ? { ...context, sharesFiles: true, node } : context;
     // JSON has no `undefined`, and the spec is compared with the stored one.
     const object = JSON.parse(JSON.stringify(translateService(name, service, own))) as StackService;
     const problems = findSpecProblems(object.spec);
-    if (problems.length > 0) throw invalid(position, problems.join('; '));
+    if (problems.length > 0) throw invalidFileError(position, problems.join('; '));
     return [name, object] as const;
   });
   return {

@@ -7,7 +7,7 @@ import {
   type WriteRequest,
   builtinKinds,
   conflict,
-  deleted,
+  deletedStatus,
   matchesFields,
   matchesLabels,
   notFound,
@@ -111,7 +111,7 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
         { preconditions: { uid, ...preconditions } },
         options,
       );
-      return deleted(groupResourceOf(target), target.name, uid);
+      return deletedStatus(groupResourceOf(target), target.name, uid);
     },
     async list(target: Target, options: ListOptions) {
       const { isNamed, isLabeled } = filtersOf(target, options);

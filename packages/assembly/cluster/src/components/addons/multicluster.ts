@@ -31,7 +31,7 @@ export const multicluster: Component<MulticlusterOptions> = {
     const { electionName, controllerRules } = addon;
     const installation = [
       ...addonRights({ name: userName, electionName, controllerRules }),
-      ...addon.installation({ controller: userName, hub: hub.userName }),
+      ...addon.hubInstallationObjects({ controller: userName, hub: hub.userName }),
     ];
     for (const wanted of installation) await ensureObject(admin, wanted);
 

@@ -1,5 +1,5 @@
 /** Groups below `k8s.io` and `kubernetes.io` are Kubernetes' own: a definition there says who has approved it. */
-import { type FieldError, invalid, missing } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField } from '../../field-error.ts';
 import type { CustomResourceDefinition, CustomResourceDefinitionCondition } from '../../object.ts';
 
 const annotation = 'api-approved.kubernetes.io';
@@ -33,9 +33,9 @@ export function approvalErrors(
   const approval = approvalOf(definition);
   if (!approval || (old && approvalOf(old)?.state === approval.state)) return [];
   const path = `metadata.annotations[${annotation}]`;
-  if (approval.state === 'missing') return [missing(path, approval.reason)];
+  if (approval.state === 'missing') return [requiredField(path, approval.reason)];
   const text = definition.metadata.annotations?.[annotation];
-  return approval.state === 'invalid' ? [invalid(path, text, approval.reason)] : [];
+  return approval.state === 'invalid' ? [invalidField(path, text, approval.reason)] : [];
 }
 
 const conditionReasons: Readonly<Record<State, string>> = {

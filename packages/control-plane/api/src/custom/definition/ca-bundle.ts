@@ -1,5 +1,5 @@
 /** The CA bundle of a conversion webhook. Charts install a placeholder, which an injector replaces later. */
-import { type FieldError, invalid } from '../../field-error.ts';
+import { type FieldError, invalidField } from '../../field-error.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
 import { findDefinitionCondition, isTrue } from './conditions.ts';
 
@@ -19,5 +19,5 @@ export function bundleErrors(
   if (!isTrue(findDefinitionCondition(old, 'Established')) || hasInvalidBundle(old) || !hasInvalidBundle(definition))
     return [];
   const detail = 'unable to load root certificates: unable to parse bytes as PEM block';
-  return [invalid('spec.conversion.webhookClientConfig.caBundle', bundleOf(definition), detail)];
+  return [invalidField('spec.conversion.webhookClientConfig.caBundle', bundleOf(definition), detail)];
 }

@@ -1,6 +1,6 @@
 /** Validates the defaults in a schema: they must have no unknown fields, and must be valid against that schema. */
 import { errorMessageOf } from '@flotilla/base';
-import { type FieldError, fieldErrorText, invalid } from '../../field-error.ts';
+import { type FieldError, fieldErrorText, invalidField } from '../../field-error.ts';
 import { deepEqual, inOrder } from '../../object-rules.ts';
 import type { DefaultCheck } from '../rules/check-rules.ts';
 import { valueErrors } from '../value/check-value.ts';
@@ -68,15 +68,15 @@ function errorsOf(
   };
   if (isInMeta) {
     const problem = metaProblem(around(value), root);
-    if (problem !== undefined) return [invalid(at, value, `must result in valid metadata: ${problem}`)];
+    if (problem !== undefined) return [invalidField(at, value, `must result in valid metadata: ${problem}`)];
     return ownErrors();
   }
   const isPruned = deepEqual(pruneUnknownFields(value, schema, { path: '', report: ignore }), value);
-  const unknown = isPruned ? [] : [invalid(at, value, 'must not have unknown fields')];
+  const unknown = isPruned ? [] : [invalidField(at, value, 'must not have unknown fields')];
   try {
     withDecodedMetadata(value, schema, { path: at, report: ignore });
   } catch (error) {
-    return [...unknown, invalid(at, value, errorMessageOf(error))];
+    return [...unknown, invalidField(at, value, errorMessageOf(error))];
   }
   const embedded = embeddedErrors(value, schema, at);
   return [...unknown, ...(embedded.length > 0 ? embedded : ownErrors())];

@@ -1,6 +1,13 @@
 /** The rules of a definition as a whole: its names, its versions, and how objects are converted between them. */
 import { patternWeight, literalPatterns } from '@flotilla/cel';
-import { type FieldError, collectErrors, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import {
+  type FieldError,
+  collectErrors,
+  forbidden,
+  invalidField,
+  requiredField,
+  notSupported,
+} from '../../field-error.ts';
 import { clientErrors } from '../../validation/webhook-client.ts';
 import type {
   CustomResourceConversion,
@@ -8,8 +15,8 @@ import type {
   CustomResourceDefinitionNames,
   CustomResourceDefinitionSpec,
 } from '../../object.ts';
-import { each, requireOneOf, repeated } from '../../validation/checks.ts';
-import { fixedNameErrors, immutable } from '../../validation/metadata.ts';
+import { checkEach, requireOneOf, findRepeatedIndexes } from '../../validation/checks.ts';
+import { fixedNameErrors, checkImmutable } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultCheck } from '../rules/check-rules.ts';
 import { schemaOfVersion } from '../schema/decode-schema.ts';
@@ -41,10 +48,13 @@ export function definitionUpdateErrors(
     ...specErrors(spec),
     // Stored objects depend on both: their keys on the scope, and their field `kind` on the kind.
     ...(isTrue(findDefinitionCondition(old, 'Established'))
-      ? [...immutable('spec.scope', spec.scope, scope), ...immutable('spec.names.kind', spec.names.kind, names.kind)]
+      ? [
+          ...checkImmutable('spec.scope', spec.scope, scope),
+          ...checkImmutable('spec.names.kind', spec.names.kind, names.kind),
+        ]
       : []),
-    ...immutable('spec.group', spec.group, group),
-    ...immutable('spec.names.plural', spec.names.plural, names.plural),
+    ...checkImmutable('spec.group', spec.group, group),
+    ...checkImmutable('spec.names.plural', spec.names.plural, names.plural),
     ...statusErrors(definition),
     ...approvalErrors(definition, old),
     ...bundleErrors(definition, old),
@@ -67,17 +77,17 @@ function storedVersionErrors(
   { versions }: CustomResourceDefinitionSpec,
 ): readonly FieldError[] {
   const path = 'status.storedVersions';
-  if (stored.length === 0) return [invalid(path, stored, 'must have at least one stored version')];
+  if (stored.length === 0) return [invalidField(path, stored, 'must have at least one stored version')];
   const names = new Set(versions.map(({ name }) => name));
   const storedNames = new Set(stored);
   return [
     ...collectErrors(versions, ({ name, storage }) =>
-      storage && !storedNames.has(name) ? [invalid(path, stored, `must have the storage version ${name}`)] : [],
+      storage && !storedNames.has(name) ? [invalidField(path, stored, `must have the storage version ${name}`)] : [],
     ),
-    ...each(stored, path, (name, at) => {
+    ...checkEach(stored, path, (name, at) => {
       if (names.has(name)) return [];
       const detail = `missing from spec.versions; ${name} was previously a storage version, and must remain in spec.versions until a storage migration ensures no data remains persisted in ${name} and removes ${name} from status.storedVersions`;
-      return [invalid(at, name, detail)];
+      return [invalidField(at, name, detail)];
     }),
   ];
 }
@@ -86,7 +96,7 @@ function unknownFieldErrors({ preserveUnknownFields }: CustomResourceDefinitionS
   if (preserveUnknownFields !== true) return [];
   const detail =
     'cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead';
-  return [invalid('spec.preserveUnknownFields', true, detail)];
+  return [invalidField('spec.preserveUnknownFields', true, detail)];
 }
 
 /** All patterns of a definition are compiled when the definition is checked. */
@@ -115,22 +125,22 @@ function specErrors(spec: CustomResourceDefinitionSpec): readonly FieldError[] {
   return [
     ...groupErrors(group),
     ...requireOneOf('spec.scope', scope, ['Cluster', 'Namespaced']),
-    ...each(versions, 'spec.versions', ({ schema }, path) =>
-      schema?.openAPIV3Schema ? [] : [missing(`${path}.schema.openAPIV3Schema`)],
+    ...checkEach(versions, 'spec.versions', ({ schema }, path) =>
+      schema?.openAPIV3Schema ? [] : [requiredField(`${path}.schema.openAPIV3Schema`)],
     ),
-    ...each(versions, 'spec.versions', (version, path) => [
+    ...checkEach(versions, 'spec.versions', (version, path) => [
       ...joined(`${path}.name`, version.name, dns1035LabelProblems(version.name)),
       ...versionErrors(version, path, { isFirst: version === versions[0], shared, checkDefault }),
     ]),
     ...(new Set(versions.map(({ name }) => name)).size === versions.length
       ? []
-      : [invalid('spec.versions', versions, 'must contain unique version names')]),
+      : [invalidField('spec.versions', versions, 'must contain unique version names')]),
     ...(versions.filter(({ storage }) => storage).length === 1
       ? []
-      : [invalid('spec.versions', versions, 'must have exactly one version marked as storage version')]),
+      : [invalidField('spec.versions', versions, 'must have exactly one version marked as storage version')]),
     ...(['plural', 'singular', 'kind', 'listKind'] as const)
       .filter((name) => (names[name] ?? '') === '')
-      .map((name) => missing(`spec.names.${name}`)),
+      .map((name) => requiredField(`spec.names.${name}`)),
     ...nameErrors(names, 'spec.names'),
     ...(conversion ? conversionErrors(conversion) : []),
   ];
@@ -138,15 +148,15 @@ function specErrors(spec: CustomResourceDefinitionSpec): readonly FieldError[] {
 
 /** One error for all problems of a value. */
 function joined(path: string, value: string, problems: readonly string[], intro = ''): readonly FieldError[] {
-  return problems.length === 0 ? [] : [invalid(path, value, intro + problems.join(','))];
+  return problems.length === 0 ? [] : [invalidField(path, value, intro + problems.join(','))];
 }
 
 function groupErrors(group: string): readonly FieldError[] {
   const path = 'spec.group';
-  if (group === '') return [missing(path)];
+  if (group === '') return [requiredField(path)];
   const errors = joined(path, group, dnsSubdomainProblems(group));
   if (errors.length > 0 || group.includes('.')) return errors;
-  return [invalid(path, group, 'should be a domain with at least one dot')];
+  return [invalidField(path, group, 'should be a domain with at least one dot')];
 }
 
 function nameErrors(names: CustomResourceDefinitionNames | undefined, path: string): readonly FieldError[] {
@@ -160,11 +170,11 @@ function nameErrors(names: CustomResourceDefinitionNames | undefined, path: stri
     ...label(`${path}.singular`, singular),
     ...label(`${path}.kind`, kind, mixedCase),
     ...label(`${path}.listKind`, listKind, mixedCase),
-    ...each(shortNames, `${path}.shortNames`, inList),
+    ...checkEach(shortNames, `${path}.shortNames`, inList),
     ...(kind !== '' && kind === listKind
-      ? [invalid(`${path}.listKind`, listKind, 'kind and listKind may not be the same')]
+      ? [invalidField(`${path}.listKind`, listKind, 'kind and listKind may not be the same')]
       : []),
-    ...each(categories, `${path}.categories`, inList),
+    ...checkEach(categories, `${path}.categories`, inList),
   ];
 }
 
@@ -180,7 +190,7 @@ function conversionErrors({ strategy, webhook }: CustomResourceConversion): read
   if (strategy !== 'Webhook') {
     const detail = 'should not be set when strategy is not set to Webhook';
     return [
-      ...(strategy === '' ? [missing(`${path}.strategy`)] : []),
+      ...(strategy === '' ? [requiredField(`${path}.strategy`)] : []),
       ...(strategy === '' || strategies.includes(strategy)
         ? []
         : [notSupported(`${path}.strategy`, strategy, strategies)]),
@@ -191,22 +201,22 @@ function conversionErrors({ strategy, webhook }: CustomResourceConversion): read
   return [
     ...(clientConfig
       ? clientErrors(clientConfig, clientPath)
-      : [missing(clientPath, 'required when strategy is set to Webhook')]),
+      : [requiredField(clientPath, 'required when strategy is set to Webhook')]),
     ...reviewVersionErrors(conversionReviewVersions, versionsPath),
   ];
 }
 
 function reviewVersionErrors(versions: readonly string[], path: string): readonly FieldError[] {
-  if (versions.length === 0) return [missing(path)];
-  const again = repeated(versions, (version) => `version ${version}`);
+  if (versions.length === 0) return [requiredField(path)];
+  const again = findRepeatedIndexes(versions, (version) => `version ${version}`);
   return [
-    ...each(versions, path, (version, at, index) =>
+    ...checkEach(versions, path, (version, at, index) =>
       again.has(index)
-        ? [invalid(at, version, 'duplicate version')]
-        : dns1035LabelProblems(version).map((problem) => invalid(at, version, problem)),
+        ? [invalidField(at, version, 'duplicate version')]
+        : dns1035LabelProblems(version).map((problem) => invalidField(at, version, problem)),
     ),
     ...(versions.some((version) => reviewVersions.includes(version))
       ? []
-      : [invalid(path, versions, `must include at least one of ${reviewVersions.join(', ')}`)]),
+      : [invalidField(path, versions, `must include at least one of ${reviewVersions.join(', ')}`)]),
   ];
 }

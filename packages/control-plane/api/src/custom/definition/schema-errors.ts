@@ -1,5 +1,5 @@
 /** All that can be wrong with the schema of one version of a definition. */
-import { type FieldError, forbidden, invalid } from '../../field-error.ts';
+import { type FieldError, forbidden, invalidField } from '../../field-error.ts';
 import type { DefaultCheck } from '../rules/check-rules.ts';
 import { ruleErrors } from '../rules/rule-errors.ts';
 import { defaultErrors } from './default-errors.ts';
@@ -52,7 +52,7 @@ export function schemaErrors(
   const isSound = errors.length === 0 && !hasUnsupportedKeywords(schema);
   errors.push(...ruleErrors(schema, path, { isSound }));
   if (errors.length > 0 || !hasUnsupportedKeywords(schema)) return errors;
-  return [invalid(path, '', "OpenAPIV3Schema 'schema' is not supported")];
+  return [invalidField(path, '', "OpenAPIV3Schema 'schema' is not supported")];
 }
 
 function structureErrors(schema: JsonSchema, path: string, checkDefault: DefaultCheck): readonly FieldError[] {
@@ -65,9 +65,9 @@ function rootErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   if (schema.type !== undefined && schema.type !== 'object') {
     const detail =
       'only "object" is allowed as the type at the root of the schema if the status subresource is enabled';
-    return [invalid(`${path}.type`, schema.type, detail)];
+    return [invalidField(`${path}.type`, schema.type, detail)];
   }
   if (Object.keys(schema).every((keyword) => rootKeywordsOfJson.has(keyword))) return [];
   const detail = `only [${rootKeywords.join(' ')}] fields are allowed at the root of the schema if the status subresource is enabled`;
-  return [invalid(path, schema, detail)];
+  return [invalidField(path, schema, detail)];
 }

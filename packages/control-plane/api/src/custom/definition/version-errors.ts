@@ -1,12 +1,12 @@
 /** The rules of one version of a definition: its schema, subresources, columns, and the fields that selectors may name. */
-import { type FieldError, duplicate, invalid, missing, tooMany } from '../../field-error.ts';
+import { type FieldError, duplicateField, invalidField, requiredField, tooMany } from '../../field-error.ts';
 import type {
   CustomResourceColumnDefinition,
   CustomResourceDefinitionVersion,
   CustomResourceSubresourceScale,
 } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { each } from '../../validation/checks.ts';
+import { checkEach } from '../../validation/checks.ts';
 import type { DefaultCheck } from '../rules/check-rules.ts';
 import { schemaOfVersion } from '../schema/decode-schema.ts';
 import { type JsonSchema, entrySchema, fieldSchema } from '../schema/json-schema.ts';
@@ -59,7 +59,7 @@ export function versionErrors(
     ...deprecationErrors(version, `${path}.deprecationWarning`),
     ...of('schema', (at) => (schema ? schemaErrors(schema, `${at}.openAPIV3Schema`, { hasStatus, checkDefault }) : [])),
     ...of('subresources', (at) => (subresources?.scale ? scaleErrors(subresources.scale, `${at}.scale`) : [])),
-    ...of('additionalPrinterColumns', (at) => each(additionalPrinterColumns, at, columnErrors)),
+    ...of('additionalPrinterColumns', (at) => checkEach(additionalPrinterColumns, at, columnErrors)),
     ...of('selectableFields', (at) => (schema ? selectableErrors(selectable, schema, at) : [])),
   ];
 }
@@ -69,7 +69,7 @@ function deprecationErrors(
   path: string,
 ): readonly FieldError[] {
   if (text === undefined) return [];
-  const refuse = (detail: string): FieldError => invalid(path, text, detail);
+  const refuse = (detail: string): FieldError => invalidField(path, text, detail);
   if (deprecated !== true) return [refuse('can only be set for deprecated versions')];
   const hidden = text.search(/[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u);
   const place = Buffer.byteLength(text.slice(0, Math.max(hidden, 0)));
@@ -86,19 +86,19 @@ function columnErrors(column: CustomResourceColumnDefinition, path: string): rea
   const { name, type, format = '', jsonPath } = column;
   const oneOfTypes = `must be one of ${columnTypes.join(',')}`;
   return [
-    ...(name === '' ? [missing(`${path}.name`)] : []),
-    ...(type === '' ? [missing(`${path}.type`, oneOfTypes)] : []),
-    ...(type === '' || columnTypes.includes(type) ? [] : [invalid(`${path}.type`, type, oneOfTypes)]),
+    ...(name === '' ? [requiredField(`${path}.name`)] : []),
+    ...(type === '' ? [requiredField(`${path}.type`, oneOfTypes)] : []),
+    ...(type === '' || columnTypes.includes(type) ? [] : [invalidField(`${path}.type`, type, oneOfTypes)]),
     ...(format === '' || columnFormats.includes(format)
       ? []
-      : [invalid(`${path}.format`, format, `must be one of ${columnFormats.join(',')}`)]),
+      : [invalidField(`${path}.format`, format, `must be one of ${columnFormats.join(',')}`)]),
     ...pathErrors(jsonPath, `${path}.JSONPath`),
   ];
 }
 
 function pathErrors(jsonPath: string, path: string): readonly FieldError[] {
-  if (jsonPath === '') return [missing(path)];
-  return jsonPath.startsWith('.') ? [] : [invalid(path, jsonPath, 'must be a simple json path starting with .')];
+  if (jsonPath === '') return [requiredField(path)];
+  return jsonPath.startsWith('.') ? [] : [invalidField(path, jsonPath, 'must be a simple json path starting with .')];
 }
 
 function scaleErrors(scale: CustomResourceSubresourceScale, path: string): readonly FieldError[] {
@@ -106,7 +106,7 @@ function scaleErrors(scale: CustomResourceSubresourceScale, path: string): reado
   const below = (name: string, jsonPath: string, roots: readonly string[], where: string): readonly FieldError[] => {
     const errors = pathErrors(jsonPath, `${path}.${name}`);
     if (errors.length > 0 || roots.some((root) => jsonPath.startsWith(root))) return errors;
-    return [invalid(`${path}.${name}`, jsonPath, `should be a json path under ${where}`)];
+    return [invalidField(`${path}.${name}`, jsonPath, `should be a json path under ${where}`)];
   };
   return [
     ...below('specReplicasPath', specReplicasPath, ['.spec.'], '.spec'),
@@ -119,21 +119,21 @@ function scaleErrors(scale: CustomResourceSubresourceScale, path: string): reado
 
 function selectableErrors(paths: readonly string[], schema: JsonSchema, at: string): readonly FieldError[] {
   const known = new Set<string>();
-  const errors = each(paths, at, (jsonPath, itemPath) => {
+  const errors = checkEach(paths, at, (jsonPath, itemPath) => {
     const path = `${itemPath}.jsonPath`;
-    if (jsonPath === '') return [missing(path)];
+    if (jsonPath === '') return [requiredField(path)];
     const found = schemaAt(jsonPath, schema);
-    if (typeof found === 'string') return [invalid(path, jsonPath, `is an invalid path: ${found}`)];
+    if (typeof found === 'string') return [invalidField(path, jsonPath, `is an invalid path: ${found}`)];
     const isKnown = known.has(jsonPath);
     known.add(jsonPath);
     const typeText =
       'must point to a field of type string, boolean or integer. Enum string fields and strings with formats are allowed.';
     return [
       ...(/^\.metadata(?:\.|$)/u.test(jsonPath)
-        ? [invalid(path, jsonPath, 'must not point to fields in metadata')]
+        ? [invalidField(path, jsonPath, 'must not point to fields in metadata')]
         : []),
-      ...(['string', 'boolean', 'integer'].includes(found.type ?? '') ? [] : [invalid(path, jsonPath, typeText)]),
-      ...(isKnown ? [duplicate(path, jsonPath)] : []),
+      ...(['string', 'boolean', 'integer'].includes(found.type ?? '') ? [] : [invalidField(path, jsonPath, typeText)]),
+      ...(isKnown ? [duplicateField(path, jsonPath)] : []),
     ];
   });
   return known.size > selectableFieldsMax ? [...errors, tooMany(at, known.size, selectableFieldsMax)] : errors;

@@ -1,6 +1,6 @@
 /** The rules for objects of one version: which objects may be stored, and how a write changes them. */
 import type { FieldError } from '../../field-error.ts';
-import { invalid } from '../../field-error.ts';
+import { invalidField } from '../../field-error.ts';
 import type { CustomResourceDefinitionVersion, CustomResourceSubresourceScale, KubeObject } from '../../object.ts';
 import { deepEqual, freshMetadata, metadataFromOld, withMetadata, withOldMetadata } from '../../object-rules.ts';
 import type { Strategy } from '../../resource.ts';
@@ -94,7 +94,8 @@ export function customRules({
     old: KubeObject | undefined,
   ): readonly FieldError[] => {
     if (!checkRules) return errors;
-    if (errors.some(({ type }) => blocking.includes(type))) return [...errors, invalid(wholeValue, null, notChecked)];
+    if (errors.some(({ type }) => blocking.includes(type)))
+      return [...errors, invalidField(wholeValue, null, notChecked)];
     return [...errors, ...checkRules(object, old)];
   };
   /** Lists that held an item twice before may go on doing so. */

@@ -1,7 +1,7 @@
 /** `scale` of a custom resource: its definition says which field holds the replicas. */
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { appliedReplicas, scaleSubresource } from '../../write/scale.ts';
-import { type FieldError, invalid } from '../../field-error.ts';
+import { type FieldError, invalidField } from '../../field-error.ts';
 import type { CustomResourceSubresourceScale, KubeObject, Scale } from '../../object.ts';
 import type { Part, Subresource } from '../../resource.ts';
 import { badRequest, internalError } from '../../status.ts';
@@ -30,10 +30,10 @@ function countErrors(object: KubeObject, path: string): readonly FieldError[] {
   if (value === undefined) return [];
   if (typeof value !== 'number' || !Number.isInteger(value)) {
     const detail = `${path} accessor error: ${JSON.stringify(value)} is of the type ${typeof value}, expected int64`;
-    return [invalid(path, 0, detail)];
+    return [invalidField(path, 0, detail)];
   }
-  if (value < 0) return [invalid(path, value, 'should be a non-negative integer')];
-  return value > maxReplicas ? [invalid(path, value, `should be less than or equal to ${maxReplicas}`)] : [];
+  if (value < 0) return [invalidField(path, value, 'should be a non-negative integer')];
+  return value > maxReplicas ? [invalidField(path, value, `should be less than or equal to ${maxReplicas}`)] : [];
 }
 
 export function desiredCountErrors(
@@ -52,7 +52,7 @@ export function reportedCountErrors(
   const selector = labelSelectorPath === '' ? undefined : valueAt(object, labelSelectorPath);
   const isText = selector === undefined || typeof selector === 'string';
   const detail = `${labelSelectorPath} accessor error: ${JSON.stringify(selector)} is of the type ${typeof selector}, expected string`;
-  return [...countErrors(object, statusReplicasPath), ...(isText ? [] : [invalid(labelSelectorPath, '', detail)])];
+  return [...countErrors(object, statusReplicasPath), ...(isText ? [] : [invalidField(labelSelectorPath, '', detail)])];
 }
 
 function scalePart({

@@ -15,7 +15,7 @@ import {
   schemaReader,
   withObjectFields,
 } from '@flotilla/cel';
-import { duplicate, type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
+import { duplicateField, type FieldError, forbidden, invalidField, requiredField } from '../../field-error.ts';
 import type { KubeObject, apiextensionsV1 as v1 } from '../../object.ts';
 import { childPath, wholeValue } from '../json.ts';
 import { entrySchema, fieldSchema, isEmbedded, type JsonSchema } from '../schema/json-schema.ts';
@@ -52,10 +52,10 @@ const nameOf = ({ rule, message = '' }: v1.ValidationRule): string => message.tr
 
 function errorFor({ reason }: v1.ValidationRule, path: string, value: unknown, detail: string): FieldError {
   if (reason === 'FieldValueForbidden') return forbidden(path, detail);
-  if (reason === 'FieldValueRequired') return missing(path, detail);
+  if (reason === 'FieldValueRequired') return requiredField(path, detail);
   const isCompound = typeof value === 'object' && value !== null;
   const isDuplicate = reason === 'FieldValueDuplicate';
-  if (!isCompound) return isDuplicate ? duplicate(path, value) : invalid(path, value, detail);
+  if (!isCompound) return isDuplicate ? duplicateField(path, value) : invalidField(path, value, detail);
   // Kubernetes shows no value that is large.
   if (isDuplicate) return { type: reason, field: path, message: 'Duplicate value' };
   return { type: 'FieldValueInvalid', field: path, message: `Invalid value: ${detail}` };
@@ -139,7 +139,7 @@ class Examination {
   ): void {
     const { rule, judge, usesOldSelf } = compiled;
     const path = place.path || wholeValue;
-    const refuse = (detail: string): FieldError => invalid(path, schema.type ?? '', detail);
+    const refuse = (detail: string): FieldError => invalidField(path, schema.type ?? '', detail);
     if (!isProgram(judge)) {
       this.errors.push(refuse(`rule compile error: ${judge.problem}`));
       return;

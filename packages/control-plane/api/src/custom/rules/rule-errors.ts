@@ -1,8 +1,8 @@
 /** The errors of a definition's rules: a rule that can't run, or might cost too much, is refused when it is written. */
 import { isProgram } from '@flotilla/cel';
-import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { apiextensionsV1 as v1 } from '../../object.ts';
-import { each } from '../../validation/checks.ts';
+import { checkEach } from '../../validation/checks.ts';
 import { entrySchema, everySchema, type JsonSchema, structuralSubschemas } from '../schema/json-schema.ts';
 import { type CompiledRule, type CompiledRules, compiledRules, resolveRuleFieldPath } from './compiled-rules.ts';
 
@@ -18,23 +18,23 @@ function wordingErrors(rule: v1.ValidationRule, path: string, schema: JsonSchema
   const [text, told] = [rule.rule.trim(), message.trim()];
   const empty = 'must be non-empty if specified';
   const textErrors = (): readonly FieldError[] => {
-    if (text === '') return [missing(`${path}.rule`, 'rule is not specified')];
-    if (message !== '' && told === '') return [invalid(`${path}.message`, message, empty)];
-    if (hasBreaks(told)) return [invalid(`${path}.message`, message, 'must not contain line breaks')];
+    if (text === '') return [requiredField(`${path}.rule`, 'rule is not specified')];
+    if (message !== '' && told === '') return [invalidField(`${path}.message`, message, empty)];
+    if (hasBreaks(told)) return [invalidField(`${path}.message`, message, 'must not contain line breaks')];
     if (!hasBreaks(text) || told !== '') return [];
-    return [missing(`${path}.message`, 'message must be specified if rule contains line breaks')];
+    return [requiredField(`${path}.message`, 'message must be specified if rule contains line breaks')];
   };
   const at = `${path}.fieldPath`;
   return [
     ...textErrors(),
     ...(messageExpression !== '' && messageExpression.trim() === ''
-      ? [missing(`${path}.messageExpression`, `messageExpression ${empty}`)]
+      ? [requiredField(`${path}.messageExpression`, `messageExpression ${empty}`)]
       : []),
     ...(reason === undefined || reasons.includes(reason) ? [] : [notSupported(`${path}.reason`, reason, reasons)]),
-    ...(fieldPath !== '' && fieldPath.trim() === '' ? [invalid(at, fieldPath, empty)] : []),
-    ...(hasBreaks(fieldPath) ? [invalid(at, fieldPath, 'must not contain line breaks')] : []),
+    ...(fieldPath !== '' && fieldPath.trim() === '' ? [invalidField(at, fieldPath, empty)] : []),
+    ...(hasBreaks(fieldPath) ? [invalidField(at, fieldPath, 'must not contain line breaks')] : []),
     ...(fieldPath !== '' && resolveRuleFieldPath(fieldPath, schema) === undefined
-      ? [invalid(at, fieldPath, 'must be a valid path')]
+      ? [invalidField(at, fieldPath, 'must be a valid path')]
       : []),
   ];
 }
@@ -81,9 +81,9 @@ function compiledErrors(compiled: CompiledRule, schema: JsonSchema, place: Place
   const { path, isRoot, count, lostWithin, costs } = place;
   const errors: FieldError[] = [];
   const { declared } = compiledRules(schema, isRoot);
-  if (!declared) return [invalid(`${path}.rule`, shown(rule), 'a value of no declared type can not have rules')];
+  if (!declared) return [invalidField(`${path}.rule`, shown(rule), 'a value of no declared type can not have rules')];
   if (place.typing === 'failed')
-    return [invalid(`${path}.rule`, shown(rule), 'a part of a value of no declared type can not have rules')];
+    return [invalidField(`${path}.rule`, shown(rule), 'a part of a value of no declared type can not have rules')];
   const observe = (at: string, what: string, cost: number): void => {
     if (cost > expressionCostMax)
       errors.push(forbidden(at, costText(`estimated ${what} cost`, cost, expressionCostMax)));
@@ -92,19 +92,19 @@ function compiledErrors(compiled: CompiledRule, schema: JsonSchema, place: Place
   if (isProgram(judge)) {
     const values = count ?? Math.trunc(maxRequestBytes / (declared.minBytes + 1));
     observe(`${path}.rule`, 'rule', judge.estimate(declared.size).max * values);
-  } else errors.push(invalid(`${path}.rule`, shown(rule), judge.problem));
+  } else errors.push(invalidField(`${path}.rule`, shown(rule), judge.problem));
   if (message && isProgram(judge)) {
     if (isProgram(message)) {
       observe(`${path}.messageExpression`, 'messageExpression', message.estimate(declared.size).max);
-    } else errors.push(invalid(`${path}.messageExpression`, shown(rule), message.problem));
+    } else errors.push(invalidField(`${path}.messageExpression`, shown(rule), message.problem));
   }
   if (usesOldSelf && lostWithin !== undefined) {
     const detail = `oldSelf cannot be used on the uncorrelatable portion of the schema within ${lostWithin}`;
-    errors.push(invalid(`${path}.rule`, rule.rule, detail));
+    errors.push(invalidField(`${path}.rule`, rule.rule, detail));
   }
   if (!usesOldSelf && rule.optionalOldSelf !== undefined) {
     const detail = 'may not be set if oldSelf is not used in rule';
-    errors.push(invalid(`${path}.optionalOldSelf`, rule.optionalOldSelf, detail));
+    errors.push(invalidField(`${path}.optionalOldSelf`, rule.optionalOldSelf, detail));
   }
   return errors;
 }
@@ -136,7 +136,7 @@ function expressionErrors(schema: JsonSchema, place: Place, costs: Costs): reado
     ...structuralSubschemas(schema).flatMap((inner) =>
       expressionErrors(inner.schema, { ...within, path: path + inner.step }, costs),
     ),
-    ...each(compiled?.rules, `${path}.x-kubernetes-validations`, (rule, at) =>
+    ...checkEach(compiled?.rules, `${path}.x-kubernetes-validations`, (rule, at) =>
       compiledErrors(rule, schema, { ...place, path: at, costs }),
     ),
   ];
@@ -157,7 +157,7 @@ function totalErrors({ all }: Costs, path: string): readonly FieldError[] {
 function wordingErrorsWithin(schema: JsonSchema, path: string): readonly FieldError[] {
   return [
     ...structuralSubschemas(schema).flatMap((inner) => wordingErrorsWithin(inner.schema, path + inner.step)),
-    ...each(schema['x-kubernetes-validations'], `${path}.x-kubernetes-validations`, (rule, at) =>
+    ...checkEach(schema['x-kubernetes-validations'], `${path}.x-kubernetes-validations`, (rule, at) =>
       wordingErrors(rule, at, schema),
     ),
   ];

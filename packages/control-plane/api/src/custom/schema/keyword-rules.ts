@@ -1,6 +1,13 @@
 /** Validates which keywords a CRD's schema uses, and its list and map types. */
-import { type FieldError, collectErrors, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
-import { repeated } from '../../validation/checks.ts';
+import {
+  type FieldError,
+  collectErrors,
+  forbidden,
+  invalidField,
+  requiredField,
+  notSupported,
+} from '../../field-error.ts';
+import { findRepeatedIndexes } from '../../validation/checks.ts';
 import { type JsonSchema, isEmbedded, validationSubschemas, metaFields, structuralSubschemas } from './json-schema.ts';
 
 /** The constraints that a schema inherits from its position. */
@@ -77,7 +84,7 @@ function plainErrors(schema: JsonSchema, path: string, around: SchemaContext): r
       ? [forbidden(`${path}.additionalProperties`, 'additionalProperties and properties are mutual exclusive')]
       : []),
     ...(schema['x-kubernetes-preserve-unknown-fields'] === false
-      ? [invalid(`${path}.x-kubernetes-preserve-unknown-fields`, false, 'must be true or undefined')]
+      ? [invalidField(`${path}.x-kubernetes-preserve-unknown-fields`, false, 'must be true or undefined')]
       : []),
   ];
 }
@@ -99,7 +106,7 @@ function typeMustBe(
 ): readonly FieldError[] {
   const detail = `must be ${wanted} if ${keyword} is specified`;
   if (type === wanted) return [];
-  return [type === undefined ? missing(`${path}.type`, detail) : invalid(`${path}.type`, type, detail)];
+  return [type === undefined ? requiredField(`${path}.type`, detail) : invalidField(`${path}.type`, type, detail)];
 }
 
 function listErrors(schema: JsonSchema, path: string): readonly FieldError[] {
@@ -107,14 +114,14 @@ function listErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   const keys = schema['x-kubernetes-list-map-keys'] ?? [];
   const at = `${path}.x-kubernetes-list-type`;
   const keysAlone = 'must be map if x-kubernetes-list-map-keys is non-empty';
-  if (listType === undefined) return keys.length > 0 ? [missing(at, keysAlone)] : [];
+  if (listType === undefined) return keys.length > 0 ? [requiredField(at, keysAlone)] : [];
   const known = ['atomic', 'set', 'map'];
   const wrongType = typeMustBe('array', schema, { path, keyword: 'x-kubernetes-list-type' });
   return [
     ...wrongType,
     ...(wrongType.length === 0 && listType === 'set' ? setErrors(schema, path) : []),
     ...(known.includes(listType) ? [] : [notSupported(at, listType, known)]),
-    ...(keys.length > 0 && listType !== 'map' ? [invalid(at, listType, keysAlone)] : []),
+    ...(keys.length > 0 && listType !== 'map' ? [invalidField(at, listType, keysAlone)] : []),
     ...(listType === 'map' ? keyedListErrors(schema, keys, path) : []),
     ...(listType === 'map' || listType === 'set' ? itemErrors(schema, keys, { path, listType }) : []),
   ];
@@ -125,21 +132,21 @@ function setErrors({ items }: JsonSchema, path: string): readonly FieldError[] {
   const detail = 'must be atomic as item of a list with x-kubernetes-list-type=set';
   const listType = items?.['x-kubernetes-list-type'];
   if (items?.type === 'array' && listType !== undefined && listType !== 'atomic') {
-    return [invalid(`${path}.items.x-kubernetes-list-type`, listType, detail)];
+    return [invalidField(`${path}.items.x-kubernetes-list-type`, listType, detail)];
   }
   if (items?.type !== 'object' || items['x-kubernetes-map-type'] === 'atomic') return [];
-  return [invalid(`${path}.items.x-kubernetes-map-type`, listType, detail)];
+  return [invalidField(`${path}.items.x-kubernetes-map-type`, listType, detail)];
 }
 
 function keyedListErrors({ items }: JsonSchema, keys: readonly string[], path: string): readonly FieldError[] {
   const at = `${path}.x-kubernetes-list-map-keys`;
-  const noKeys = keys.length === 0 ? [missing(at, 'must not be empty if x-kubernetes-list-type is map')] : [];
-  if (!items) return [...noKeys, missing(`${path}.items`, 'must have a schema if x-kubernetes-list-type is map')];
+  const noKeys = keys.length === 0 ? [requiredField(at, 'must not be empty if x-kubernetes-list-type is map')] : [];
+  if (!items) return [...noKeys, requiredField(`${path}.items`, 'must have a schema if x-kubernetes-list-type is map')];
   if (items.type !== 'object') {
     const detail = "must be object if parent array's x-kubernetes-list-type is map";
-    return [...noKeys, invalid(`${path}.items.type`, items.type ?? '', detail)];
+    return [...noKeys, invalidField(`${path}.items.type`, items.type ?? '', detail)];
   }
-  const again = repeated(keys, (key) => `key ${key}`);
+  const again = findRepeatedIndexes(keys, (key) => `key ${key}`);
   const scalar = "must be a scalar type if parent array's x-kubernetes-list-type is map";
   return [
     ...noKeys,
@@ -147,9 +154,9 @@ function keyedListErrors({ items }: JsonSchema, keys: readonly string[], path: s
       const type = items.properties?.[key]?.type;
       const isCompound = type === 'array' || type === 'object';
       return [
-        ...(isCompound ? [invalid(`${path}.items.properties[${key}].type`, items.type, scalar)] : []),
-        ...(items.properties?.[key] ? [] : [invalid(at, keys, 'entries must all be names of item properties')]),
-        ...(again.has(index) ? [invalid(at, keys, 'must not contain duplicate entries')] : []),
+        ...(isCompound ? [invalidField(`${path}.items.properties[${key}].type`, items.type, scalar)] : []),
+        ...(items.properties?.[key] ? [] : [invalidField(at, keys, 'entries must all be names of item properties')]),
+        ...(again.has(index) ? [invalidField(at, keys, 'must not contain duplicate entries')] : []),
       ];
     }),
   ];
@@ -176,7 +183,7 @@ function itemErrors(
       const at = `${path}.items.properties[${key}]`;
       const isThere = required.has(key) || Object.hasOwn(property, 'default');
       return [
-        ...(isThere ? [] : [missing(`${at}.default`, noDefault)]),
+        ...(isThere ? [] : [requiredField(`${at}.default`, noDefault)]),
         ...(property.nullable === true
           ? [forbidden(`${at}.nullable`, 'this property is in x-kubernetes-list-map-keys, so it cannot be nullable')]
           : []),

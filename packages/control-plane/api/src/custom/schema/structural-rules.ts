@@ -3,7 +3,7 @@
  * `not` only check values of the skeleton. Pruning, defaults and the owners of fields depend on the skeleton alone.
  */
 import { patternProblem } from '@flotilla/cel';
-import { type FieldError, fieldErrorText, forbidden, invalid, missing } from '../../field-error.ts';
+import { type FieldError, fieldErrorText, forbidden, invalidField, requiredField } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import {
   type JsonSchema,
@@ -45,7 +45,7 @@ export function hasUnsupportedKeywords(schema: JsonSchema): boolean {
 function skeletonErrors(schema: JsonSchema, path: string, level: Level): readonly FieldError[] {
   const { type, items, additionalProperties } = schema;
   return [
-    ...(type === 'array' && !items ? [missing(`${path}.items`, 'must be specified')] : []),
+    ...(type === 'array' && !items ? [requiredField(`${path}.items`, 'must be specified')] : []),
     ...structuralSubschemas(schema).flatMap(({ step, schema: inner }) =>
       skeletonErrors(inner, path + step, step === '.items' ? 'item' : 'field'),
     ),
@@ -65,7 +65,7 @@ function intOrStringErrors(schema: JsonSchema, path: string): readonly FieldErro
   const keywords = ['x-kubernetes-preserve-unknown-fields', 'x-kubernetes-embedded-resource'] as const;
   return keywords
     .filter((keyword) => schema[keyword] === true)
-    .map((keyword) => invalid(`${path}.${keyword}`, true, 'must be false if x-kubernetes-int-or-string is true'));
+    .map((keyword) => invalidField(`${path}.${keyword}`, true, 'must be false if x-kubernetes-int-or-string is true'));
 }
 
 function typeErrors(schema: JsonSchema, path: string, level: Level): readonly FieldError[] {
@@ -74,12 +74,12 @@ function typeErrors(schema: JsonSchema, path: string, level: Level): readonly Fi
   const errors: FieldError[] = [];
   if (isEmbedded(schema) && type !== 'object') {
     const detail = 'must be object if x-kubernetes-embedded-resource is true';
-    errors.push(type === undefined ? missing(at, detail) : invalid(at, type, detail));
+    errors.push(type === undefined ? requiredField(at, detail) : invalidField(at, type, detail));
   } else if (type === undefined && schema['x-kubernetes-int-or-string'] !== true && !keepsUnknownFields(schema)) {
-    errors.push(missing(at, typeMissing[level]));
+    errors.push(requiredField(at, typeMissing[level]));
   }
   if (level === 'root' && type !== undefined && type !== 'object') {
-    errors.push(invalid(at, type, 'must be object at the root'));
+    errors.push(invalidField(at, type, 'must be object at the root'));
   }
   return errors;
 }
@@ -93,7 +93,7 @@ function embeddedErrors(schema: JsonSchema, path: string): readonly FieldError[]
     ...(schema.additionalProperties === undefined
       ? []
       : [forbidden(`${path}.additionalProperties`, 'must not be used if x-kubernetes-embedded-resource is set')]),
-    ...(isEmpty ? [missing(`${path}.properties`, emptyDetail)] : []),
+    ...(isEmpty ? [requiredField(`${path}.properties`, emptyDetail)] : []),
   ];
 }
 
@@ -103,7 +103,7 @@ function metaErrors(schema: JsonSchema, path: string, level: Level): readonly Fi
   const isWholeObject = level === 'root' || isEmbedded(schema);
   const texts = Object.entries({ kind, apiVersion }).flatMap(([name, inner]) =>
     isWholeObject && inner && inner.type !== 'string'
-      ? [invalid(`${path}.properties[${name}].type`, inner.type ?? '', 'must be string')]
+      ? [invalidField(`${path}.properties[${name}].type`, inner.type ?? '', 'must be string')]
       : [],
   );
   if (!metadata) return texts;
@@ -112,7 +112,7 @@ function metaErrors(schema: JsonSchema, path: string, level: Level): readonly Fi
   return [
     ...texts,
     ...(isWholeObject && metadata.type !== 'object'
-      ? [invalid(`${at}.type`, metadata.type ?? '', 'must be object')]
+      ? [invalidField(`${at}.type`, metadata.type ?? '', 'must be object')]
       : []),
     ...(level === 'root' && !namesOnly(metadata) ? [forbidden(at, detail)] : []),
   ];
@@ -147,7 +147,7 @@ function judgementErrors(schema: JsonSchema, path: string): readonly FieldError[
 function patternErrors({ pattern }: JsonSchema, path: string): readonly FieldError[] {
   const problem = pattern === undefined ? undefined : patternProblem(pattern);
   if (problem === undefined) return [];
-  return [invalid(`${path}.pattern`, pattern, `must be a valid regular expression, but isn't: ${problem}`)];
+  return [invalidField(`${path}.pattern`, pattern, `must be a valid regular expression, but isn't: ${problem}`)];
 }
 
 const skeletonKeywords = {
@@ -195,7 +195,7 @@ function undescribed(
   { judging, judgedAt }: { readonly judging: JsonSchema; readonly judgedAt: string },
   { skeleton, path }: { readonly skeleton: JsonSchema | undefined; readonly path: string },
 ): readonly FieldError[] {
-  if (!skeleton) return [missing(path, `because it is defined in ${judgedAt}`)];
+  if (!skeleton) return [requiredField(path, `because it is defined in ${judgedAt}`)];
   const { items, properties = {} } = judging;
   return [
     ...validationSubschemas(judging).flatMap(({ step, schema }) =>

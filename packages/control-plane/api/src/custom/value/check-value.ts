@@ -4,7 +4,15 @@
  */
 import { isRecord } from '@flotilla/base';
 import { matchSteps, matchesPattern } from '@flotilla/cel';
-import { type FieldError, invalid, missing, notSupported, tooLong, tooMany, wrongType } from '../../field-error.ts';
+import {
+  type FieldError,
+  invalidField,
+  requiredField,
+  notSupported,
+  tooLong,
+  tooMany,
+  wrongType,
+} from '../../field-error.ts';
 import { inOrder } from '../../object-rules.ts';
 import { childPath, wholeValue } from '../json.ts';
 import { type JsonSchema, allowedTypes } from '../schema/json-schema.ts';
@@ -71,7 +79,7 @@ function wholeErrors(schema: JsonSchema, value: unknown, earlier: EarlierValue |
     return checkPart(schema, value, { path: '', earlier, budget: { stepsLeft: patternStepsMax } }).errors;
   } catch (error) {
     if (!(error instanceof OutOfSteps)) throw error;
-    return [invalid(error.path, 'string', error.message)];
+    return [invalidField(error.path, 'string', error.message)];
   }
 }
 
@@ -178,14 +186,14 @@ function checkText({ maxLength, minLength, pattern }: JsonSchema, text: string, 
   const length = maxLength === undefined && minLength === undefined ? 0 : Array.from(text).length;
   if (maxLength !== undefined && length > maxLength) return failed(tooLong(path, maxLength));
   if (minLength !== undefined && length < minLength) {
-    return failed(invalid(path, text, `${path} in body should be at least ${minLength} chars long`));
+    return failed(invalidField(path, text, `${path} in body should be at least ${minLength} chars long`));
   }
   if (pattern === undefined) return fine;
   const steps = matchSteps(pattern, text);
   if (steps > budget.stepsLeft) throw new OutOfSteps(path);
   budget.stepsLeft -= steps;
   if (matchesPattern(pattern, text)) return fine;
-  return failed(invalid(path, text, `${path} in body should match '${pattern}'`));
+  return failed(invalidField(path, text, `${path} in body should match '${pattern}'`));
 }
 
 function checkFormat(schema: JsonSchema, text: string, { path }: Place): Outcome {
@@ -208,7 +216,7 @@ function checkList(schema: JsonSchema, list: readonly unknown[], { path, earlier
         checkPart(items, item, { path: `${path}[${index}]`, earlier: earlier && earlierItem(earlier, index), budget }),
       );
   if (minItems !== undefined && size < minItems) {
-    outcomes.push(failed(invalid(path, size, `${path} in body should have at least ${minItems} items`)));
+    outcomes.push(failed(invalidField(path, size, `${path} in body should have at least ${minItems} items`)));
   }
   if (maxItems !== undefined && size > maxItems) outcomes.push(failed(tooMany(path, size, maxItems)));
   return sumOf([...outcomes, checked]);
@@ -229,13 +237,13 @@ function checkObject(
     return { path: at, earlier: isType || !earlier ? undefined : earlierField(earlier, key), budget };
   };
   if (minProperties !== undefined && size < minProperties) {
-    outcomes.push(failed(invalid(path, size, `${path} in body should have at least ${minProperties} properties`)));
+    outcomes.push(failed(invalidField(path, size, `${path} in body should have at least ${minProperties} properties`)));
   }
   if (maxProperties !== undefined && size > maxProperties) outcomes.push(failed(tooMany(path, size, maxProperties)));
   const entries = checkEach(keys, (key) => {
     if (Object.hasOwn(properties, key)) return fine;
     if (additionalProperties === false)
-      return failed(invalid(path, key, `${path}.${key} in body is a forbidden property`));
+      return failed(invalidField(path, key, `${path}.${key} in body is a forbidden property`));
     if (typeof additionalProperties !== 'object') return fine;
     return checkPart(additionalProperties, object[key], atField(key, `${path}.${key}`));
   });
@@ -244,7 +252,7 @@ function checkObject(
     outcomes.push(checkPart(properties[key] ?? {}, object[key], atField(key, childPath(path, key))));
   }
   for (const key of required) {
-    if (!Object.hasOwn(object, key)) outcomes.push(failed(missing(childPath(path, key))));
+    if (!Object.hasOwn(object, key)) outcomes.push(failed(requiredField(childPath(path, key))));
   }
   return sumOf(outcomes);
 }
@@ -274,7 +282,7 @@ function checkCombinations(schema: JsonSchema, value: unknown, place: Place): Ou
 
 /** A problem whose place stands only in its text. */
 function refused({ path }: Place, detail: string): Outcome {
-  return failed(invalid('', '', `${JSON.stringify(path)} ${detail}`));
+  return failed(invalidField('', '', `${JSON.stringify(path)} ${detail}`));
 }
 
 function best(outcomes: readonly Outcome[]): readonly Outcome[] {

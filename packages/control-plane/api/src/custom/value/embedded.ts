@@ -3,7 +3,7 @@
  * names them.
  */
 import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
-import { type FieldError, collectErrors, invalid, missing } from '../../field-error.ts';
+import { type FieldError, collectErrors, invalidField, requiredField } from '../../field-error.ts';
 import type { ObjectMeta } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -145,19 +145,19 @@ function ownErrors(object: Readonly<Record<string, unknown>>, path: string): rea
 }
 
 function versionErrors(value: unknown, path: string): readonly FieldError[] {
-  if (value === undefined) return [missing(path)];
-  if (typeof value !== 'string') return [invalid(path, value, 'must be a string')];
-  if (value === '') return [invalid(path, value, 'must not be empty')];
-  return value.split('/').length > 2 ? [invalid(path, value, `unexpected GroupVersion string: ${value}`)] : [];
+  if (value === undefined) return [requiredField(path)];
+  if (typeof value !== 'string') return [invalidField(path, value, 'must be a string')];
+  if (value === '') return [invalidField(path, value, 'must not be empty')];
+  return value.split('/').length > 2 ? [invalidField(path, value, `unexpected GroupVersion string: ${value}`)] : [];
 }
 
 function kindErrors(value: unknown, path: string): readonly FieldError[] {
-  if (value === undefined) return [missing(path)];
-  if (typeof value !== 'string') return [invalid(path, value, 'must be a string')];
-  if (value === '') return [invalid(path, value, 'must not be empty')];
+  if (value === undefined) return [requiredField(path)];
+  if (typeof value !== 'string') return [invalidField(path, value, 'must be a string')];
+  if (value === '') return [invalidField(path, value, 'must not be empty')];
   const problems = dns1035LabelProblems(value.toLowerCase());
   if (problems.length === 0) return [];
-  return [invalid(path, value, `may have mixed case, but should otherwise match: ${problems.join(',')}`)];
+  return [invalidField(path, value, `may have mixed case, but should otherwise match: ${problems.join(',')}`)];
 }
 
 function metadataErrors(value: unknown, path: string): readonly FieldError[] {
@@ -165,7 +165,7 @@ function metadataErrors(value: unknown, path: string): readonly FieldError[] {
   try {
     metadata = decode(metadataModel, value).object;
   } catch (error) {
-    return [invalid(path, value, errorMessageOf(error))];
+    return [invalidField(path, value, errorMessageOf(error))];
   }
   const { name = '', namespace = '' } = metadata;
   const rules = { namespaced: namespace !== '', nameRule: pathSegmentProblems, takesPlainFinalizers: true };

@@ -1,6 +1,6 @@
 /** A list of type `set` must not hold an item twice, and one of type `map` must not hold the same keys twice. */
 import { isRecord } from '@flotilla/base';
-import { type FieldError, collectErrors, duplicate, invalid } from '../../field-error.ts';
+import { type FieldError, collectErrors, duplicateField, invalidField } from '../../field-error.ts';
 import { inOrder } from '../../object-rules.ts';
 import { childPath } from '../json.ts';
 import { type JsonSchema, entrySchema, everySchema, fieldSchema } from '../schema/json-schema.ts';
@@ -38,7 +38,7 @@ function repeatedItems(items: readonly unknown[], schema: JsonSchema, path: stri
     case 'map': {
       const wrong = items.findIndex((item) => item !== null && !isRecord(item));
       if (wrong >= 0) {
-        return [invalid(`${path}[${wrong}]`, items[wrong], 'must be an object for an array of list-type map')];
+        return [invalidField(`${path}[${wrong}]`, items[wrong], 'must be an object for an array of list-type map')];
       }
       return repetitions(
         items.map((item) => listItemKeyFields(item, schema)),
@@ -64,6 +64,6 @@ function repetitions(values: readonly unknown[], path: string): readonly FieldEr
     const text = JSON.stringify(inOrder(value));
     const before = times.get(text) ?? 0;
     times.set(text, before + 1);
-    return before === 1 ? [duplicate(`${path}[${index}]`, inOrder(value))] : [];
+    return before === 1 ? [duplicateField(`${path}[${index}]`, inOrder(value))] : [];
   });
 }

@@ -1,5 +1,5 @@
 /** Checks numbers against a schema. As in Go, a number without a fraction is an integer, and integers are compared with integers. */
-import { type FieldError, invalid } from '../../field-error.ts';
+import { type FieldError, invalidField } from '../../field-error.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
 import { allowedTypes } from '../schema/json-schema.ts';
 import { applicableFormat } from './formats.ts';
@@ -23,7 +23,7 @@ export function numberErrors(value: number, schema: JsonSchema, path: string): N
   const whole: FieldError[] = [];
   const own: FieldError[] = [];
   const isInteger = Number.isInteger(value);
-  const misfit = (what: string): FieldError => invalid('', '', `${what} value must be of type ${text} in ${path}`);
+  const misfit = (what: string): FieldError => invalidField('', '', `${what} value must be of type ${text} in ${path}`);
 
   /** Integers are compared with integers, if the bound is one as far as the type can hold it. */
   const compare = (given: number, what: string, judge: (bound: number) => string | undefined): void => {
@@ -34,7 +34,7 @@ export function numberErrors(value: number, schema: JsonSchema, path: string): N
     if (words === undefined) return;
     const told = `${path} in body should be ${words} ${isExact ? String(bound) : floatText(bound)}`;
     own.push({
-      ...invalid(path, value, told),
+      ...invalidField(path, value, told),
       message: `Invalid value: ${isExact ? value : floatText(value)}: ${told}`,
     });
   };
@@ -44,7 +44,7 @@ export function numberErrors(value: number, schema: JsonSchema, path: string): N
     const factor = fits(multipleOf) && isInteger ? Math.trunc(multipleOf) : multipleOf;
     if (factor <= 0) {
       if (!fits(multipleOf)) whole.push(misfit('MultipleOf'));
-      own.push(invalid(path, factor, `factor MultipleOf declared for ${path} must be positive: ${factor}`));
+      own.push(invalidField(path, factor, `factor MultipleOf declared for ${path} must be positive: ${factor}`));
     } else compare(multipleOf, 'MultipleOf', (bound) => (isMultiple(value, bound) ? undefined : 'a multiple of'));
   }
   if (minimum !== undefined) {

@@ -10,7 +10,7 @@ import {
   type Parameter,
   type Value,
   exactly,
-  failure,
+  createFailure,
   hasKind,
   memberOverload,
   nothing,
@@ -61,12 +61,13 @@ const isMapped = ({ family, bits }: Address): boolean => family === 6 && /^0{80}
 function parseAddress(text: string): Value {
   const range = parseRange(`${text}/0`);
   const quoted = JSON.stringify(text);
-  if (text.includes('%') && isIP(text) !== 0) return failure(`IP address ${quoted} with zone value is not allowed`);
+  if (text.includes('%') && isIP(text) !== 0)
+    return createFailure(`IP address ${quoted} with zone value is not allowed`);
   if (!range) {
     const cause = `ParseAddr(${quoted}): unable to parse IP`;
-    return failure(`IP Address ${quoted} parse error during conversion from string: ${cause}`);
+    return createFailure(`IP Address ${quoted} parse error during conversion from string: ${cause}`);
   }
-  return isMapped(range) ? failure(`IPv4-mapped IPv6 address ${quoted} is not allowed`) : addressValue(range);
+  return isMapped(range) ? createFailure(`IPv4-mapped IPv6 address ${quoted} is not allowed`) : addressValue(range);
 }
 
 function parseNetwork(text: string): Value {
@@ -75,9 +76,9 @@ function parseNetwork(text: string): Value {
   const problem = 'network address parse error during conversion from string';
   if (!range) {
     const cause = text.includes('/') ? 'unable to parse IP' : "no '/'";
-    return failure(`${problem}: ${problem}: netip.ParsePrefix(${quoted}): ${cause}`);
+    return createFailure(`${problem}: ${problem}: netip.ParsePrefix(${quoted}): ${cause}`);
   }
-  if (isMapped(range)) return failure(`${problem}: IPv4-mapped IPv6 address ${quoted} is not allowed`);
+  if (isMapped(range)) return createFailure(`${problem}: IPv4-mapped IPv6 address ${quoted} is not allowed`);
   return networkValue(range);
 }
 

@@ -13,7 +13,7 @@ import {
   type Range,
   constantCost,
   exactly,
-  failure,
+  createFailure,
   listCost,
   memberOverload,
   nothing,
@@ -98,7 +98,8 @@ function part(from: typeof authorizer, to: typeof authorizer, name: Part, cost: 
     gives: to.type,
     cost,
     run([value, text]) {
-      if ((name === 'path' || name === 'resource') && text.trim() === '') return failure(`${name} must not be empty`);
+      if ((name === 'path' || name === 'resource') && text.trim() === '')
+        return createFailure(`${name} must not be empty`);
       const { answers, question } = from.contentOf(value);
       return draftOf(to, { answers, question: { ...question, [name]: text } });
     },
@@ -153,8 +154,8 @@ export const authorizerFunctions: Functions = new Map([
         takes: account,
         gives: authorizer.type,
         run([value, namespace, name]) {
-          if (dnsSubdomainProblems(name).length > 0) return failure('Invalid service account name');
-          if (dnsLabelProblems(namespace).length > 0) return failure('Invalid service account namespace');
+          if (dnsSubdomainProblems(name).length > 0) return createFailure('Invalid service account name');
+          if (dnsLabelProblems(namespace).length > 0) return createFailure('Invalid service account namespace');
           return draftOf(authorizer, {
             ...authorizer.contentOf(value),
             question: { serviceAccount: { namespace, name } },

@@ -6,7 +6,7 @@ import {
   type Opaque,
   type Overload,
   type Value,
-  failure,
+  createFailure,
   inInt64,
   memberOverload,
   opaqueType,
@@ -35,7 +35,7 @@ function parse(text: string): Value {
   try {
     return toCelQuantity(parseQuantity(text));
   } catch (error) {
-    if (error instanceof OperatingError) return failure(error.message);
+    if (error instanceof OperatingError) return createFailure(error.message);
     throw error;
   }
 }
@@ -70,7 +70,7 @@ const compared = (gives: CelType, run: (sign: -1 | 0 | 1) => Value): readonly Ov
 ];
 
 const reading = stringScanCost({ of: 0 });
-const cannotConvert = failure('cannot convert value to integer');
+const cannotConvert = createFailure('cannot convert value to integer');
 
 export const quantityFunctions: Functions = new Map([
   [

@@ -5,7 +5,7 @@ import {
   type Overload,
   type Value,
   type ValueMap,
-  failure,
+  createFailure,
   createList,
   createMap,
   memberOverload,
@@ -56,7 +56,7 @@ function parseUrl(text: string): Value {
   const url: Url = { text, scheme: scheme.toLowerCase(), host, path: hasPath ? path : '', query };
   const problem = problemOf(text, url);
   if (problem === undefined) return urlType.make(url, text);
-  return failure(`URL parse error during conversion from string: parse ${JSON.stringify(text)}: ${problem}`);
+  return createFailure(`URL parse error during conversion from string: parse ${JSON.stringify(text)}: ${problem}`);
 }
 
 export const isUrl = (text: string): boolean => urlType.accepts(parseUrl(text));

@@ -5,7 +5,7 @@ import {
   type Overload,
   type Sign,
   type Value,
-  failure,
+  createFailure,
   memberOverload,
   opaqueType,
   parameters,
@@ -36,10 +36,10 @@ const pattern = new RegExp(
 );
 
 function parseVersion(text: string): Value {
-  if (text === '') return failure('Version string empty');
-  if (text.split('.').length < 3) return failure('No Major.Minor.Patch elements found');
+  if (text === '') return createFailure('Version string empty');
+  if (text.split('.').length < 3) return createFailure('No Major.Minor.Patch elements found');
   const [, major = '', minor = '', patch = '', pre] = pattern.exec(text) ?? [];
-  if (major === '') return failure(`Invalid character(s) found in version ${JSON.stringify(text)}`);
+  if (major === '') return createFailure(`Invalid character(s) found in version ${JSON.stringify(text)}`);
   const content = { major: BigInt(major), minor: BigInt(minor), patch: BigInt(patch), pre: pre?.split('.') ?? [] };
   return version.make(content, `${major}.${minor}.${patch}-${pre ?? ''}`);
 }

@@ -1,10 +1,17 @@
 /** Which requests a webhook or a policy is for: operations and resources, selectors, and conditions. */
 import { type Scope, types } from '@flotilla/cel';
 import { conditionScope } from '../../expressions/admission.ts';
-import { type FieldError, duplicate, invalid, missing, notSupported, tooMany } from '../../field-error.ts';
+import {
+  type FieldError,
+  duplicateField,
+  invalidField,
+  requiredField,
+  notSupported,
+  tooMany,
+} from '../../field-error.ts';
 import type { MatchCondition, admissionregistrationV1 as v1 } from '../../object.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
-import { each, knownValue, notEmpty, repeated, wildcardAlone } from '../../validation/checks.ts';
+import { checkEach, knownValue, notEmpty, findRepeatedIndexes, wildcardAlone } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { pathSegmentProblems, qualifiedNameProblems } from '../../validation/names.ts';
@@ -26,17 +33,17 @@ function resourceErrors(resources: readonly string[] = [], path: string): readon
   const everywhere = new Set<string>();
   const plain = resources.filter((resource) => !resource.includes('/'));
   return [
-    ...(resources.length === 0 ? [missing(path)] : []),
-    ...each(resources, path, (resource, at) => {
+    ...(resources.length === 0 ? [requiredField(path)] : []),
+    ...checkEach(resources, path, (resource, at) => {
       const slash = resource.indexOf('/');
       if (slash < 0) return notEmpty(at, resource);
       const [owner, part] = [resource.slice(0, slash), resource.slice(slash + 1)];
       const errors = [
         ...(wholes.has(owner)
-          ? [invalid(at, resource, `if '${owner}/*' is present, must not specify ${resource}`)]
+          ? [invalidField(at, resource, `if '${owner}/*' is present, must not specify ${resource}`)]
           : []),
         ...(everywhere.has(part)
-          ? [invalid(at, resource, `if '*/${part}' is present, must not specify ${resource}`)]
+          ? [invalidField(at, resource, `if '*/${part}' is present, must not specify ${resource}`)]
           : []),
       ];
       if (part === '*') wholes.add(owner);
@@ -44,11 +51,11 @@ function resourceErrors(resources: readonly string[] = [], path: string): readon
       return errors;
     }),
     ...(resources.length > 1 && resources.includes('*/*')
-      ? [invalid(path, resources, "if '*/*' is present, must not specify other resources")]
+      ? [invalidField(path, resources, "if '*/*' is present, must not specify other resources")]
       : []),
     // As Kubernetes does it: the last one counts.
     ...(plain.includes('*') && plain.at(-1) !== '*'
-      ? [invalid(path, resources, "if '*' is present, must not specify other resources without subresources")]
+      ? [invalidField(path, resources, "if '*' is present, must not specify other resources without subresources")]
       : []),
   ];
 }
@@ -56,16 +63,16 @@ function resourceErrors(resources: readonly string[] = [], path: string): readon
 export function ruleErrors(rule: v1.RuleWithOperations, path: string): readonly FieldError[] {
   const { operations: asked = [], apiGroups = [], apiVersions = [], resources, scope } = rule;
   return [
-    ...(asked.length === 0 ? [missing(`${path}.operations`)] : []),
+    ...(asked.length === 0 ? [requiredField(`${path}.operations`)] : []),
     ...wildcardAlone(`${path}.operations`, asked, 'operations'),
-    ...each(asked, `${path}.operations`, (one, at) =>
+    ...checkEach(asked, `${path}.operations`, (one, at) =>
       operations.includes(one) ? [] : [notSupported(at, one, operations)],
     ),
-    ...(apiGroups.length === 0 ? [missing(`${path}.apiGroups`)] : []),
+    ...(apiGroups.length === 0 ? [requiredField(`${path}.apiGroups`)] : []),
     ...wildcardAlone(`${path}.apiGroups`, apiGroups, 'API groups'),
-    ...(apiVersions.length === 0 ? [missing(`${path}.apiVersions`)] : []),
+    ...(apiVersions.length === 0 ? [requiredField(`${path}.apiVersions`)] : []),
     ...wildcardAlone(`${path}.apiVersions`, apiVersions, 'API versions'),
-    ...each(apiVersions, `${path}.apiVersions`, (version, at) => notEmpty(at, version)),
+    ...checkEach(apiVersions, `${path}.apiVersions`, (version, at) => notEmpty(at, version)),
     ...resourceErrors(resources, `${path}.resources`),
     ...knownValue(`${path}.scope`, scope, ['*', 'Cluster', 'Namespaced']),
   ];
@@ -76,15 +83,15 @@ export function conditionErrors(
   path: string,
   scope: Scope = conditionScope,
 ): readonly FieldError[] {
-  const again = repeated(conditions, ({ name }) => name);
+  const again = findRepeatedIndexes(conditions, ({ name }) => name);
   const count = conditions?.length ?? 0;
   return [
     ...(count > conditionsMax ? [tooMany(path, count, conditionsMax)] : []),
-    ...each(conditions, path, ({ name, expression }, at, index) => [
+    ...checkEach(conditions, path, ({ name, expression }, at, index) => [
       ...notEmpty(`${at}.expression`, expression.trim()),
       ...expressionErrors(`${at}.expression`, expression.trim(), { scope, wanted: [types.bool] }),
-      ...(name === '' ? [missing(`${at}.name`)] : invalidAll(`${at}.name`, name, qualifiedNameProblems(name))),
-      ...(again.has(index) ? [duplicate(`${at}.name`, name)] : []),
+      ...(name === '' ? [requiredField(`${at}.name`)] : invalidAll(`${at}.name`, name, qualifiedNameProblems(name))),
+      ...(again.has(index) ? [duplicateField(`${at}.name`, name)] : []),
     ]),
   ];
 }
@@ -99,11 +106,11 @@ export function defaultMatch(match: v1.MatchResources): v1.MatchResources {
 }
 
 function namedRuleErrors(rule: v1.NamedRuleWithOperations, path: string): readonly FieldError[] {
-  const again = repeated(rule.resourceNames, (name) => name);
+  const again = findRepeatedIndexes(rule.resourceNames, (name) => name);
   return [
-    ...each(rule.resourceNames, `${path}.resourceNames`, (name, at, index) => [
+    ...checkEach(rule.resourceNames, `${path}.resourceNames`, (name, at, index) => [
       ...invalidAll(at, name, pathSegmentProblems(name)),
-      ...(again.has(index) ? [duplicate(at, name)] : []),
+      ...(again.has(index) ? [duplicateField(at, name)] : []),
     ]),
     ...ruleErrors(rule, path),
   ];
@@ -115,7 +122,7 @@ export function matchErrors(match: v1.MatchResources | undefined, path: string):
     ...knownValue(`${path}.matchPolicy`, match.matchPolicy, matchPolicies),
     ...validateLabelSelector(match.namespaceSelector, `${path}.namespaceSelector`),
     ...validateLabelSelector(match.objectSelector, `${path}.objectSelector`),
-    ...each(match.resourceRules, `${path}.resourceRules`, namedRuleErrors),
-    ...each(match.excludeResourceRules, `${path}.excludeResourceRules`, namedRuleErrors),
+    ...checkEach(match.resourceRules, `${path}.resourceRules`, namedRuleErrors),
+    ...checkEach(match.excludeResourceRules, `${path}.excludeResourceRules`, namedRuleErrors),
   ];
 }

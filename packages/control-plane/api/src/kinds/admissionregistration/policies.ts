@@ -9,7 +9,7 @@ import {
 import { jsonPatchType, wholeObjectType } from '../../expressions/patch-types.ts';
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, duplicate, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, duplicateField, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type {
   MutatingAdmissionPolicy,
   Mutation,
@@ -20,7 +20,7 @@ import type {
 } from '../../object.ts';
 import { whenFieldChanged, withResetMetadata } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each, knownValue, notEmpty, requireOneOf, repeated } from '../../validation/checks.ts';
+import { checkEach, knownValue, notEmpty, requireOneOf, findRepeatedIndexes } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
@@ -43,9 +43,9 @@ function paramKindErrors({ apiVersion = '', kind = '' }: v1.ParamKind, path: str
   const [group, version] = second === undefined ? ['', first] : [first, second];
   const at = `${path}.apiVersion`;
   const badVersion = (): readonly FieldError[] => {
-    if (apiVersion === '') return [missing(at)];
-    if (more.length > 0) return [invalid(at, apiVersion, `unexpected GroupVersion string: ${apiVersion}`)];
-    if (version === '') return [invalid(at, apiVersion, 'version must be specified')];
+    if (apiVersion === '') return [requiredField(at)];
+    if (more.length > 0) return [invalidField(at, apiVersion, `unexpected GroupVersion string: ${apiVersion}`)];
+    if (version === '') return [invalidField(at, apiVersion, 'version must be specified')];
     return [
       ...(group === '' ? [] : invalidAll(at, group, dnsSubdomainProblems(group))),
       ...invalidAll(at, version, dns1035LabelProblems(version)),
@@ -56,7 +56,7 @@ function paramKindErrors({ apiVersion = '', kind = '' }: v1.ParamKind, path: str
   return [
     ...badVersion(),
     ...notEmpty(`${path}.kind`, kind),
-    ...(problems.length > 0 ? [invalid(`${path}.kind`, kind, mixedCase + problems.join(','))] : []),
+    ...(problems.length > 0 ? [invalidField(`${path}.kind`, kind, mixedCase + problems.join(','))] : []),
   ];
 }
 
@@ -64,10 +64,10 @@ function variableErrors({ name, expression }: Variable, path: string, compiled: 
   const isIdentifier = /^[_a-zA-Z][_a-zA-Z0-9]*$/u.test(name) && !isKeyword(name);
   return [
     ...(name === '' || isIdentifier ? notEmpty(`${path}.name`, name, 'name is not specified') : []),
-    ...(name !== '' && !isIdentifier ? [invalid(`${path}.name`, name, 'must be a valid CEL identifier')] : []),
+    ...(name !== '' && !isIdentifier ? [invalidField(`${path}.name`, name, 'must be a valid CEL identifier')] : []),
     ...notEmpty(`${path}.expression`, expression.trim(), 'expression is not specified'),
     ...(expression.trim() !== '' && compiled && !isProgram(compiled)
-      ? [invalid(`${path}.expression`, expression, compiled.problem)]
+      ? [invalidField(`${path}.expression`, expression, compiled.problem)]
       : []),
   ];
 }
@@ -77,14 +77,16 @@ function policyErrors(spec: Policy, scope: PolicyScope): readonly FieldError[] {
   return [
     ...knownValue('spec.failurePolicy', spec.failurePolicy, failurePolicies),
     ...(spec.paramKind ? paramKindErrors(spec.paramKind, 'spec.paramKind') : []),
-    ...(match ? matchErrors(match, 'spec.matchConstraints') : [missing('spec.matchConstraints')]),
-    ...(match && (match.resourceRules ?? []).length === 0 ? [missing('spec.matchConstraints.resourceRules')] : []),
+    ...(match ? matchErrors(match, 'spec.matchConstraints') : [requiredField('spec.matchConstraints')]),
+    ...(match && (match.resourceRules ?? []).length === 0
+      ? [requiredField('spec.matchConstraints.resourceRules')]
+      : []),
     ...conditionErrors(
       spec.matchConditions,
       'spec.matchConditions',
       spec.paramKind ? conditionScopeWithParams : conditionScope,
     ),
-    ...each(spec.variables, 'spec.variables', (variable, path, index) =>
+    ...checkEach(spec.variables, 'spec.variables', (variable, path, index) =>
       variableErrors(variable, path, scope.declared[index]),
     ),
   ];
@@ -109,10 +111,12 @@ function validationErrors(validation: Validation, path: string, { scope, texts }
       wanted: [types.string],
     }),
     ...(isBlank(messageExpression)
-      ? [invalid(`${path}.messageExpression`, messageExpression, 'must be non-empty if specified')]
+      ? [invalidField(`${path}.messageExpression`, messageExpression, 'must be non-empty if specified')]
       : []),
-    ...(isBlank(message) ? [invalid(`${path}.message`, message, 'must be non-empty if specified')] : []),
-    ...(/[\n\r]/u.test(message.trim()) ? [invalid(`${path}.message`, message, 'must not contain line breaks')] : []),
+    ...(isBlank(message) ? [invalidField(`${path}.message`, message, 'must be non-empty if specified')] : []),
+    ...(/[\n\r]/u.test(message.trim())
+      ? [invalidField(`${path}.message`, message, 'must not contain line breaks')]
+      : []),
     ...knownValue(`${path}.reason`, reason, reasons),
   ];
 }
@@ -122,21 +126,23 @@ function annotationErrors(
   { scope }: PolicyScope,
 ): readonly FieldError[] {
   const { auditAnnotations: annotations = [] } = spec;
-  const again = repeated(annotations, ({ key }) => key);
+  const again = findRepeatedIndexes(annotations, ({ key }) => key);
   const tooMany = `must not have more than ${annotationsMax} auditAnnotations`;
   const tooLong = `must not exceed ${annotationExpressionMaxBytes} bytes in length`;
   return [
-    ...(annotations.length > annotationsMax ? [invalid('spec.auditAnnotations', annotations.length, tooMany)] : []),
-    ...each(annotations, 'spec.auditAnnotations', ({ key, valueExpression }, path, index) => [
+    ...(annotations.length > annotationsMax
+      ? [invalidField('spec.auditAnnotations', annotations.length, tooMany)]
+      : []),
+    ...checkEach(annotations, 'spec.auditAnnotations', ({ key, valueExpression }, path, index) => [
       ...invalidAll(`${path}.key`, `${metadata.name}/${key}`, qualifiedNameProblems(`${metadata.name}/${key}`)),
       ...notEmpty(`${path}.valueExpression`, valueExpression.trim(), 'valueExpression is not specified'),
       ...(Buffer.byteLength(valueExpression.trim()) > annotationExpressionMaxBytes
-        ? [missing(`${path}.valueExpression`, tooLong)]
+        ? [requiredField(`${path}.valueExpression`, tooLong)]
         : expressionErrors(`${path}.valueExpression`, valueExpression.trim(), {
             scope,
             wanted: [types.string, types.nullType],
           })),
-      ...(again.has(index) ? [duplicate(`${path}.key`, key)] : []),
+      ...(again.has(index) ? [duplicateField(`${path}.key`, key)] : []),
     ]),
   ];
 }
@@ -148,20 +154,20 @@ function validateValidating(policy: ValidatingAdmissionPolicy): readonly FieldEr
   return [
     ...policyErrors(policy.spec, scope),
     ...(validations.length + auditAnnotations.length === 0
-      ? [missing('spec.validations', nothing), missing('spec.auditAnnotations', nothing)]
+      ? [requiredField('spec.validations', nothing), requiredField('spec.auditAnnotations', nothing)]
       : []),
-    ...each(validations, 'spec.validations', (validation, path) => validationErrors(validation, path, scope)),
+    ...checkEach(validations, 'spec.validations', (validation, path) => validationErrors(validation, path, scope)),
     ...annotationErrors(policy, scope),
   ];
 }
 
 function statusErrors({ status }: ValidatingAdmissionPolicy): readonly FieldError[] {
   return [
-    ...each(status?.typeChecking?.expressionWarnings, 'status.typeChecking.expressionWarnings', (one, path) => [
+    ...checkEach(status?.typeChecking?.expressionWarnings, 'status.typeChecking.expressionWarnings', (one, path) => [
       ...notEmpty(`${path}.warning`, one.warning),
       ...notEmpty(`${path}.fieldRef`, one.fieldRef.trim()),
       ...(/^\s*[^\s\p{L}\d_.[$@"'+-]/u.test(one.fieldRef)
-        ? [invalid(`${path}.fieldRef`, one.fieldRef, 'invalid JSONPath: unrecognized character in action')]
+        ? [invalidField(`${path}.fieldRef`, one.fieldRef, 'invalid JSONPath: unrecognized character in action')]
         : []),
     ]),
     ...validateConditions(status?.conditions, 'status.conditions'),
@@ -188,9 +194,9 @@ function mutationErrors(
           ...notEmpty(`${path}.${own}.expression`, patch.expression?.trim()),
           ...expressionErrors(`${path}.${own}.expression`, patch.expression?.trim() ?? '', { scope, wanted }),
         ]
-      : [missing(`${path}.${own}`, `must be specified when patchType is ${patchType}`)]),
+      : [requiredField(`${path}.${own}`, `must be specified when patchType is ${patchType}`)]),
     ...(hasOther
-      ? [invalid(`${path}.${other}`, `{${other}}`, `must not be specified when patchType is ${patchType}`)]
+      ? [invalidField(`${path}.${other}`, `{${other}}`, `must not be specified when patchType is ${patchType}`)]
       : []),
   ];
 }
@@ -201,8 +207,8 @@ function validateMutating({ spec }: MutatingAdmissionPolicy): readonly FieldErro
   return [
     ...policyErrors(spec, scope),
     ...mutableErrors(spec.matchConstraints, 'spec.matchConstraints'),
-    ...(mutations.length === 0 ? [missing('spec.mutations', 'mutations must contain at least one item')] : []),
-    ...each(mutations, 'spec.mutations', (mutation, path) => mutationErrors(mutation, path, scope)),
+    ...(mutations.length === 0 ? [requiredField('spec.mutations', 'mutations must contain at least one item')] : []),
+    ...checkEach(mutations, 'spec.mutations', (mutation, path) => mutationErrors(mutation, path, scope)),
     ...requireOneOf('spec.reinvocationPolicy', spec.reinvocationPolicy, reinvocationPolicies),
   ];
 }

@@ -1,7 +1,14 @@
 /** A binding says for which objects an admission policy is in force, and with which parameters. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, duplicate, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import {
+  type FieldError,
+  duplicateField,
+  forbidden,
+  invalidField,
+  requiredField,
+  notSupported,
+} from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import type {
   KubeObject,
@@ -11,7 +18,7 @@ import type {
 } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each, notEmpty, requireOneOf, repeated } from '../../validation/checks.ts';
+import { checkEach, notEmpty, requireOneOf, findRepeatedIndexes } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
@@ -34,7 +41,7 @@ function paramErrors({ name = '', selector, parameterNotFoundAction }: v1.ParamR
     ...(name !== '' && selector
       ? [forbidden(`${path}.name`, exclusive), forbidden(`${path}.selector`, exclusive)]
       : []),
-    ...(name === '' && !selector ? [missing(path, 'one of name or selector must be specified')] : []),
+    ...(name === '' && !selector ? [requiredField(path, 'one of name or selector must be specified')] : []),
     ...requireOneOf(`${path}.parameterNotFoundAction`, parameterNotFoundAction, ['Deny', 'Allow']),
   ];
 }
@@ -50,16 +57,16 @@ function bindingErrors({ policyName = '', paramRef, matchResources }: BindingSpe
 
 function actionErrors(chosen: readonly string[] = []): readonly FieldError[] {
   const path = 'spec.validationActions';
-  const again = repeated(chosen, (action) => action);
+  const again = findRepeatedIndexes(chosen, (action) => action);
   const twice =
     'must not contain both Deny and Warn (repeating the same validation failure information in the API response and headers serves no purpose)';
   return [
-    ...each(chosen, path, (action, at, index) => [
+    ...checkEach(chosen, path, (action, at, index) => [
       ...(actions.includes(action) ? [] : [notSupported(at, action, actions)]),
-      ...(again.has(index) ? [duplicate(at, action)] : []),
+      ...(again.has(index) ? [duplicateField(at, action)] : []),
     ]),
-    ...(chosen.includes('Deny') && chosen.includes('Warn') ? [invalid(path, chosen, twice)] : []),
-    ...(chosen.length === 0 ? [missing(path, 'at least one validation action is required')] : []),
+    ...(chosen.includes('Deny') && chosen.includes('Warn') ? [invalidField(path, chosen, twice)] : []),
+    ...(chosen.length === 0 ? [requiredField(path, 'at least one validation action is required')] : []),
   ];
 }
 

@@ -1,7 +1,7 @@
 /** Webhooks that are asked before an object is stored: those that may change it, and those that only judge. */
 import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, duplicate, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, duplicateField, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import type {
   KubeObject,
@@ -13,7 +13,7 @@ import type {
 import { whenFieldChanged } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each, knownValue, repeated } from '../../validation/checks.ts';
+import { checkEach, knownValue, findRepeatedIndexes } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { dnsSubdomainProblems, dns1035LabelProblems } from '../../validation/names.ts';
 import {
@@ -36,30 +36,30 @@ const sideEffects: readonly string[] = ['None', 'NoneOnDryRun'];
 const reviewVersions: readonly string[] = ['v1', 'v1beta1'];
 
 function nameErrors(name: string, path: string): readonly FieldError[] {
-  if (name === '') return [missing(path)];
+  if (name === '') return [requiredField(path)];
   const problems = dnsSubdomainProblems(name);
-  if (problems.length > 0) return [invalid(path, name, problems.join(','))];
+  if (problems.length > 0) return [invalidField(path, name, problems.join(','))];
   if (name.split('.').length >= 3) return [];
-  return [invalid(path, name, 'should be a domain with at least three segments separated by dots')];
+  return [invalidField(path, name, 'should be a domain with at least three segments separated by dots')];
 }
 
 function reviewVersionErrors(versions: readonly string[], path: string): readonly FieldError[] {
-  if (versions.length === 0) return [missing(path, `must specify one of ${reviewVersions.join(', ')}`)];
-  const again = repeated(versions, (version) => version);
+  if (versions.length === 0) return [requiredField(path, `must specify one of ${reviewVersions.join(', ')}`)];
+  const again = findRepeatedIndexes(versions, (version) => version);
   return [
-    ...each(versions, path, (version, at, index) =>
+    ...checkEach(versions, path, (version, at, index) =>
       again.has(index)
-        ? [invalid(at, version, 'duplicate version')]
-        : dns1035LabelProblems(version).map((problem) => invalid(at, version, problem)),
+        ? [invalidField(at, version, 'duplicate version')]
+        : dns1035LabelProblems(version).map((problem) => invalidField(at, version, problem)),
     ),
     ...(versions.some((version) => reviewVersions.includes(version))
       ? []
-      : [invalid(path, versions, `must include at least one of ${reviewVersions.join(', ')}`)]),
+      : [invalidField(path, versions, `must include at least one of ${reviewVersions.join(', ')}`)]),
   ];
 }
 
 function sideEffectErrors(value = '', path: string): readonly FieldError[] {
-  if (value === '') return [missing(path, `must specify one of ${sideEffects.join(', ')}`)];
+  if (value === '') return [requiredField(path, `must specify one of ${sideEffects.join(', ')}`)];
   return sideEffects.includes(value) ? [] : [notSupported(path, value, sideEffects)];
 }
 
@@ -67,12 +67,12 @@ function webhookErrors(webhook: Webhook, path: string): readonly FieldError[] {
   const { timeoutSeconds = 10 } = webhook;
   return [
     ...nameErrors(webhook.name, `${path}.name`),
-    ...each(webhook.rules, `${path}.rules`, ruleErrors),
+    ...checkEach(webhook.rules, `${path}.rules`, ruleErrors),
     ...knownValue(`${path}.failurePolicy`, webhook.failurePolicy, failurePolicies),
     ...knownValue(`${path}.matchPolicy`, webhook.matchPolicy, matchPolicies),
     ...sideEffectErrors(webhook.sideEffects, `${path}.sideEffects`),
     ...(timeoutSeconds < 1 || timeoutSeconds > 30
-      ? [invalid(`${path}.timeoutSeconds`, timeoutSeconds, 'the timeout value must be between 1 and 30 seconds')]
+      ? [invalidField(`${path}.timeoutSeconds`, timeoutSeconds, 'the timeout value must be between 1 and 30 seconds')]
       : []),
     ...validateLabelSelector(webhook.namespaceSelector, `${path}.namespaceSelector`),
     ...validateLabelSelector(webhook.objectSelector, `${path}.objectSelector`),
@@ -86,10 +86,10 @@ function webhookErrors(webhook: Webhook, path: string): readonly FieldError[] {
 }
 
 function validate({ webhooks }: Configuration<Webhook>): readonly FieldError[] {
-  const again = repeated(webhooks, ({ name }) => name);
-  return each(webhooks, 'webhooks', (webhook, path, index) => [
+  const again = findRepeatedIndexes(webhooks, ({ name }) => name);
+  return checkEach(webhooks, 'webhooks', (webhook, path, index) => [
     ...webhookErrors(webhook, path),
-    ...(again.has(index) ? [duplicate(`${path}.name`, webhook.name)] : []),
+    ...(again.has(index) ? [duplicateField(`${path}.name`, webhook.name)] : []),
   ]);
 }
 

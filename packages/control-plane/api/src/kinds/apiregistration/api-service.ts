@@ -4,11 +4,11 @@
  */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { APIService, APIServiceCondition } from '../../object.ts';
 import { withMetadata, withResetMetadata } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each, requireFormat, notEmpty } from '../../validation/checks.ts';
+import { checkEach, requireFormat, notEmpty } from '../../validation/checks.ts';
 import { fixedNameErrors, invalidAll } from '../../validation/metadata.ts';
 import {
   dns1035LabelProblems,
@@ -28,15 +28,17 @@ export function apiServiceName({ group, version }: { readonly group: string; rea
 }
 
 function priorityErrors(field: string, value: number, max: number): readonly FieldError[] {
-  return value > 0 && value <= max ? [] : [invalid(field, value, `must be positive and less than ${max}`)];
+  return value > 0 && value <= max ? [] : [invalidField(field, value, `must be positive and less than ${max}`)];
 }
 
 function localErrors({ caBundle = '', insecureSkipTLSVerify = false }: APIService['spec']): readonly FieldError[] {
   const bytes = Buffer.from(caBundle, 'base64').length;
   return [
-    ...(bytes > 0 ? [invalid('spec.caBundle', `${bytes} bytes`, 'local APIServices may not have a caBundle')] : []),
+    ...(bytes > 0
+      ? [invalidField('spec.caBundle', `${bytes} bytes`, 'local APIServices may not have a caBundle')]
+      : []),
     ...(insecureSkipTLSVerify
-      ? [invalid('spec.insecureSkipTLSVerify', true, 'local APIServices may not have insecureSkipTLSVerify')]
+      ? [invalidField('spec.insecureSkipTLSVerify', true, 'local APIServices may not have insecureSkipTLSVerify')]
       : []),
   ];
 }
@@ -46,9 +48,11 @@ function serviceErrors({ service, caBundle = '', insecureSkipTLSVerify = false }
   return [
     ...notEmpty('spec.service.namespace', namespace),
     ...notEmpty('spec.service.name', name),
-    ...portNumberProblems(port).map((problem) => invalid('spec.service.port', port, `port is not valid: ${problem}`)),
+    ...portNumberProblems(port).map((problem) =>
+      invalidField('spec.service.port', port, `port is not valid: ${problem}`),
+    ),
     ...(insecureSkipTLSVerify && caBundle !== ''
-      ? [invalid('spec.insecureSkipTLSVerify', true, 'may not be true if caBundle is present')]
+      ? [invalidField('spec.insecureSkipTLSVerify', true, 'may not be true if caBundle is present')]
       : []),
   ];
 }
@@ -59,7 +63,7 @@ function validateService({ metadata, spec }: APIService): readonly FieldError[] 
   return [
     ...fixedNameErrors(metadata, name, `must be \`spec.version+"."+spec.group\`: ${JSON.stringify(name)}`),
     ...(group === '' && version !== 'v1'
-      ? [missing('spec.group', 'only v1 may have an empty group and it better be legacy kube')]
+      ? [requiredField('spec.group', 'only v1 may have an empty group and it better be legacy kube')]
       : []),
     ...(group === '' ? [] : requireFormat('spec.group', group, dnsSubdomainProblems)),
     ...invalidAll('spec.version', version, dns1035LabelProblems(version)),
@@ -70,7 +74,7 @@ function validateService({ metadata, spec }: APIService): readonly FieldError[] 
 }
 
 function validateStatus({ status }: APIService): readonly FieldError[] {
-  return each(status?.conditions, 'status.conditions', (condition, path) =>
+  return checkEach(status?.conditions, 'status.conditions', (condition, path) =>
     statuses.includes(condition.status) ? [] : [notSupported(`${path}.status`, condition.status, statuses)],
   );
 }

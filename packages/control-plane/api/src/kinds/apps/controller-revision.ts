@@ -1,12 +1,12 @@
 /** ControllerRevisions: earlier templates of stateful sets and daemon sets. Their data never changes. */
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { missing } from '../../field-error.ts';
+import { requiredField } from '../../field-error.ts';
 import type { ControllerRevision } from '../../object.ts';
 import { controllerOf } from '../../owner.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { nonNegative } from '../../validation/checks.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 export const controllerRevisions = defineKind<ControllerRevision>({
@@ -28,13 +28,13 @@ export const controllerRevisions = defineKind<ControllerRevision>({
   ],
   validate: ({ data, revision }) => [
     ...nonNegative('revision', revision),
-    ...(data === undefined || data === null ? [missing('data', 'data is mandatory')] : []),
+    ...(data === undefined || data === null ? [requiredField('data', 'data is mandatory')] : []),
     ...(Array.isArray(data) || ['string', 'number', 'boolean'].includes(typeof data)
-      ? [missing('data', 'data must be a valid JSON object')]
+      ? [requiredField('data', 'data must be a valid JSON object')]
       : []),
   ],
   validateUpdate: (object, old) => [
     ...nonNegative('revision', object.revision),
-    ...immutable('data', object.data, old.data),
+    ...checkImmutable('data', object.data, old.data),
   ],
 });

@@ -1,7 +1,7 @@
 /** DaemonSets: one pod on every eligible node. */
 import { ageColumn, integerColumn, labelsText, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import { parsePercent } from '../../int-or-percent.ts';
 import type { DaemonSet, DaemonSetUpdateStrategy, RollingUpdateDaemonSet } from '../../object.ts';
 import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
@@ -12,7 +12,7 @@ import { type Codec, compiledCodec } from '../../schema/codec.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { undecodableError } from '../../schema/scalar.ts';
 import { atMostAll, countOrPercent, nonNegative } from '../../validation/checks.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { collisionErrors } from './replica-counts.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
@@ -65,9 +65,9 @@ function validateRollingUpdate(
     ...countOrPercent(`${path}.maxSurge`, maxSurge),
     ...atMostAll(`${path}.maxUnavailable`, maxUnavailable),
     ...atMostAll(`${path}.maxSurge`, maxSurge),
-    ...(stays && !swells ? [missing(`${path}.maxUnavailable`, 'cannot be 0 when maxSurge is 0')] : []),
+    ...(stays && !swells ? [requiredField(`${path}.maxUnavailable`, 'cannot be 0 when maxSurge is 0')] : []),
     ...(!stays && swells
-      ? [invalid(`${path}.maxSurge`, maxSurge, 'may not be set when maxUnavailable is non-zero')]
+      ? [invalidField(`${path}.maxSurge`, maxSurge, 'may not be set when maxUnavailable is non-zero')]
       : []),
   ];
 }
@@ -79,7 +79,7 @@ function validateStrategy({ type = '', rollingUpdate }: DaemonSetUpdateStrategy,
   if (type !== 'RollingUpdate') return [notSupported(path, shown, ['RollingUpdate', 'OnDelete'])];
   return rollingUpdate
     ? validateRollingUpdate(rollingUpdate, `${path}.rollingUpdate`)
-    : [missing(`${path}.rollingUpdate`)];
+    : [requiredField(`${path}.rollingUpdate`)];
 }
 
 function validateDaemonSet({ spec }: DaemonSet): readonly FieldError[] {
@@ -157,7 +157,7 @@ export const daemonSets = defineKind<DaemonSet>({
   validate: validateDaemonSet,
   validateUpdate: (object, old) => [
     ...validateDaemonSet(object),
-    ...immutable('spec.selector', object.spec.selector, old.spec.selector),
+    ...checkImmutable('spec.selector', object.spec.selector, old.spec.selector),
   ],
   validateStatusUpdate: ({ status }, old) => [
     ...counts.flatMap((key) => nonNegative(`status.${key}`, status?.[key])),

@@ -2,14 +2,14 @@
 import type { Deployment, DeploymentStrategy, RollingUpdateDeployment } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
-import { forbidden, invalid, missing, notSupported, type FieldError } from '../../field-error.ts';
+import { forbidden, invalidField, requiredField, notSupported, type FieldError } from '../../field-error.ts';
 import { parsePercent } from '../../int-or-percent.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
 import { atMostAll, countOrPercent, nonNegative } from '../../validation/checks.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { scaleSubresource } from '../../write/scale.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { replicaCountErrors } from './replica-counts.ts';
@@ -40,7 +40,9 @@ function validateRollingUpdate(
   return [
     ...countOrPercent(`${path}.maxUnavailable`, maxUnavailable),
     ...countOrPercent(`${path}.maxSurge`, maxSurge),
-    ...(nothingMoves ? [invalid(`${path}.maxUnavailable`, maxUnavailable, 'may not be 0 when `maxSurge` is 0')] : []),
+    ...(nothingMoves
+      ? [invalidField(`${path}.maxUnavailable`, maxUnavailable, 'may not be 0 when `maxSurge` is 0')]
+      : []),
     ...atMostAll(`${path}.maxUnavailable`, maxUnavailable),
   ];
 }
@@ -51,7 +53,7 @@ function validateStrategy({ type = '', rollingUpdate }: DeploymentStrategy, path
     case 'Recreate':
       return rollingUpdate ? [forbidden(at, "may not be specified when strategy `type` is 'Recreate'")] : [];
     case 'RollingUpdate':
-      if (!rollingUpdate) return [missing(at, 'this should be defaulted and never be nil')];
+      if (!rollingUpdate) return [requiredField(at, 'this should be defaulted and never be nil')];
       return validateRollingUpdate(rollingUpdate, at);
     default:
       // Shown as Go prints it.
@@ -69,7 +71,9 @@ function validateDeployment({ spec }: Deployment): readonly FieldError[] {
     ...nonNegative('spec.minReadySeconds', minReadySeconds),
     ...nonNegative('spec.revisionHistoryLimit', spec.revisionHistoryLimit),
     ...nonNegative('spec.progressDeadlineSeconds', deadline),
-    ...(tooEarly ? [invalid('spec.progressDeadlineSeconds', deadline, 'must be greater than minReadySeconds')] : []),
+    ...(tooEarly
+      ? [invalidField('spec.progressDeadlineSeconds', deadline, 'must be greater than minReadySeconds')]
+      : []),
   ];
 }
 
@@ -106,7 +110,7 @@ export const deployments = defineKind<Deployment>({
   validate: validateDeployment,
   validateUpdate: (object, old) => [
     ...validateDeployment(object),
-    ...immutable('spec.selector', object.spec.selector, old.spec.selector),
+    ...checkImmutable('spec.selector', object.spec.selector, old.spec.selector),
   ],
   validateStatusUpdate: ({ status }, old) => replicaCountErrors(status, old.status),
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),

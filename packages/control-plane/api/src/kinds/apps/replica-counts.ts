@@ -1,5 +1,5 @@
 /** Replica counts in the status of workloads: no part is more than the whole. */
-import { type FieldError, invalid } from '../../field-error.ts';
+import { type FieldError, invalidField } from '../../field-error.ts';
 import { nonNegative } from '../../validation/checks.ts';
 
 const counts = [
@@ -29,7 +29,7 @@ type Counts = { readonly [Name in (typeof counts)[number]]?: number | undefined 
 export function collisionErrors(status: Counts, old: Counts): readonly FieldError[] {
   const [{ collisionCount: now }, { collisionCount: before }] = [status, old];
   return before !== undefined && (now ?? -1) < before
-    ? [invalid('status.collisionCount', now ?? 0, 'cannot be decremented')]
+    ? [invalidField('status.collisionCount', now ?? 0, 'cannot be decremented')]
     : [];
 }
 
@@ -39,11 +39,11 @@ export function replicaCountErrors(status: Counts = {}, old: Counts = {}): reado
     ...counts.flatMap((key) => nonNegative(`status.${key}`, status[key])),
     ...parts.flatMap((key) =>
       (status[key] ?? replicas) > replicas
-        ? [invalid(`status.${key}`, status[key], 'cannot be greater than status.replicas')]
+        ? [invalidField(`status.${key}`, status[key], 'cannot be greater than status.replicas')]
         : [],
     ),
     ...(availableReplicas > readyReplicas
-      ? [invalid('status.availableReplicas', availableReplicas, 'cannot be greater than readyReplicas')]
+      ? [invalidField('status.availableReplicas', availableReplicas, 'cannot be greater than readyReplicas')]
       : []),
     ...collisionErrors(status, old),
   ];

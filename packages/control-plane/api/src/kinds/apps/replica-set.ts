@@ -8,7 +8,7 @@ import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
 import { nonNegative } from '../../validation/checks.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { scaleSubresource } from '../../write/scale.ts';
 import { replicaCountErrors } from './replica-counts.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -54,7 +54,7 @@ export const replicaSets = defineKind<ReplicaSet>({
   validate: validateReplicaSet,
   validateUpdate: (object, old) => [
     ...validateReplicaSet(object),
-    ...immutable('spec.selector', object.spec.selector, old.spec.selector),
+    ...checkImmutable('spec.selector', object.spec.selector, old.spec.selector),
   ],
   validateStatusUpdate: ({ status }) => replicaCountErrors(status),
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),

@@ -1,7 +1,7 @@
 /** StatefulSets: pods with stable names and their own claims. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, forbidden, invalid } from '../../field-error.ts';
+import { type FieldError, forbidden, invalidField } from '../../field-error.ts';
 import { parsePercent } from '../../int-or-percent.ts';
 import type { PersistentVolumeClaim, PodTemplateSpec, StatefulSet, StatefulSetSpec } from '../../object.ts';
 import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
@@ -12,7 +12,7 @@ import { loadModel } from '../../schema/model-of.ts';
 import {
   atMostAll,
   countOrPercent,
-  each,
+  checkEach,
   knownValue,
   nonNegative,
   optionalFormatted,
@@ -66,17 +66,17 @@ function validateStrategy({ updateStrategy }: StatefulSetSpec): readonly FieldEr
   const path = 'spec.updateStrategy';
   if (type === 'OnDelete') {
     return rollingUpdate
-      ? [invalid(`${path}.rollingUpdate`, rollingUpdate, "only allowed for updateStrategy 'RollingUpdate'")]
+      ? [invalidField(`${path}.rollingUpdate`, rollingUpdate, "only allowed for updateStrategy 'RollingUpdate'")]
       : [];
   }
-  if (type !== 'RollingUpdate') return [invalid(path, updateStrategy, "must be 'RollingUpdate' or 'OnDelete'")];
+  if (type !== 'RollingUpdate') return [invalidField(path, updateStrategy, "must be 'RollingUpdate' or 'OnDelete'")];
   const { partition, maxUnavailable } = rollingUpdate ?? {};
   const field = `${path}.rollingUpdate.maxUnavailable`;
   const isNone = maxUnavailable === 0 || parsePercent(maxUnavailable ?? 1) === 0;
   return [
     ...nonNegative(`${path}.rollingUpdate.partition`, partition),
     ...(maxUnavailable === undefined ? [] : countOrPercent(field, maxUnavailable)),
-    ...(isNone ? [invalid(field, maxUnavailable, 'cannot be 0')] : []),
+    ...(isNone ? [invalidField(field, maxUnavailable, 'cannot be 0')] : []),
     ...(maxUnavailable === undefined ? [] : atMostAll(field, maxUnavailable)),
   ];
 }
@@ -96,7 +96,7 @@ function validateStatefulSet({ spec }: StatefulSet): readonly FieldError[] {
   return [
     ...(['OrderedReady', 'Parallel'].includes(management)
       ? []
-      : [invalid('spec.podManagementPolicy', management, "must be 'OrderedReady' or 'Parallel'")]),
+      : [invalidField('spec.podManagementPolicy', management, "must be 'OrderedReady' or 'Parallel'")]),
     ...validateStrategy(spec),
     ...knownValue(`${at}.whenDeleted`, retention?.whenDeleted, retentions),
     ...knownValue(`${at}.whenScaled`, retention?.whenScaled, retentions),
@@ -110,7 +110,7 @@ function validateStatefulSet({ spec }: StatefulSet): readonly FieldError[] {
 /** No update can change these fields, so they are checked only when the object is created. */
 function validateNewStatefulSet({ spec }: StatefulSet): readonly FieldError[] {
   return [
-    ...each(spec.volumeClaimTemplates, 'spec.volumeClaimTemplates', (claim, path) =>
+    ...checkEach(spec.volumeClaimTemplates, 'spec.volumeClaimTemplates', (claim, path) =>
       validateClaimSpec(claim.spec, `${path}.spec`),
     ),
     ...optionalFormatted('spec.serviceName', spec.serviceName, dnsLabelProblems),

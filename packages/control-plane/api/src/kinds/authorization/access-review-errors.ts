@@ -1,7 +1,7 @@
 /** The rules of access reviews. They are never stored, so their handler checks them. */
-import { type FieldError, invalid, missing } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField } from '../../field-error.ts';
 import type { LabelSelectorRequirement, SubjectAccessReview } from '../../object.ts';
-import { each, notEmpty } from '../../validation/checks.ts';
+import { checkEach, notEmpty } from '../../validation/checks.ts';
 import { requirementErrors, valuesFit } from '../../validation/label-selector.ts';
 import { localSubjectAccessReviews, selfSubjectAccessReviews } from './reviews.ts';
 
@@ -20,12 +20,12 @@ function selectorErrors(
   const { rawSelector, requirements } = selector;
   return [
     ...(rawSelector !== undefined && requirements
-      ? [invalid(`${path}.rawSelector`, rawSelector, 'may not specified at the same time as requirements')]
+      ? [invalidField(`${path}.rawSelector`, rawSelector, 'may not specified at the same time as requirements')]
       : []),
     ...(rawSelector === undefined && !requirements
-      ? [missing(`${path}.requirements`, `when ${path} is specified, requirements or rawSelector is required`)]
+      ? [requiredField(`${path}.requirements`, `when ${path} is specified, requirements or rawSelector is required`)]
       : []),
-    ...each(requirements, `${path}.requirements`, (one, at) =>
+    ...checkEach(requirements, `${path}.requirements`, (one, at) =>
       name === 'labelSelector'
         ? requirementErrors(one, at)
         : [...notEmpty(`${at}.key`, one.key, 'must be specified'), ...valuesFit(one, at)],
@@ -37,11 +37,11 @@ function questionErrors({ spec }: SubjectAccessReview): readonly FieldError[] {
   const { resourceAttributes: resource, nonResourceAttributes: path } = spec;
   if (!resource) {
     const one = 'exactly one of nonResourceAttributes or resourceAttributes must be specified';
-    return path ? [] : [invalid('spec.resourceAttributes', null, one)];
+    return path ? [] : [invalidField('spec.resourceAttributes', null, one)];
   }
   return [
     ...(path
-      ? [invalid('spec.nonResourceAttributes', path, 'cannot be specified in combination with resourceAttributes')]
+      ? [invalidField('spec.nonResourceAttributes', path, 'cannot be specified in combination with resourceAttributes')]
       : []),
     ...selectorErrors(resource.fieldSelector, 'fieldSelector'),
     ...selectorErrors(resource.labelSelector, 'labelSelector'),
@@ -50,7 +50,7 @@ function questionErrors({ spec }: SubjectAccessReview): readonly FieldError[] {
 
 function subjectErrors({ spec: { user = '', groups = [] } }: SubjectAccessReview): readonly FieldError[] {
   const isNobody = user === '' && groups.length === 0;
-  return isNobody ? [invalid('spec.user', user, 'at least one of user or group must be specified')] : [];
+  return isNobody ? [invalidField('spec.user', user, 'at least one of user or group must be specified')] : [];
 }
 
 function localErrors({ metadata, spec }: SubjectAccessReview): readonly FieldError[] {
@@ -58,9 +58,9 @@ function localErrors({ metadata, spec }: SubjectAccessReview): readonly FieldErr
   const { namespace = '' } = resource ?? {};
   return [
     ...(resource && namespace !== metadata.namespace
-      ? [invalid('spec.resourceAttributes.namespace', namespace, 'must match metadata.namespace')]
+      ? [invalidField('spec.resourceAttributes.namespace', namespace, 'must match metadata.namespace')]
       : []),
-    ...(path ? [invalid('spec.nonResourceAttributes', path, 'disallowed on this kind of request')] : []),
+    ...(path ? [invalidField('spec.nonResourceAttributes', path, 'disallowed on this kind of request')] : []),
   ];
 }
 
@@ -77,7 +77,7 @@ export function accessReviewErrors(
   return [
     ...questionErrors(review),
     ...(kind === selfSubjectAccessReviews.kind ? [] : subjectErrors(review)),
-    ...(isEmpty ? [] : [invalid('metadata', metadata, `must be empty${isLocal ? ' except for namespace' : ''}`)]),
+    ...(isEmpty ? [] : [invalidField('metadata', metadata, `must be empty${isLocal ? ' except for namespace' : ''}`)]),
     ...(isLocal ? localErrors(review) : []),
   ];
 }

@@ -1,8 +1,8 @@
 /** The rules of HorizontalPodAutoscalers: what is scaled, by which metrics, how fast. */
 import type { autoscalingV2 } from '../../object.ts';
-import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import { parseQuantity } from '../../units/quantity.ts';
-import { each, requireFormat, knownValue, nonNegative } from '../../validation/checks.ts';
+import { checkEach, requireFormat, knownValue, nonNegative } from '../../validation/checks.ts';
 import { dnsLabelProblems, pathSegmentProblems } from '../../validation/names.ts';
 import { containerResourceErrors } from '../../validation/resource-names.ts';
 
@@ -15,11 +15,11 @@ const stabilizationMaxSeconds = 3600;
 const periodMaxSeconds = 1800;
 
 function overZero(field: string, value: number): readonly FieldError[] {
-  return value > 0 ? [] : [invalid(field, value, 'must be greater than zero')];
+  return value > 0 ? [] : [invalidField(field, value, 'must be greater than zero')];
 }
 
 function atMost(field: string, value: number, max: number): readonly FieldError[] {
-  return value > max ? [invalid(field, value, `must be less than or equal to ${max}`)] : [];
+  return value > max ? [invalidField(field, value, `must be less than or equal to ${max}`)] : [];
 }
 
 function policyErrors({ type, value, periodSeconds }: autoscalingV2.HPAScalingPolicy, path: string) {
@@ -36,13 +36,13 @@ function rulesErrors(rules: autoscalingV2.HPAScalingRules | undefined, path: str
   const { policies = [], selectPolicy, stabilizationWindowSeconds: window = 0, tolerance = '0' } = rules;
   const field = `${path}.stabilizationWindowSeconds`;
   return [
-    ...(window < 0 ? [invalid(field, window, 'must be greater than or equal to zero')] : []),
+    ...(window < 0 ? [invalidField(field, window, 'must be greater than or equal to zero')] : []),
     ...atMost(field, window, stabilizationMaxSeconds),
     ...knownValue(`${path}.selectPolicy`, selectPolicy, ['Disabled', 'Max', 'Min']),
-    ...(policies.length === 0 ? [missing(`${path}.policies`, 'must specify at least one Policy')] : []),
-    ...each(policies, `${path}.policies`, policyErrors),
+    ...(policies.length === 0 ? [requiredField(`${path}.policies`, 'must specify at least one Policy')] : []),
+    ...checkEach(policies, `${path}.policies`, policyErrors),
     ...(parseQuantity(tolerance).nanos < 0n
-      ? [invalid(`${path}.tolerance`, tolerance, 'must be greater than or equal to 0')]
+      ? [invalidField(`${path}.tolerance`, tolerance, 'must be greater than or equal to 0')]
       : []),
   ];
 }
@@ -52,7 +52,7 @@ function referenceErrors({ kind, name, apiVersion = '' }: Reference, path: strin
     ...requireFormat(`${path}.kind`, kind, pathSegmentProblems),
     ...requireFormat(`${path}.name`, name, pathSegmentProblems),
     ...(apiVersion.split('/').length > 2
-      ? [invalid(`${path}.apiVersion`, apiVersion, `unexpected GroupVersion string: ${apiVersion}`)]
+      ? [invalidField(`${path}.apiVersion`, apiVersion, `unexpected GroupVersion string: ${apiVersion}`)]
       : []),
   ];
 }
@@ -67,7 +67,7 @@ function targetReferenceErrors(target: Reference, path: string, old: Reference |
   const needsGroup = !isSettled && kind !== 'ReplicationController' && !apiVersion.includes('/');
   return [
     ...referenceErrors(target, path),
-    ...(needsGroup ? [invalid(`${path}.apiVersion`, apiVersion, 'apiVersion must specify API group')] : []),
+    ...(needsGroup ? [invalidField(`${path}.apiVersion`, apiVersion, 'apiVersion must specify API group')] : []),
   ];
 }
 
@@ -75,22 +75,24 @@ function targetErrors(target: Target, path: string): readonly FieldError[] {
   const { type, value, averageValue, averageUtilization: use } = target;
   const amounts = { value, averageValue };
   return [
-    ...(type === '' ? [missing(`${path}.type`, 'must specify a metric target type')] : []),
+    ...(type === '' ? [requiredField(`${path}.type`, 'must specify a metric target type')] : []),
     ...(['Utilization', 'Value', 'AverageValue'].includes(type)
       ? []
-      : [invalid(`${path}.type`, type, 'must be either Utilization, Value, or AverageValue')]),
+      : [invalidField(`${path}.type`, type, 'must be either Utilization, Value, or AverageValue')]),
     ...Object.entries(amounts).flatMap(([name, amount]) =>
       amount !== undefined && parseQuantity(amount).nanos <= 0n
-        ? [invalid(`${path}.${name}`, amount, 'must be positive')]
+        ? [invalidField(`${path}.${name}`, amount, 'must be positive')]
         : [],
     ),
-    ...(use !== undefined && use < 1 ? [invalid(`${path}.averageUtilization`, use, 'must be greater than 0')] : []),
+    ...(use !== undefined && use < 1
+      ? [invalidField(`${path}.averageUtilization`, use, 'must be greater than 0')]
+      : []),
   ];
 }
 
 /** A metric has an identifier with a name, unless it measures the use of a resource. */
 function namedErrors(metric: autoscalingV2.MetricIdentifier, path: string): readonly FieldError[] {
-  if (metric.name === '') return [missing(`${path}.name`, 'must specify a metric name')];
+  if (metric.name === '') return [requiredField(`${path}.name`, 'must specify a metric name')];
   return requireFormat(`${path}.name`, metric.name, pathSegmentProblems);
 }
 
@@ -100,7 +102,7 @@ function useErrors({ averageUtilization, averageValue }: Target, path: string): 
   const isBoth = averageUtilization !== undefined && averageValue !== undefined;
   return [
     ...(isNone
-      ? [missing(`${path}.averageUtilization`, 'must set either a target raw value or a target utilization')]
+      ? [requiredField(`${path}.averageUtilization`, 'must set either a target raw value or a target utilization')]
       : []),
     ...(isBoth
       ? [forbidden(`${path}.averageValue`, 'may not set both a target raw value and a target utilization')]
@@ -124,7 +126,7 @@ function sourceErrors(metric: Metric, source: Source, path: string): readonly Fi
   const at = `${path}.target`;
   const noValue = `${at}.averageValue`;
   const unnamed = (name: string): readonly FieldError[] =>
-    name === '' ? [missing(`${path}.name`, 'must specify a resource name')] : [];
+    name === '' ? [requiredField(`${path}.name`, 'must specify a resource name')] : [];
   switch (source) {
     case 'object':
       if (!object) return [];
@@ -133,7 +135,7 @@ function sourceErrors(metric: Metric, source: Source, path: string): readonly Fi
         ...namedErrors(object.metric, `${path}.metric`),
         ...targetErrors(object.target, at),
         ...(object.target.value === undefined && object.target.averageValue === undefined
-          ? [missing(noValue, 'must set either a target value or averageValue')]
+          ? [requiredField(noValue, 'must set either a target value or averageValue')]
           : []),
       ];
     case 'external': {
@@ -143,7 +145,7 @@ function sourceErrors(metric: Metric, source: Source, path: string): readonly Fi
         ...namedErrors(external.metric, `${path}.metric`),
         ...targetErrors(external.target, at),
         ...(value === undefined && averageValue === undefined
-          ? [missing(noValue, 'must set either a target value for metric or a per-pod target')]
+          ? [requiredField(noValue, 'must set either a target value for metric or a per-pod target')]
           : []),
         ...(value !== undefined && averageValue !== undefined
           ? [forbidden(`${at}.value`, 'may not set both a target value for metric and a per-pod target')]
@@ -156,7 +158,7 @@ function sourceErrors(metric: Metric, source: Source, path: string): readonly Fi
         ...namedErrors(pods.metric, `${path}.metric`),
         ...targetErrors(pods.target, at),
         ...(pods.target.averageValue === undefined
-          ? [missing(noValue, 'must specify a positive target averageValue')]
+          ? [requiredField(noValue, 'must specify a positive target averageValue')]
           : []),
       ];
     case 'resource':
@@ -168,7 +170,7 @@ function sourceErrors(metric: Metric, source: Source, path: string): readonly Fi
       return [
         ...(name === '' ? unnamed(name) : containerResourceErrors(`${path}.name`, name)),
         ...(container === ''
-          ? [missing(`${path}.container`, 'must specify a container')]
+          ? [requiredField(`${path}.container`, 'must specify a container')]
           : requireFormat(`${path}.container`, container, dnsLabelProblems)),
         ...targetErrors(target, at),
         ...useErrors(target, at),
@@ -184,11 +186,11 @@ function metricErrors(metric: Metric, path: string): readonly FieldError[] {
   const [first] = given;
   const others = given.length === 1 ? [] : given.filter((source) => source !== expected);
   return [
-    ...(type === '' ? [missing(`${path}.type`, 'must specify a metric source type')] : []),
+    ...(type === '' ? [requiredField(`${path}.type`, 'must specify a metric source type')] : []),
     ...(expected ? [] : [notSupported(`${path}.type`, type, types)]),
     ...(first ? sourceErrors(metric, first, `${path}.${first}`) : []),
     ...(expected && metric[expected] === undefined
-      ? [missing(`${path}.${expected}`, 'must populate information for the given metric source')]
+      ? [requiredField(`${path}.${expected}`, 'must populate information for the given metric source')]
       : []),
     ...others.map((source) => forbidden(`${path}.${source}`, 'must populate the given metric source only')),
   ];
@@ -199,14 +201,14 @@ export function validateAutoscaler({ spec }: Autoscaler, old?: Autoscaler): read
   const field = 'spec.maxReplicas';
   const isDrivenFromOutside = metrics?.some(({ type }) => type === 'Object' || type === 'External') === true;
   return [
-    ...(minReplicas < 1 ? [invalid('spec.minReplicas', minReplicas, 'must be greater than or equal to 1')] : []),
-    ...(maxReplicas === 0 ? [missing(field, 'must be set and greater than 0')] : []),
-    ...(maxReplicas < 0 ? [invalid(field, maxReplicas, 'must be greater than or equal to 1')] : []),
+    ...(minReplicas < 1 ? [invalidField('spec.minReplicas', minReplicas, 'must be greater than or equal to 1')] : []),
+    ...(maxReplicas === 0 ? [requiredField(field, 'must be set and greater than 0')] : []),
+    ...(maxReplicas < 0 ? [invalidField(field, maxReplicas, 'must be greater than or equal to 1')] : []),
     ...(maxReplicas < minReplicas
-      ? [invalid(field, maxReplicas, 'must be greater than or equal to `minReplicas`')]
+      ? [invalidField(field, maxReplicas, 'must be greater than or equal to `minReplicas`')]
       : []),
     ...targetReferenceErrors(scaleTargetRef, 'spec.scaleTargetRef', old?.spec.scaleTargetRef),
-    ...each(metrics, 'spec.metrics', metricErrors),
+    ...checkEach(metrics, 'spec.metrics', metricErrors),
     ...(minReplicas === 0 && !isDrivenFromOutside
       ? [
           forbidden(

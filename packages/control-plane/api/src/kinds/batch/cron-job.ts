@@ -2,7 +2,7 @@
 import { age } from '../../units/duration.ts';
 import { ageColumn, integerColumn, joinOrNone, nameColumn, none, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { CronJob } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { selectorText } from '../../pod/pod-columns.ts';
@@ -16,12 +16,12 @@ import { workloadWarnings } from '../../pod/warnings.ts';
 
 function scheduleErrors(schedule: string): readonly FieldError[] {
   const field = 'spec.schedule';
-  if (schedule === '') return [missing(field)];
+  if (schedule === '') return [requiredField(field)];
   if (schedule.includes('TZ')) {
-    return [invalid(field, schedule, 'cannot use TZ or CRON_TZ in schedule, use timeZone field instead')];
+    return [invalidField(field, schedule, 'cannot use TZ or CRON_TZ in schedule, use timeZone field instead')];
   }
   const parsed = parseSchedule(schedule);
-  return 'problem' in parsed ? [invalid(field, schedule, parsed.problem)] : [];
+  return 'problem' in parsed ? [invalidField(field, schedule, parsed.problem)] : [];
 }
 
 /** Unlike Go, Intl ignores case and takes offsets such as `+01:00`. */
@@ -39,12 +39,12 @@ function isTimeZone(name: string): boolean {
 function timeZoneErrors(name: string | undefined): readonly FieldError[] {
   const field = 'spec.timeZone';
   if (name === undefined) return [];
-  if (name === '') return [invalid(field, name, 'timeZone must be nil or non-empty string')];
+  if (name === '') return [invalidField(field, name, 'timeZone must be nil or non-empty string')];
   if (name.toLowerCase() === 'local') {
     const detail = 'timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones';
-    return [invalid(field, name, detail)];
+    return [invalidField(field, name, detail)];
   }
-  return isTimeZone(name) ? [] : [invalid(field, name, `unknown time zone ${name}`)];
+  return isTimeZone(name) ? [] : [invalidField(field, name, `unknown time zone ${name}`)];
 }
 
 /** A job's name is eleven characters longer than this name, and must fit into a label. */
@@ -60,7 +60,7 @@ function validateCronJob({ spec }: CronJob, old?: CronJob): readonly FieldError[
     ...(spec.timeZone === old?.spec.timeZone ? [] : timeZoneErrors(spec.timeZone)),
     ...requireOneOf('spec.concurrencyPolicy', spec.concurrencyPolicy, ['Allow', 'Forbid', 'Replace']),
     ...validateJobSpec(spec.jobTemplate.spec, path),
-    ...(selector ? [invalid(`${path}.selector`, selector, '`selector` will be auto-generated')] : []),
+    ...(selector ? [invalidField(`${path}.selector`, selector, '`selector` will be auto-generated')] : []),
     ...(manualSelector === true ? [notSupported(`${path}.manualSelector`, true, ['nil', 'false'])] : []),
     ...nonNegative('spec.successfulJobsHistoryLimit', spec.successfulJobsHistoryLimit),
     ...nonNegative('spec.failedJobsHistoryLimit', spec.failedJobsHistoryLimit),
@@ -68,7 +68,7 @@ function validateCronJob({ spec }: CronJob, old?: CronJob): readonly FieldError[
 }
 
 function nameErrors({ metadata: { name } }: CronJob): readonly FieldError[] {
-  return name.length > nameMaxLength ? [invalid('metadata.name', name, 'must be no more than 52 characters')] : [];
+  return name.length > nameMaxLength ? [invalidField('metadata.name', name, 'must be no more than 52 characters')] : [];
 }
 
 /** A job template gets only the defaults of its pods, not those of a job. */

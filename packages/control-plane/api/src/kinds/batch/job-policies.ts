@@ -1,5 +1,13 @@
 /** The rules of a job's policies: when a failed pod ends the job, and when some of the pods are enough. */
-import { duplicate, type FieldError, invalid, missing, notSupported, tooLong, tooMany } from '../../field-error.ts';
+import {
+  duplicateField,
+  type FieldError,
+  invalidField,
+  requiredField,
+  notSupported,
+  tooLong,
+  tooMany,
+} from '../../field-error.ts';
 import type {
   JobSpec,
   PodFailurePolicyOnExitCodesRequirement,
@@ -7,7 +15,7 @@ import type {
   PodFailurePolicyRule,
   SuccessPolicyRule,
 } from '../../object.ts';
-import { each, knownValue, nonNegative, repeated } from '../../validation/checks.ts';
+import { checkEach, knownValue, nonNegative, findRepeatedIndexes } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { qualifiedNameProblems } from '../../validation/names.ts';
 import { indexCount } from './job-indexes.ts';
@@ -20,7 +28,7 @@ const indexesMaxLength = 64 * 1024;
 /** As `requireOneOf`, where the error of an empty value names the others. */
 function oneOfListed(field: string, value: string, supported: readonly string[]): readonly FieldError[] {
   const listed = supported.map((name) => JSON.stringify(name)).join(' ');
-  return value === '' ? [missing(field, `valid values: [${listed}]`)] : knownValue(field, value, supported);
+  return value === '' ? [requiredField(field, `valid values: [${listed}]`)] : knownValue(field, value, supported);
 }
 
 function tooManyErrors(field: string, count: number, max: number): readonly FieldError[] {
@@ -33,26 +41,26 @@ function exitCodeErrors(
   containerNames: ReadonlySet<string>,
 ): readonly FieldError[] {
   const field = `${path}.values`;
-  const again = repeated(values, String);
+  const again = findRepeatedIndexes(values, String);
   const isOrdered = values.every((value, index) => value >= (values[index - 1] ?? value));
   return [
     ...oneOfListed(`${path}.operator`, operator, ['In', 'NotIn']),
     ...(containerName === undefined || containerNames.has(containerName)
       ? []
       : [
-          invalid(
+          invalidField(
             `${path}.containerName`,
             containerName,
             'must be one of the container or initContainer names in the pod template',
           ),
         ]),
-    ...(values.length === 0 ? [invalid(field, values, 'at least one value is required')] : []),
+    ...(values.length === 0 ? [invalidField(field, values, 'at least one value is required')] : []),
     ...tooManyErrors(field, values.length, exitCodesMax),
-    ...each(values, field, (value, at, index) => [
-      ...(operator === 'In' && value === 0 ? [invalid(at, value, 'must not be 0 for the In operator')] : []),
-      ...(again.has(index) ? [duplicate(at, value)] : []),
+    ...checkEach(values, field, (value, at, index) => [
+      ...(operator === 'In' && value === 0 ? [invalidField(at, value, 'must not be 0 for the In operator')] : []),
+      ...(again.has(index) ? [duplicateField(at, value)] : []),
     ]),
-    ...(isOrdered ? [] : [invalid(field, values, 'must be ordered')]),
+    ...(isOrdered ? [] : [invalidField(field, values, 'must be ordered')]),
   ];
 }
 
@@ -74,11 +82,11 @@ function failureRuleErrors(
   return [
     ...oneOfListed(`${path}.action`, action, ['Count', 'FailIndex', 'FailJob', 'Ignore']),
     ...(action === 'FailIndex' && spec.backoffLimitPerIndex === undefined
-      ? [invalid(`${path}.action`, action, 'requires the backoffLimitPerIndex to be set')]
+      ? [invalidField(`${path}.action`, action, 'requires the backoffLimitPerIndex to be set')]
       : []),
     ...(onExitCodes ? exitCodeErrors(onExitCodes, `${path}.onExitCodes`, names) : []),
     ...tooManyErrors(`${path}.onPodConditions`, onPodConditions.length, conditionsMax),
-    ...each(onPodConditions, `${path}.onPodConditions`, conditionErrors),
+    ...checkEach(onPodConditions, `${path}.onPodConditions`, conditionErrors),
     ...(count === 2
       ? [invalidWithoutValue(path, 'specifying both OnExitCodes and OnPodConditions is not supported')]
       : []),
@@ -103,15 +111,15 @@ function successRuleErrors(
   const named = typeof count === 'number' ? count : 0;
   const atMost = (max: number, what: string): readonly FieldError[] =>
     succeededCount !== undefined && succeededCount > max
-      ? [invalid(`${path}.succeededCount`, succeededCount, `must be less than or equal to ${max} (${what})`)]
+      ? [invalidField(`${path}.succeededCount`, succeededCount, `must be less than or equal to ${max} (${what})`)]
       : [];
   return [
     ...(succeededCount === undefined && succeededIndexes === undefined
-      ? [missing(path, 'at least one of succeededCount or succeededIndexes must be specified')]
+      ? [requiredField(path, 'at least one of succeededCount or succeededIndexes must be specified')]
       : []),
     ...((succeededIndexes ?? '').length > indexesMaxLength ? [tooLong(field, indexesMaxLength)] : []),
     ...(typeof count === 'string'
-      ? [invalid(field, succeededIndexes, `error parsing succeededIndexes: ${count}`)]
+      ? [invalidField(field, succeededIndexes, `error parsing succeededIndexes: ${count}`)]
       : []),
     ...nonNegative(`${path}.succeededCount`, succeededCount),
     ...atMost(completions, 'the number of specified completions'),
@@ -123,14 +131,14 @@ function successRuleErrors(
 
 function successPolicyErrors({ successPolicy, completionMode, completions = 0 }: JobSpec, path: string) {
   if (!successPolicy) return [];
-  if (completionMode !== 'Indexed') return [invalid(path, successPolicy, 'requires indexed completion mode')];
+  if (completionMode !== 'Indexed') return [invalidField(path, successPolicy, 'requires indexed completion mode')];
   const { rules } = successPolicy;
   return [
     ...(rules.length === 0
-      ? [missing(`${path}.rules`, 'at least one rules must be specified when the successPolicy is specified')]
+      ? [requiredField(`${path}.rules`, 'at least one rules must be specified when the successPolicy is specified')]
       : []),
     ...tooManyErrors(`${path}.rules`, rules.length, rulesMax),
-    ...each(rules, `${path}.rules`, (rule, at) => successRuleErrors(rule, at, completions)),
+    ...checkEach(rules, `${path}.rules`, (rule, at) => successRuleErrors(rule, at, completions)),
   ];
 }
 
@@ -142,7 +150,7 @@ export function validateJobPolicies(spec: JobSpec, path: string): readonly Field
   const names = new Set([...containers, ...initContainers].map(({ name }) => name));
   return [
     ...tooManyErrors(`${path}.podFailurePolicy.rules`, rules.length, rulesMax),
-    ...each(rules, `${path}.podFailurePolicy.rules`, (rule, at) => failureRuleErrors(rule, at, spec, names)),
+    ...checkEach(rules, `${path}.podFailurePolicy.rules`, (rule, at) => failureRuleErrors(rule, at, spec, names)),
     ...successPolicyErrors(spec, `${path}.successPolicy`),
     // A pod that may still fail the job must have ended before another one takes its place.
     ...(podFailurePolicy && replacement !== undefined && replacement !== 'Failed'

@@ -1,7 +1,7 @@
 /** Rules for the status of a job: a job ends once and in one way, and the other fields agree with that. */
-import { type FieldError, duplicate, invalid, missing } from '../../field-error.ts';
+import { type FieldError, duplicateField, invalidField, requiredField } from '../../field-error.ts';
 import type { Job } from '../../object.ts';
-import { each, nonNegative } from '../../validation/checks.ts';
+import { checkEach, nonNegative } from '../../validation/checks.ts';
 import { firstCommonIndex, indexCount } from './job-indexes.ts';
 import { invalidWithoutValue } from './job-policies.ts';
 
@@ -65,19 +65,19 @@ function timeErrors(job: Job, old: Job): readonly FieldError[] {
   const isEarly = startTime !== undefined && completionTime !== undefined && completionTime < startTime;
   return [
     ...(completionTime !== undefined && !isComplete
-      ? [invalid(ended, completionTime, 'cannot set completionTime when there is no Complete=True condition')]
+      ? [invalidField(ended, completionTime, 'cannot set completionTime when there is no Complete=True condition')]
       : []),
     ...(completionTime === undefined && isComplete
-      ? [missing(ended, 'completionTime is required for Complete jobs')]
+      ? [requiredField(ended, 'completionTime is required for Complete jobs')]
       : []),
-    ...(isEarly ? [invalid(ended, completionTime, 'must be equal to or after `startTime`')] : []),
+    ...(isEarly ? [invalidField(ended, completionTime, 'must be equal to or after `startTime`')] : []),
     ...(old.status?.completionTime !== undefined &&
     completionTime !== undefined &&
     completionTime !== old.status.completionTime
-      ? [invalid(ended, completionTime, 'field is immutable')]
+      ? [invalidField(ended, completionTime, 'field is immutable')]
       : []),
     ...(startTime === undefined && isFinished(job) && !(job.spec.suspend === true && job.spec.completions === 0)
-      ? [missing('status.startTime', 'startTime is required for finished job')]
+      ? [requiredField('status.startTime', 'startTime is required for finished job')]
       : []),
   ];
 }
@@ -92,17 +92,17 @@ function countErrors(job: Job, old: Job): readonly FieldError[] {
       nonNegative(`status.${name}`, job.status?.[name]),
     ),
     ...(active > 0 && isFinished(job)
-      ? [invalid('status.active', active, 'active>0 is invalid for finished job')]
+      ? [invalidField('status.active', active, 'active>0 is invalid for finished job')]
       : []),
     ...(terminating > 0 && isFinished(job)
-      ? [invalid('status.terminating', terminating, 'terminating>0 is invalid for finished job')]
+      ? [invalidField('status.terminating', terminating, 'terminating>0 is invalid for finished job')]
       : []),
     ...(ready !== undefined && ready > active
-      ? [invalid('status.ready', ready, 'cannot set more ready pods than active')]
+      ? [invalidField('status.ready', ready, 'cannot set more ready pods than active')]
       : []),
-    ...(failed < hadFailed ? [invalid('status.failed', failed, 'cannot decrease the failed counter')] : []),
+    ...(failed < hadFailed ? [invalidField('status.failed', failed, 'cannot decrease the failed counter')] : []),
     ...(succeeded < hadSucceeded && !mayShrink
-      ? [invalid('status.succeeded', succeeded, 'cannot decrease the succeeded counter')]
+      ? [invalidField('status.succeeded', succeeded, 'cannot decrease the succeeded counter')]
       : []),
   ];
 }
@@ -114,7 +114,7 @@ function startErrors(job: Job, old: Job): readonly FieldError[] {
     hasJobCondition(old, 'Suspended') &&
     job.status?.conditions?.some(({ type, status }) => type === 'Suspended' && status === 'False') === true;
   if (before === undefined || now === before || job.spec.suspend === true || isResumed) return [];
-  return [invalid('status.startTime', now, 'field is immutable for unsuspended job once set')];
+  return [invalidField('status.startTime', now, 'field is immutable for unsuspended job once set')];
 }
 
 function uncountedErrors(job: Job): readonly FieldError[] {
@@ -122,34 +122,38 @@ function uncountedErrors(job: Job): readonly FieldError[] {
   const uncounted = job.status?.uncountedTerminatedPods;
   const seen = new Set<string>();
   const errors = (['succeeded', 'failed'] as const).flatMap((list) =>
-    each(uncounted?.[list], `${path}.${list}`, (uid, at) => {
+    checkEach(uncounted?.[list], `${path}.${list}`, (uid, at) => {
       const isKnown = seen.has(uid);
       seen.add(uid);
-      if (uid === '') return [invalid(at, uid, 'must not be empty')];
-      return isKnown ? [duplicate(at, uid)] : [];
+      if (uid === '') return [invalidField(at, uid, 'must not be empty')];
+      return isKnown ? [duplicateField(at, uid)] : [];
     }),
   );
   return seen.size > 0 && isFinished(job)
-    ? [...errors, invalid(path, uncounted, 'must be empty for finished job')]
+    ? [...errors, invalidField(path, uncounted, 'must be empty for finished job')]
     : errors;
 }
 
 function indexListErrors(name: string, text: string, completions: number | undefined): readonly FieldError[] {
   const count = completions === undefined ? 0 : indexCount(text, completions);
-  return typeof count === 'string' ? [invalid(`status.${name}`, text, `error parsing ${name}: ${count}`)] : [];
+  return typeof count === 'string' ? [invalidField(`status.${name}`, text, `error parsing ${name}: ${count}`)] : [];
 }
 
 function completedErrors({ spec }: Job, text: string): readonly FieldError[] {
   const detail = 'cannot set non-empty completedIndexes when non-indexed completion mode';
   return [
     ...indexListErrors('completedIndexes', text, spec.completions),
-    ...(text === '' || spec.completionMode === 'Indexed' ? [] : [invalid('status.completedIndexes', text, detail)]),
+    ...(text === '' || spec.completionMode === 'Indexed'
+      ? []
+      : [invalidField('status.completedIndexes', text, detail)]),
   ];
 }
 
 function failedErrors({ spec }: Job, text: string): readonly FieldError[] {
   if (spec.backoffLimitPerIndex !== undefined) return indexListErrors('failedIndexes', text, spec.completions);
-  return [invalid('status.failedIndexes', text, 'cannot set non-null failedIndexes when backoffLimitPerIndex is null')];
+  return [
+    invalidField('status.failedIndexes', text, 'cannot set non-null failedIndexes when backoffLimitPerIndex is null'),
+  ];
 }
 
 /** A list is checked when it changes: a job may need fewer completions than its old list names. */
@@ -164,7 +168,13 @@ function indexErrors(job: Job, old: Job): readonly FieldError[] {
     ...(isFailedNew ? failedErrors(job, failed) : []),
     ...(common === undefined
       ? []
-      : [invalid('status.failedIndexes', failed, `failedIndexes and completedIndexes overlap at index: ${common}`)]),
+      : [
+          invalidField(
+            'status.failedIndexes',
+            failed,
+            `failedIndexes and completedIndexes overlap at index: ${common}`,
+          ),
+        ]),
   ];
 }
 

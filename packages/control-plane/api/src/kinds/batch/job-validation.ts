@@ -1,12 +1,12 @@
 /** The rules of jobs; a cron job's template has most of them too. */
-import { type FieldError, invalid, missing, notSupported, tooLong } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField, notSupported, tooLong } from '../../field-error.ts';
 import type { Job, JobSpec, PodSpec } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
 import { matchesLabels, compileLabelSelector } from '../../selector/label-selector.ts';
 import { domainPrefixedPath, knownValue, nonNegative } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
 import { labelsOfPods } from './job-defaults.ts';
 import { validateJobPolicies } from './job-policies.ts';
@@ -23,19 +23,19 @@ function restartPolicyErrors({ template, podFailurePolicy }: JobSpec, path: stri
   const { restartPolicy = '' } = template.spec;
   const field = `${path}.template.spec.restartPolicy`;
   if (restartPolicy === '' || restartPolicy === 'Always') {
-    return [missing(field, 'valid values: "OnFailure", "Never"')];
+    return [requiredField(field, 'valid values: "OnFailure", "Never"')];
   }
   if (restartPolicy !== 'OnFailure' && restartPolicy !== 'Never') {
     return [notSupported(field, restartPolicy, ['OnFailure', 'Never'])];
   }
   return podFailurePolicy && restartPolicy !== 'Never'
-    ? [invalid(field, restartPolicy, 'only "Never" is supported when podFailurePolicy is specified')]
+    ? [invalidField(field, restartPolicy, 'only "Never" is supported when podFailurePolicy is specified')]
     : [];
 }
 
 function atMost(field: string, value: number | undefined, max: number, when = ''): readonly FieldError[] {
   return value !== undefined && value > max
-    ? [invalid(field, value, `must be less than or equal to ${max}${when}`)]
+    ? [invalidField(field, value, `must be less than or equal to ${max}${when}`)]
     : [];
 }
 
@@ -46,21 +46,21 @@ function indexErrors(spec: JobSpec, path: string): readonly FieldError[] {
   if (completionMode !== 'Indexed') {
     const detail = 'requires indexed completion mode';
     return [
-      ...(limit === undefined ? [] : [invalid(`${path}.backoffLimitPerIndex`, limit, detail)]),
-      ...(maxFailedIndexes === undefined ? [] : [invalid(failedField, maxFailedIndexes, detail)]),
+      ...(limit === undefined ? [] : [invalidField(`${path}.backoffLimitPerIndex`, limit, detail)]),
+      ...(maxFailedIndexes === undefined ? [] : [invalidField(failedField, maxFailedIndexes, detail)]),
     ];
   }
   const isLarge = (completions ?? 0) > completionsSoftMax && limit !== undefined;
   const whenLarge = ` when completions are above ${completionsSoftMax} and used with backoff limit per index`;
   return [
-    ...(completions === undefined ? [missing(`${path}.completions`, 'when completion mode is Indexed')] : []),
+    ...(completions === undefined ? [requiredField(`${path}.completions`, 'when completion mode is Indexed')] : []),
     ...atMost(`${path}.parallelism`, parallelism, parallelismMax, ' when completion mode is Indexed'),
     ...(completions !== undefined && maxFailedIndexes !== undefined && maxFailedIndexes > completions
-      ? [invalid(failedField, maxFailedIndexes, 'must be less than or equal to completions')]
+      ? [invalidField(failedField, maxFailedIndexes, 'must be less than or equal to completions')]
       : []),
     ...atMost(failedField, maxFailedIndexes, failedIndexesMax),
     ...(isLarge && maxFailedIndexes === undefined
-      ? [missing(failedField, `must be specified when completions is above ${completionsSoftMax}`)]
+      ? [requiredField(failedField, `must be specified when completions is above ${completionsSoftMax}`)]
       : []),
     ...(isLarge ? atMost(`${path}.parallelism`, parallelism, highCompletionsMax, whenLarge) : []),
     ...(isLarge ? atMost(failedField, maxFailedIndexes, highCompletionsMax, whenLarge) : []),
@@ -87,7 +87,7 @@ export function validateJobSpec(spec: JobSpec, path: string): readonly FieldErro
   return [
     ...counts.flatMap((name) => nonNegative(`${path}.${name}`, spec[name])),
     ...(spec.maxFailedIndexes !== undefined && spec.backoffLimitPerIndex === undefined
-      ? [missing(`${path}.backoffLimitPerIndex`, 'when maxFailedIndexes is specified')]
+      ? [requiredField(`${path}.backoffLimitPerIndex`, 'when maxFailedIndexes is specified')]
       : []),
     ...managerErrors(spec.managedBy, `${path}.managedBy`),
     ...knownValue(`${path}.completionMode`, spec.completionMode, ['NonIndexed', 'Indexed']),
@@ -113,11 +113,11 @@ function ownLabelErrors({ metadata, spec }: Job, old: Job | undefined): readonly
         const field = `spec.template.metadata.labels[${name}]`;
         if (labels[name] === value) return [];
         const detail = `must be '${value}'`;
-        return labels[name] === undefined ? [missing(field, detail)] : [invalid(field, labels, detail)];
+        return labels[name] === undefined ? [requiredField(field, detail)] : [invalidField(field, labels, detail)];
       }),
     ...(matchesLabels(compileLabelSelector(spec.selector), expected)
       ? []
-      : [invalid('spec.selector', spec.selector, '`selector` not auto-generated')]),
+      : [invalidField('spec.selector', spec.selector, '`selector` not auto-generated')]),
   ];
 }
 
@@ -130,12 +130,12 @@ export function validateJob(job: Job, old?: Job): readonly FieldError[] {
   return [
     ...ownLabelErrors(job, old),
     ...validateJobSpec(spec, 'spec'),
-    ...(selector ? validateLabelSelector(selector, 'spec.selector') : [missing('spec.selector')]),
+    ...(selector ? validateLabelSelector(selector, 'spec.selector') : [requiredField('spec.selector')]),
     ...(selector && matchesLabels(compileLabelSelector(selector), labels ?? {})
       ? []
-      : [invalid('spec.template.metadata.labels', labels, '`selector` does not match template `labels`')]),
+      : [invalidField('spec.template.metadata.labels', labels, '`selector` does not match template `labels`')]),
     ...(isNameless
-      ? [invalid('metadata.name', metadata.name, `will not able to create pod with invalid DNS label: ${lastPod}`)]
+      ? [invalidField('metadata.name', metadata.name, `will not able to create pod with invalid DNS label: ${lastPod}`)]
       : []),
   ];
 }
@@ -161,10 +161,10 @@ function templateErrors({ spec: { template } }: Job, old: Job): readonly FieldEr
   const { suspend, template: before } = old.spec;
   const hasStopped = hasJobCondition(old, 'Suspended') && !old.status?.active;
   const isWaiting = suspend === true && (!old.status?.startTime || hasStopped);
-  if (!isWaiting) return immutable('spec.template', template, before);
+  if (!isWaiting) return checkImmutable('spec.template', template, before);
   return deepEqual(waitingWork(template.spec), waitingWork(before.spec))
     ? []
-    : [invalid('spec.template.spec', template.spec, 'field is immutable')];
+    : [invalidField('spec.template.spec', template.spec, 'field is immutable')];
 }
 
 const fixed = [
@@ -179,10 +179,10 @@ const fixed = [
 /** An indexed job may grow and shrink if `completions` equals `parallelism`. */
 function completionErrors({ completions, parallelism, completionMode }: JobSpec, old: JobSpec): readonly FieldError[] {
   const field = 'spec.completions';
-  if (completionMode !== 'Indexed') return immutable(field, completions, old.completions);
+  if (completionMode !== 'Indexed') return checkImmutable(field, completions, old.completions);
   return completions === old.completions || completions === undefined || completions === parallelism
     ? []
-    : [invalid(field, completions, 'can only be modified in tandem with spec.parallelism')];
+    : [invalidField(field, completions, 'can only be modified in tandem with spec.parallelism')];
 }
 
 export function validateJobUpdate(job: Job, old: Job): readonly FieldError[] {
@@ -190,6 +190,6 @@ export function validateJobUpdate(job: Job, old: Job): readonly FieldError[] {
     ...validateJob(job, old),
     ...completionErrors(job.spec, old.spec),
     ...templateErrors(job, old),
-    ...fixed.flatMap((name) => immutable(`spec.${name}`, job.spec[name], old.spec[name])),
+    ...fixed.flatMap((name) => checkImmutable(`spec.${name}`, job.spec[name], old.spec[name])),
   ];
 }

@@ -6,10 +6,17 @@ import { validateMetadataUpdate } from '../../validation/metadata.ts';
 import { pathSegmentProblems } from '../../validation/names.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { humanDuration } from '../../units/duration.ts';
-import { type FieldError, duplicate, invalid, missing, notSupported, tooLong } from '../../field-error.ts';
+import {
+  type FieldError,
+  duplicateField,
+  invalidField,
+  requiredField,
+  notSupported,
+  tooLong,
+} from '../../field-error.ts';
 import type { CertificateSigningRequest } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each, repeated } from '../../validation/checks.ts';
+import { checkEach, findRepeatedIndexes } from '../../validation/checks.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 import { findSigningRequestCondition, datedConditions, signedStatus, statusErrors } from './request-status.ts';
 import { requestProblem } from './signing-request.ts';
@@ -61,7 +68,9 @@ const shortestSeconds = 600;
 function labelErrors(path: string, part: string, check: (label: string) => readonly string[]): readonly FieldError[] {
   const wrong = part.split('.').find((label) => check(label).length > 0);
   if (wrong === undefined) return [];
-  return check(wrong).map((problem) => invalid(path, part, `validating label ${JSON.stringify(wrong)}: ${problem}`));
+  return check(wrong).map((problem) =>
+    invalidField(path, part, `validating label ${JSON.stringify(wrong)}: ${problem}`),
+  );
 }
 
 const signerDomainMaxLength = 253;
@@ -70,12 +79,14 @@ const signerMaxLength = 571;
 function signerErrors(name: string): readonly FieldError[] {
   const path = 'spec.signerName';
   const [domain = '', signer, ...more] = name.split('/');
-  if (name === '') return [missing(path)];
+  if (name === '') return [requiredField(path)];
   if (name === 'kubernetes.io/legacy-unknown') {
-    return [invalid(path, name, 'the legacy signerName is not allowed via this API version')];
+    return [invalidField(path, name, 'the legacy signerName is not allowed via this API version')];
   }
   if (signer === undefined || more.length > 0) {
-    return [invalid(path, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'")];
+    return [
+      invalidField(path, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'"),
+    ];
   }
   return [
     ...(domain.length > signerDomainMaxLength ? [tooLong(path, signerDomainMaxLength)] : []),
@@ -83,7 +94,7 @@ function signerErrors(name: string): readonly FieldError[] {
     ...labelErrors(path, domain, dnsLabelProblems),
     ...(domain.includes('.')
       ? []
-      : [invalid(path, domain, 'should be a domain with at least two segments separated by dots')]),
+      : [invalidField(path, domain, 'should be a domain with at least two segments separated by dots')]),
     ...labelErrors(path, signer, dnsSubdomainProblems),
   ];
 }
@@ -91,17 +102,23 @@ function signerErrors(name: string): readonly FieldError[] {
 function validateRequest({ spec }: CertificateSigningRequest): readonly FieldError[] {
   const { request, signerName, expirationSeconds: seconds, usages: asked = [] } = spec;
   const problem = requestProblem(request);
-  const again = repeated(asked, (usage) => usage);
+  const again = findRepeatedIndexes(asked, (usage) => usage);
   return [
-    ...(problem === undefined ? [] : [invalid('spec.request', request, problem)]),
-    ...(asked.length === 0 ? [missing('spec.usages')] : []),
-    ...each(asked, 'spec.usages', (usage, path, index) => [
+    ...(problem === undefined ? [] : [invalidField('spec.request', request, problem)]),
+    ...(asked.length === 0 ? [requiredField('spec.usages')] : []),
+    ...checkEach(asked, 'spec.usages', (usage, path, index) => [
       ...(usages.includes(usage) ? [] : [notSupported(path, usage, usages)]),
-      ...(again.has(index) ? [duplicate(path, usage)] : []),
+      ...(again.has(index) ? [duplicateField(path, usage)] : []),
     ]),
     ...signerErrors(signerName),
     ...(seconds !== undefined && seconds < shortestSeconds
-      ? [invalid('spec.expirationSeconds', seconds, 'may not specify a duration less than 600 seconds (10 minutes)')]
+      ? [
+          invalidField(
+            'spec.expirationSeconds',
+            seconds,
+            'may not specify a duration less than 600 seconds (10 minutes)',
+          ),
+        ]
       : []),
   ];
 }

@@ -2,9 +2,9 @@
  * The status of a request for a certificate has two writers with an endpoint each: `approval` decides with the conditions Approved and
  * Denied, `status` is the signer's, for the certificate or the condition Failed.
  */
-import { type FieldError, duplicate, forbidden, invalid } from '../../field-error.ts';
+import { type FieldError, duplicateField, forbidden, invalidField } from '../../field-error.ts';
 import type { CertificateSigningRequest, CertificateSigningRequestCondition } from '../../object.ts';
-import { each, notEmpty, requireOneOf, repeated } from '../../validation/checks.ts';
+import { checkEach, notEmpty, requireOneOf, findRepeatedIndexes } from '../../validation/checks.ts';
 import { certificateProblem } from './signing-request.ts';
 
 type Condition = CertificateSigningRequestCondition;
@@ -67,15 +67,15 @@ export function signedStatus(
 }
 
 function conditionErrors(conditions: readonly Condition[] | undefined): readonly FieldError[] {
-  const again = repeated(conditions, ({ type }) => type);
+  const again = findRepeatedIndexes(conditions, ({ type }) => type);
   const [first] = (conditions ?? []).filter(({ type }) => decisions.includes(type));
-  return each(conditions, 'status.conditions', ({ type, status }, path, index) => [
+  return checkEach(conditions, 'status.conditions', ({ type, status }, path, index) => [
     ...notEmpty(`${path}.type`, type),
     ...requireOneOf(`${path}.status`, status, verdicts.includes(type) ? ['True'] : ['False', 'True', 'Unknown']),
     ...(decisions.includes(type) && type !== first?.type
-      ? [invalid('status.conditions', type, 'Approved and Denied conditions are mutually exclusive')]
+      ? [invalidField('status.conditions', type, 'Approved and Denied conditions are mutually exclusive')]
       : []),
-    ...(again.has(index) ? [duplicate(`${path}.type`, type)] : []),
+    ...(again.has(index) ? [duplicateField(`${path}.type`, type)] : []),
   ]);
 }
 
@@ -97,7 +97,7 @@ export function statusErrors(
     forbidden(path, `updates may not ${what} a condition of type ${JSON.stringify(type)}`);
   return [
     ...conditionErrors(object.status?.conditions),
-    ...(problem === undefined ? [] : [invalid('status.certificate', '<certificate data>', problem)]),
+    ...(problem === undefined ? [] : [invalidField('status.certificate', '<certificate data>', problem)]),
     ...verdicts.filter(isGone).map(refused('remove')),
     ...(endpoint === 'approval' ? [] : decisions.filter(isNew).map(refused('add'))),
     ...(oldCertificate !== '' && certificate !== oldCertificate

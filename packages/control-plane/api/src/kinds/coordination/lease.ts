@@ -5,7 +5,7 @@
 import type { Lease } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
-import { invalid } from '../../field-error.ts';
+import { invalidField } from '../../field-error.ts';
 import { nonNegative } from '../../validation/checks.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
@@ -35,7 +35,7 @@ export const leases = defineKind<Lease>({
   validate: ({ spec }) => [
     ...((spec?.leaseDurationSeconds ?? 1) > 0
       ? []
-      : [invalid('spec.leaseDurationSeconds', spec?.leaseDurationSeconds, 'must be greater than 0')]),
+      : [invalidField('spec.leaseDurationSeconds', spec?.leaseDurationSeconds, 'must be greater than 0')]),
     ...nonNegative('spec.leaseTransitions', spec?.leaseTransitions),
   ],
   strategy: {

@@ -2,7 +2,7 @@
 import type { ConfigMap } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
-import { collectErrors, forbidden, invalid, tooLong, type FieldError } from '../../field-error.ts';
+import { collectErrors, forbidden, invalidField, tooLong, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -22,7 +22,7 @@ function validateConfigMap({ data = {}, binaryData = {} }: ConfigMap): readonly 
     ...collectErrors(text, ([key]) => [
       ...invalidAll(`data[${key}]`, key, configKeyProblems(key)),
       ...(Object.hasOwn(binaryData, key)
-        ? [invalid(`data[${key}]`, key, 'duplicate of key present in binaryData')]
+        ? [invalidField(`data[${key}]`, key, 'duplicate of key present in binaryData')]
         : []),
     ]),
     ...collectErrors(binary, ([key]) => invalidAll(`binaryData[${key}]`, key, configKeyProblems(key))),

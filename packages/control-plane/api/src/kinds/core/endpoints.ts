@@ -1,12 +1,12 @@
 /** Endpoints: the addresses behind a service, in the form that existed before EndpointSlices. */
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, missing } from '../../field-error.ts';
+import { type FieldError, requiredField } from '../../field-error.ts';
 import type { EndpointAddress, EndpointSubset, Endpoints } from '../../object.ts';
 import { protocols } from '../../pod/validate-container.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { endpointIpErrors, ipErrors, ipWarnings } from '../../validation/addresses.ts';
-import { each, requireFormat, givenFormatted, requireOneOf, optionalFormatted } from '../../validation/checks.ts';
+import { checkEach, requireFormat, givenFormatted, requireOneOf, optionalFormatted } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
@@ -27,11 +27,11 @@ function addressErrors({ ip, hostname, nodeName }: EndpointAddress, path: string
 function subsetErrors({ addresses = [], notReadyAddresses = [], ports = [] }: EndpointSubset, path: string) {
   return [
     ...(addresses.length + notReadyAddresses.length === 0
-      ? [missing(path, 'must specify `addresses` or `notReadyAddresses`')]
+      ? [requiredField(path, 'must specify `addresses` or `notReadyAddresses`')]
       : []),
-    ...each(addresses, `${path}.addresses`, addressErrors),
-    ...each(notReadyAddresses, `${path}.notReadyAddresses`, addressErrors),
-    ...each(ports, `${path}.ports`, ({ name, port, protocol, appProtocol }, at) => [
+    ...checkEach(addresses, `${path}.addresses`, addressErrors),
+    ...checkEach(notReadyAddresses, `${path}.notReadyAddresses`, addressErrors),
+    ...checkEach(ports, `${path}.ports`, ({ name, port, protocol, appProtocol }, at) => [
       ...(ports.length > 1 ? requireFormat : optionalFormatted)(`${at}.name`, name, dnsLabelProblems),
       ...invalidAll(`${at}.port`, port, portNumberProblems(port)),
       ...requireOneOf(`${at}.protocol`, protocol, protocols),
@@ -80,11 +80,11 @@ export const endpoints = defineKind<Endpoints>({
     }));
     return { ...object, subsets: withProtocols };
   },
-  validate: ({ subsets }) => each(subsets, 'subsets', subsetErrors),
+  validate: ({ subsets }) => checkEach(subsets, 'subsets', subsetErrors),
   warnings: ({ subsets }) =>
-    each(subsets, 'subsets', (subset, path) =>
+    checkEach(subsets, 'subsets', (subset, path) =>
       (['addresses', 'notReadyAddresses'] as const).flatMap((list) =>
-        each(subset[list], `${path}.${list}`, ({ ip }, at) => ipWarnings(`${at}.ip`, ip)),
+        checkEach(subset[list], `${path}.${list}`, ({ ip }, at) => ipWarnings(`${at}.ip`, ip)),
       ),
     ),
   strategy: { allowCreateOnUpdate: true },

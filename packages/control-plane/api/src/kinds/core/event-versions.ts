@@ -1,9 +1,9 @@
 /** events.k8s.io/v1 beside the Event of the core group: other names for the same fields, and stricter rules. */
-import { type FieldError, invalid, missing } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField } from '../../field-error.ts';
 import type { Event, KubeObject, eventsV1 } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { each } from '../../validation/checks.ts';
-import { finalizerErrors, immutable, validateName } from '../../validation/metadata.ts';
+import { checkEach } from '../../validation/checks.ts';
+import { finalizerErrors, checkImmutable, validateName } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 export function toEventsV1(stored: Event): eventsV1.Event {
@@ -64,8 +64,8 @@ export function fromEventsV1(object: KubeObject): Event {
 function seriesErrors({ series }: Event): readonly FieldError[] {
   if (!series) return [];
   return [
-    ...((series.count ?? 0) < 2 ? [invalid('series.count', '', 'should be at least 2')] : []),
-    ...(series.lastObservedTime ? [] : [missing('series.lastObservedTime')]),
+    ...((series.count ?? 0) < 2 ? [invalidField('series.count', '', 'should be at least 2')] : []),
+    ...(series.lastObservedTime ? [] : [requiredField('series.lastObservedTime')]),
   ];
 }
 
@@ -78,9 +78,9 @@ function newEventErrors(event: Event): readonly FieldError[] {
   return [
     ...validateName(metadata, dnsSubdomainProblems),
     ...seriesErrors(event),
-    ...(eventTime ? [] : [missing('eventTime')]),
-    ...(type === 'Normal' || type === 'Warning' ? [] : [invalid('type', '', `has invalid value: ${type}`)]),
-    ...deprecated.map((field) => invalid(field, '', 'needs to be unset')),
+    ...(eventTime ? [] : [requiredField('eventTime')]),
+    ...(type === 'Normal' || type === 'Warning' ? [] : [invalidField('type', '', `has invalid value: ${type}`)]),
+    ...deprecated.map((field) => invalidField(field, '', 'needs to be unset')),
   ];
 }
 
@@ -100,13 +100,15 @@ const fixedFields = [
 
 /** In this API only the series of an event changes. Errors name most fields as the core group does. */
 export function validateEventsV1(event: Event, old: Event | undefined): readonly FieldError[] {
-  const finalizers = each(event.metadata.finalizers, 'metadata.finalizers', (name, at) => finalizerErrors(at, name));
+  const finalizers = checkEach(event.metadata.finalizers, 'metadata.finalizers', (name, at) =>
+    finalizerErrors(at, name),
+  );
   if (!old) return [...finalizers, ...newEventErrors(event)];
   return [
     ...finalizers,
     ...(deepEqual(event.series, old.series) ? [] : seriesErrors(event)),
-    ...fixedFields.flatMap((field) => immutable(field, event[field], old[field])),
-    ...immutable('source', event.source ?? {}, old.source ?? {}),
-    ...immutable('reportingController', event.reportingComponent, old.reportingComponent),
+    ...fixedFields.flatMap((field) => checkImmutable(field, event[field], old[field])),
+    ...checkImmutable('source', event.source ?? {}, old.source ?? {}),
+    ...checkImmutable('reportingController', event.reportingComponent, old.reportingComponent),
   ];
 }

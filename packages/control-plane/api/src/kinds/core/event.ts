@@ -3,7 +3,7 @@ import type { Event } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { integerColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { age } from '../../units/duration.ts';
-import { invalid, type FieldError } from '../../field-error.ts';
+import { invalidField, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { fromEventsV1, toEventsV1, validateEventsV1 } from './event-versions.ts';
@@ -73,7 +73,7 @@ function newFormErrors(event: Event): readonly FieldError[] {
       const max = maxLengths[name];
       return [
         ...(name === 'message' ? [] : notEmpty(name, value)),
-        ...(value.length > max ? [invalid(name, '', `can have at most ${max} characters`)] : []),
+        ...(value.length > max ? [invalidField(name, '', `can have at most ${max} characters`)] : []),
       ];
     }),
   ];
@@ -87,7 +87,7 @@ function validateEvent(event: Event): readonly FieldError[] {
   const { namespace: own = '' } = metadata;
   const fits = namespace === '' ? own === 'default' || (isNew && own === 'kube-system') : isNew || namespace === own;
   return [
-    ...(fits ? [] : [invalid('involvedObject.namespace', namespace, 'does not match event.namespace')]),
+    ...(fits ? [] : [invalidField('involvedObject.namespace', namespace, 'does not match event.namespace')]),
     ...(isNew ? newFormErrors(event) : []),
   ];
 }

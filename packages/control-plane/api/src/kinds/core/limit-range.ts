@@ -3,11 +3,11 @@ import { withRoundedLists } from '../../amounts.ts';
 import { getOwnEntry, withMetadata } from '../../object-rules.ts';
 import { createdColumn, nameColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { duplicate, type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
+import { duplicateField, type FieldError, forbidden, invalidField, requiredField } from '../../field-error.ts';
 import type { LimitRange, LimitRangeItem, ResourceList } from '../../object.ts';
 import { compareQuantities, parseQuantity } from '../../units/quantity.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each, repeated } from '../../validation/checks.ts';
+import { checkEach, findRepeatedIndexes } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { containerResourceErrors, isOvercommitAllowed, resourceNameErrors } from '../../validation/resource-names.ts';
@@ -52,9 +52,9 @@ function ratioErrors(item: LimitRangeItem, name: string, field: string): readonl
   const nanos = (amount: string): number => Number(parseQuantity(amount).nanos);
   const widest = min === undefined || max === undefined ? Infinity : nanos(max) / nanos(min);
   return [
-    ...(isAbove('1', ratio) ? [invalid(field, ratio, `ratio ${ratio} is less than 1`)] : []),
+    ...(isAbove('1', ratio) ? [invalidField(field, ratio, `ratio ${ratio} is less than 1`)] : []),
     ...(nanos(ratio) / 1e9 > widest
-      ? [invalid(field, ratio, `ratio ${ratio} is greater than max/min = ${widest.toFixed(6)}`)]
+      ? [invalidField(field, ratio, `ratio ${ratio} is greater than max/min = ${widest.toFixed(6)}`)]
       : []),
   ];
 }
@@ -69,12 +69,12 @@ function orderErrors(item: LimitRangeItem, name: string, path: string): readonly
       if (lower === undefined || upper === undefined || !isAbove(lower, upper)) return [];
       const highWord = low === 'defaultRequest' && high === 'default' ? 'default limit' : words[high];
       const detail = `${words[low]} value ${lower} is greater than ${highWord} value ${upper}`;
-      return [invalid(`${path}.${named}[${name}]`, amountOf(item, shown, name), detail)];
+      return [invalidField(`${path}.${named}[${name}]`, amountOf(item, shown, name), detail)];
     }),
     ...ratioErrors(item, name, `${path}.maxLimitRequestRatio[${name}]`),
     ...(differs && !isOvercommitAllowed(name)
       ? [
-          invalid(
+          invalidField(
             `${path}.defaultRequest[${name}]`,
             asked,
             `default value ${given} must equal to defaultRequest value ${asked} in ${name}`,
@@ -100,7 +100,12 @@ function itemErrors(item: LimitRangeItem, path: string): readonly FieldError[] {
       return listed.length > 0 ? [forbidden(`${path}.${bound}`, "may not be specified when `type` is 'Pod'")] : [];
     }),
     ...(needsStorage
-      ? [missing(`${path}.limits`, 'either minimum or maximum storage value is required, but neither was provided')]
+      ? [
+          requiredField(
+            `${path}.limits`,
+            'either minimum or maximum storage value is required, but neither was provided',
+          ),
+        ]
       : []),
     ...[...names].flatMap((name) => orderErrors(item, name, path)),
   ];
@@ -109,7 +114,7 @@ function itemErrors(item: LimitRangeItem, path: string): readonly FieldError[] {
 function typeErrors(field: string, type: string): readonly FieldError[] {
   const malformed = invalidAll(field, type, qualifiedNameProblems(type));
   if (malformed.length > 0 || type.includes('/') || types.includes(type)) return malformed;
-  return [invalid(field, type, 'must be a standard limit type or fully qualified')];
+  return [invalidField(field, type, 'must be a standard limit type or fully qualified')];
 }
 
 function withDefaultLimits(item: LimitRangeItem): LimitRangeItem {
@@ -141,9 +146,9 @@ export const limitRanges = defineKind<LimitRange>({
     },
   }),
   validate: ({ spec }) => {
-    const again = repeated(spec.limits, ({ type }) => type);
-    return each(spec.limits, 'spec.limits', (item, path, index) => [
-      ...(again.has(index) ? [duplicate(`${path}.type`, item.type)] : []),
+    const again = findRepeatedIndexes(spec.limits, ({ type }) => type);
+    return checkEach(spec.limits, 'spec.limits', (item, path, index) => [
+      ...(again.has(index) ? [duplicateField(`${path}.type`, item.type)] : []),
       ...itemErrors(item, path),
     ]);
   },

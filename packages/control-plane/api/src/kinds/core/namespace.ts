@@ -4,7 +4,7 @@ import type { Part } from '../../resource.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { invalid, type FieldError } from '../../field-error.ts';
+import { invalidField, type FieldError } from '../../field-error.ts';
 import { finalizerErrors } from '../../validation/metadata.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
 
@@ -31,7 +31,7 @@ function validateStatus({ status }: Namespace, { metadata }: Namespace): readonl
     metadata.deletionTimestamp === undefined ? ['Active', 'is empty'] : ['Terminating', 'is not empty'];
   return status?.phase === phase
     ? []
-    : [invalid('status.Phase', status?.phase, `may only be '${phase}' if \`deletionTimestamp\` ${text}`)];
+    : [invalidField('status.Phase', status?.phase, `may only be '${phase}' if \`deletionTimestamp\` ${text}`)];
 }
 
 /** Selectors trust this label, so no write may give it another value. */

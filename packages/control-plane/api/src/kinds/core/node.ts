@@ -4,12 +4,12 @@ import type { Node, NodeSpec, Taint } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, joinOrNone, nameColumn, none, textColumn, wideOnlyColumn } from '../../columns.ts';
-import { duplicate, forbidden, invalid, type FieldError } from '../../field-error.ts';
+import { duplicateField, forbidden, invalidField, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { taintEffects } from '../../pod/validate-scheduling.ts';
 import { parseRange, rangeErrors, rangeWarnings } from '../../validation/addresses.ts';
-import { each, requireOneOf, checkPositive, repeated } from '../../validation/checks.ts';
+import { checkEach, requireOneOf, checkPositive, findRepeatedIndexes } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { proxySubresource } from './connections.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -81,7 +81,7 @@ function validateTaint({ key, value = '', effect }: Taint, path: string): readon
   const problems = labelValueProblems(value);
   return [
     ...invalidAll(`${path}.key`, key, qualifiedNameProblems(key)),
-    ...(problems.length === 0 ? [] : [invalid(`${path}.value`, value, problems.join(';'))]),
+    ...(problems.length === 0 ? [] : [invalidField(`${path}.value`, value, problems.join(';'))]),
     ...requireOneOf(`${path}.effect`, effect, taintEffects),
   ];
 }
@@ -89,10 +89,10 @@ function validateTaint({ key, value = '', effect }: Taint, path: string): readon
 /** The errors name `metadata.taints`, as those of Kubernetes do. */
 function validateTaints({ spec }: Node): readonly FieldError[] {
   const path = 'metadata.taints';
-  const again = repeated(spec.taints, ({ key, effect }) => `${key}:${effect}`);
-  return each(spec.taints, path, (taint, at, index) => [
+  const again = findRepeatedIndexes(spec.taints, ({ key, effect }) => `${key}:${effect}`);
+  return checkEach(spec.taints, path, (taint, at, index) => [
     ...validateTaint(taint, at),
-    ...(again.has(index) ? [duplicate(at, taint, 'taints must be unique by key and effect pair')] : []),
+    ...(again.has(index) ? [duplicateField(at, taint, 'taints must be unique by key and effect pair')] : []),
   ]);
 }
 
@@ -111,19 +111,19 @@ function validateNode(node: Node): readonly FieldError[] {
     ...validateTaints(node),
     ...validateResources(node),
     ...checkPositive('nodeSwapStatus.capacity', node.status?.nodeInfo?.swap?.capacity),
-    ...each(podCIDRs, 'spec.podCIDRs', (cidr, at) => rangeErrors(at, cidr)),
+    ...checkEach(podCIDRs, 'spec.podCIDRs', (cidr, at) => rangeErrors(at, cidr)),
     ...(podCIDRs.length > 2 || (podCIDRs.length === 2 && families[0] === families[1])
-      ? [invalid('spec.podCIDRs', podCIDRs, 'may specify no more than one CIDR for each IP family')]
+      ? [invalidField('spec.podCIDRs', podCIDRs, 'may specify no more than one CIDR for each IP family')]
       : []),
   ];
 }
 
 function validateNodeStatus(node: Node): readonly FieldError[] {
-  const again = repeated(node.status?.addresses, ({ type, address }) => `${type} ${address}`);
+  const again = findRepeatedIndexes(node.status?.addresses, ({ type, address }) => `${type} ${address}`);
   return [
     ...validateResources(node),
-    ...each(node.status?.addresses, 'status.addresses', (address, at, index) =>
-      again.has(index) ? [duplicate(at, address)] : [],
+    ...checkEach(node.status?.addresses, 'status.addresses', (address, at, index) =>
+      again.has(index) ? [duplicateField(at, address)] : [],
     ),
   ];
 }
@@ -191,5 +191,5 @@ export const nodes = defineKind<Node>({
     prepareForUpdate: withoutKubeletConfig,
     prepareForStatusUpdate: withoutKubeletConfig,
   },
-  warnings: ({ spec }) => each(spec.podCIDRs, 'spec.podCIDRs', (cidr, at) => rangeWarnings(at, cidr)),
+  warnings: ({ spec }) => checkEach(spec.podCIDRs, 'spec.podCIDRs', (cidr, at) => rangeWarnings(at, cidr)),
 });

@@ -2,13 +2,13 @@
 import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, collectErrors, forbidden, invalid, notSupported } from '../../field-error.ts';
+import { type FieldError, collectErrors, forbidden, invalidField, notSupported } from '../../field-error.ts';
 import type { PersistentVolumeClaim, PersistentVolumeClaimSpec, TypedLocalObjectReference } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { compareQuantities, parseQuantity, quantityUnits } from '../../units/quantity.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { immutable, invalidAll } from '../../validation/metadata.ts';
+import { checkImmutable, invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { isNative } from '../../validation/resource-names.ts';
 import { accessModesText } from '../../volume/access-modes.ts';
@@ -84,7 +84,7 @@ function changeErrors({ spec }: PersistentVolumeClaim, { spec: before, status }:
     ...(shrinks && !isAbove(storageOf(spec), status?.capacity?.['storage'] ?? '0')
       ? [forbidden('spec.resources.requests.storage', 'field can not be less than status.capacity')]
       : []),
-    ...immutable('volumeMode', spec.volumeMode, before.volumeMode),
+    ...checkImmutable('volumeMode', spec.volumeMode, before.volumeMode),
     ...(hasClass && !nextClass && before.volumeAttributesClassName !== nextClass
       ? [
           forbidden(
@@ -104,7 +104,7 @@ function classChangeErrors(claim: PersistentVolumeClaim, old: PersistentVolumeCl
     if (claim.spec.storageClassName !== before) return [forbidden('spec', changeText)];
     if (now === undefined) return [];
   }
-  return immutable(`metadata.annotations.${classAnnotation}`, now ?? '', before ?? '');
+  return checkImmutable(`metadata.annotations.${classAnnotation}`, now ?? '', before ?? '');
 }
 
 const resizeStates = [
@@ -128,7 +128,7 @@ function validateStatus({ status = {} }: PersistentVolumeClaim): readonly FieldE
     ...(['capacity', 'allocatedResources'] as const).flatMap((list) =>
       collectErrors(Object.entries(status[list] ?? {}), ([name, amount]) =>
         isAbove('0', amount)
-          ? [invalid(`status.${list}[${name}]`, quantityUnits(amount), 'must be a valid resource quantity')]
+          ? [invalidField(`status.${list}[${name}]`, quantityUnits(amount), 'must be a valid resource quantity')]
           : [],
       ),
     ),

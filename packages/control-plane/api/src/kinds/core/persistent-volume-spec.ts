@@ -1,6 +1,6 @@
 /** The rules of a PersistentVolume's spec, which a VolumeAttachment may hold inline. */
 import { normalize } from 'node:path/posix';
-import { type FieldError, forbidden, missing } from '../../field-error.ts';
+import { type FieldError, forbidden, requiredField } from '../../field-error.ts';
 import type { PersistentVolumeSource, PersistentVolumeSpec, SecretReference } from '../../object.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
 import { requireFormat, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
@@ -45,9 +45,11 @@ function affinityErrors({ nodeAffinity, local, hostPath }: PersistentVolumeSpec,
   const { required } = nodeAffinity ?? {};
   const isLocal = local !== undefined && hostPath === undefined;
   return [
-    ...(nodeAffinity && !required ? [missing(`${field}.required`, 'must specify required node constraints')] : []),
+    ...(nodeAffinity && !required
+      ? [requiredField(`${field}.required`, 'must specify required node constraints')]
+      : []),
     ...nodeSelectorErrors(required, `${field}.required`),
-    ...(isLocal && !nodeAffinity ? [missing(field, 'Local volume requires node affinity')] : []),
+    ...(isLocal && !nodeAffinity ? [requiredField(field, 'Local volume requires node affinity')] : []),
   ];
 }
 
@@ -56,7 +58,7 @@ export function validateVolumeSpec(spec: PersistentVolumeSpec, path: string): re
   const { persistentVolumeReclaimPolicy: policy, volumeAttributesClassName: attributes, hostPath, csi } = spec;
   const isRoot = hostPath !== undefined && normalize(hostPath.path) === '/';
   return [
-    ...(spec.accessModes?.length ? [] : [missing(`${path}.accessModes`)]),
+    ...(spec.accessModes?.length ? [] : [requiredField(`${path}.accessModes`)]),
     ...accessModeErrors(spec.accessModes, `${path}.accessModes`),
     ...knownValue(`${path}.persistentVolumeReclaimPolicy`, policy, ['Delete', 'Recycle', 'Retain']),
     ...affinityErrors(spec, `${path}.nodeAffinity`),
@@ -66,10 +68,10 @@ export function validateVolumeSpec(spec: PersistentVolumeSpec, path: string): re
       : []),
     ...optionalFormatted(`${path}.storageClassName`, spec.storageClassName, dnsSubdomainProblems),
     ...knownValue(`${path}.volumeMode`, spec.volumeMode, ['Block', 'Filesystem']),
-    ...(attributes === '' ? [missing(`${path}.volumeAttributesClassName`, 'an empty string is disallowed')] : []),
+    ...(attributes === '' ? [requiredField(`${path}.volumeAttributesClassName`, 'an empty string is disallowed')] : []),
     ...optionalFormatted(`${path}.volumeAttributesClassName`, attributes, dnsSubdomainProblems),
     ...(attributes !== undefined && !csi
-      ? [missing(`${path}.csi`, 'has to be specified when using volumeAttributesClassName')]
+      ? [requiredField(`${path}.csi`, 'has to be specified when using volumeAttributesClassName')]
       : []),
   ];
 }
@@ -82,7 +84,7 @@ export function validateInlineVolumeSpec(spec: PersistentVolumeSpec, path: strin
     ...(['claimRef', 'capacity', 'nodeAffinity', 'storageClassName'] as const)
       .filter((field) => spec[field] !== undefined)
       .map((field) => forbidden(`${path}.${field}`, `may not be specified ${inline}`)),
-    ...(spec.csi ? [] : [missing(`${path}.csi`, `has to be specified ${inline}`)]),
+    ...(spec.csi ? [] : [requiredField(`${path}.csi`, `has to be specified ${inline}`)]),
     ...(policy === 'Retain'
       ? []
       : [forbidden(`${path}.persistentVolumeReclaimPolicy`, `may only be Retain ${inline}`)]),

@@ -2,13 +2,13 @@
 import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { PersistentVolume, PersistentVolumeSource, PersistentVolumeSpec, StringMap } from '../../object.ts';
 import { deepEqual, getOwnEntry } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each } from '../../validation/checks.ts';
-import { fieldIsImmutable, immutable } from '../../validation/metadata.ts';
+import { checkEach } from '../../validation/checks.ts';
+import { fieldIsImmutable, checkImmutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { positiveAmountErrors } from '../../validation/resource-names.ts';
 import { nodeTermWarnings, applicableWarnings } from '../../validation/warnings.ts';
@@ -23,7 +23,7 @@ import { validateVolumeSpec, volumeSources } from './persistent-volume-spec.ts';
 function capacityErrors({ capacity }: PersistentVolumeSpec): readonly FieldError[] {
   const names = Object.keys(capacity ?? {});
   return [
-    ...(names.length === 0 ? [missing('spec.capacity')] : []),
+    ...(names.length === 0 ? [requiredField('spec.capacity')] : []),
     ...(names.length === 1 && names[0] === 'storage' ? [] : [notSupported('spec.capacity', capacity, ['storage'])]),
     ...Object.entries(capacity ?? {}).flatMap(([name, amount]) =>
       positiveAmountErrors(`spec.capacity[${name}]`, amount),
@@ -91,9 +91,15 @@ function changeErrors(volume: PersistentVolume, oldVolume: PersistentVolume): re
     ...(deepEqual(sourceOf(kept as PersistentVolumeSpec), sourceOf(old))
       ? []
       : [forbidden(field, `${field} is immutable after creation`)]),
-    ...immutable('volumeMode', spec.volumeMode, old.volumeMode),
+    ...checkImmutable('volumeMode', spec.volumeMode, old.volumeMode),
     ...(old.nodeAffinity && !deepEqual(withBetaLabels(spec.nodeAffinity, old.nodeAffinity), old.nodeAffinity)
-      ? [invalid('nodeAffinity', spec.nodeAffinity, `${fieldIsImmutable}, except for updating from beta label to GA`)]
+      ? [
+          invalidField(
+            'nodeAffinity',
+            spec.nodeAffinity,
+            `${fieldIsImmutable}, except for updating from beta label to GA`,
+          ),
+        ]
       : []),
     ...(old.volumeAttributesClassName !== undefined && spec.volumeAttributesClassName === undefined
       ? [forbidden('spec.volumeAttributesClassName', 'update from non-nil value to nil is forbidden')]
@@ -161,7 +167,7 @@ export const persistentVolumes = defineKind<PersistentVolume>({
       'spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. Instead, the recommended approach is to use dynamic provisioning.',
     ]),
     ...sourceWarnings(spec, 'spec'),
-    ...each(
+    ...checkEach(
       spec.nodeAffinity?.required?.nodeSelectorTerms,
       'spec.nodeAffinity.required.nodeSelectorTerms',
       nodeTermWarnings,

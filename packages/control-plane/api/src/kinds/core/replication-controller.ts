@@ -9,7 +9,7 @@ import {
   wideOnlyColumn,
 } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { ReplicationController } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { defaultPodTemplate, withTemplateLabels } from '../../pod/pod-defaults.ts';
@@ -27,16 +27,16 @@ function validateController({ spec }: ReplicationController): readonly FieldErro
   const isEmpty = Object.keys(selector).length === 0;
   const errors = [
     ...nonNegative('spec.minReadySeconds', spec.minReadySeconds),
-    ...(isEmpty ? [missing('spec.selector')] : []),
+    ...(isEmpty ? [requiredField('spec.selector')] : []),
     ...nonNegative('spec.replicas', spec.replicas),
   ];
-  if (!template) return [...errors, missing('spec.template')];
+  if (!template) return [...errors, requiredField('spec.template')];
   const labels = template.metadata?.labels ?? {};
   const { restartPolicy = '' } = template.spec;
   return [
     ...errors,
     ...(!isEmpty && !matchesLabels(requirementsOfMap(selector), labels)
-      ? [invalid('spec.template.metadata.labels', labels, '`selector` does not match template `labels`')]
+      ? [invalidField('spec.template.metadata.labels', labels, '`selector` does not match template `labels`')]
       : []),
     ...validatePodTemplate(template, 'spec.template'),
     ...(restartPolicy === 'Always'

@@ -1,11 +1,11 @@
 /** `pods/resize`: changes how much processor time and memory the containers of a pod that runs ask for, and may have. */
 import type { Container, Pod, PodSpec } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
-import { forbidden, invalid, type FieldError } from '../../field-error.ts';
+import { forbidden, invalidField, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { qosClassOf } from '../../pod/qos.ts';
 import type { Part } from '../../resource.ts';
-import { each } from '../../validation/checks.ts';
+import { checkEach } from '../../validation/checks.ts';
 import { replaceOnlySpec, podPartErrors } from './pod-part.ts';
 
 const resizable = ['cpu', 'memory'] as const;
@@ -35,7 +35,7 @@ function orderErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
     const [now, before] = [spec[list] ?? [], old[list] ?? []];
     if (now.length !== before.length)
       return [forbidden(`spec.${list}`, `${list} may not be added or removed on resize`)];
-    return each(now, `spec.${list}`, ({ name }, at, index) =>
+    return checkEach(now, `spec.${list}`, ({ name }, at, index) =>
       name === before[index]?.name
         ? []
         : [forbidden(`${at}.name`, `${list} may not be renamed or reordered on resize`)],
@@ -75,7 +75,7 @@ function changeErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   if (misplaced.length > 0) return misplaced;
   const checks = { containers: containerErrors, initContainers: initContainerErrors };
   return lists.flatMap((list) =>
-    each(spec[list], `spec.${list}`, (container, at, index) =>
+    checkEach(spec[list], `spec.${list}`, (container, at, index) =>
       checks[list](container, old[list]?.[index] ?? container, at),
     ),
   );
@@ -94,7 +94,7 @@ function resizeErrors(pod: Pod, old: Pod): readonly FieldError[] {
     ...podPartErrors(pod, old),
     ...(qosClass === qosClassOf(spec)
       ? []
-      : [invalid('spec', qosClass, 'Pod QOS Class may not change as a result of resizing')]),
+      : [invalidField('spec', qosClass, 'Pod QOS Class may not change as a result of resizing')]),
     ...(running && !running.resources ? [forbidden('spec', 'Pod running on node without support for resize')] : []),
     ...changeErrors(spec, old.spec),
   ];

@@ -2,7 +2,7 @@
 import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, collectErrors, invalid, missing } from '../../field-error.ts';
+import { type FieldError, collectErrors, invalidField, requiredField } from '../../field-error.ts';
 import type {
   ResourceList,
   ResourceQuota,
@@ -42,7 +42,7 @@ function amountsErrors(amounts: ResourceList | undefined, path: string): readonl
     const isKnown = name.includes('/') || isQuotaResource(name);
     return [
       ...resourceNameErrors(at, name),
-      ...(isKnown ? [] : [invalid(at, name, 'must be a standard resource for quota')]),
+      ...(isKnown ? [] : [invalidField(at, name, 'must be a standard resource for quota')]),
       ...amountErrors(at, name, amount),
     ];
   });
@@ -63,7 +63,7 @@ function areOpposite(names: readonly string[]): boolean {
 /** Each error shows the whole list, so a fault is told once, however many scopes have it. */
 function scopeErrors(spec: ResourceQuotaSpec): readonly FieldError[] {
   const { scopes: names = [] } = spec;
-  const wrong = (detail: string): FieldError => invalid('spec.scopes', names, detail);
+  const wrong = (detail: string): FieldError => invalidField('spec.scopes', names, detail);
   return [
     ...(names.every((scope) => Object.hasOwn(scopes, scope)) ? [] : [wrong('unsupported scope')]),
     ...(fitNot(spec, names) ? [wrong('unsupported scope applied to resource')] : []),
@@ -76,28 +76,31 @@ function operatorErrors({ scopeName, operator, values = [] }: ScopedResourceSele
   const onlyExists =
     "must be 'Exists' when scope is any of ResourceQuotaScopeTerminating, ResourceQuotaScopeNotTerminating, ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity";
   const wrongScope =
-    withoutValue.includes(scopeName) && operator !== 'Exists' ? [invalid(field, operator, onlyExists)] : [];
+    withoutValue.includes(scopeName) && operator !== 'Exists' ? [invalidField(field, operator, onlyExists)] : [];
   switch (operator) {
     case 'In':
     case 'NotIn':
       if (values.length > 0) return wrongScope;
       return [
         ...wrongScope,
-        missing(`${path}.values`, "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector"),
+        requiredField(
+          `${path}.values`,
+          "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector",
+        ),
       ];
     case 'Exists':
     case 'DoesNotExist':
       if (values.length === 0) return wrongScope;
       return [
         ...wrongScope,
-        invalid(
+        invalidField(
           `${path}.values`,
           values,
           "must be no value when `operator` is 'Exist' or 'DoesNotExist' for scope selector",
         ),
       ];
     default:
-      return [...wrongScope, invalid(field, operator, 'not a valid selector operator')];
+      return [...wrongScope, invalidField(field, operator, 'not a valid selector operator')];
   }
 }
 
@@ -110,11 +113,11 @@ function selectorErrors(spec: ResourceQuotaSpec): readonly FieldError[] {
     ...expressions.flatMap((expression) => [
       ...(Object.hasOwn(scopes, expression.scopeName)
         ? []
-        : [invalid(`${path}.scopeName`, expression.scopeName, 'unsupported scope')]),
+        : [invalidField(`${path}.scopeName`, expression.scopeName, 'unsupported scope')]),
       ...operatorErrors(expression, path),
     ]),
-    ...(fitNot(spec, names) ? [invalid(path, spec.scopeSelector, 'unsupported scope applied to resource')] : []),
-    ...(areOpposite(names) ? [invalid(path, spec.scopes, 'conflicting scopes')] : []),
+    ...(fitNot(spec, names) ? [invalidField(path, spec.scopeSelector, 'unsupported scope applied to resource')] : []),
+    ...(areOpposite(names) ? [invalidField(path, spec.scopes, 'conflicting scopes')] : []),
   ];
 }
 
@@ -127,7 +130,7 @@ function scopesChange({ spec }: ResourceQuota, { spec: old }: ResourceQuota): re
   const sorted = (names: readonly string[] = []): readonly string[] => [...new Set(names)].toSorted();
   return deepEqual(sorted(spec.scopes), sorted(old.scopes))
     ? []
-    : [invalid('spec.scopes', spec.scopes, fieldIsImmutable)];
+    : [invalidField('spec.scopes', spec.scopes, fieldIsImmutable)];
 }
 
 /** `pods: 2/10, cpu: 500m/2`, for names that one of two tests picks. */

@@ -3,10 +3,10 @@ import type { Secret, StringMap } from '../../object.ts';
 import { parseJson } from '../../schema/parse-json.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
-import { collectErrors, invalid, missing, tooLong, type FieldError } from '../../field-error.ts';
+import { collectErrors, invalidField, requiredField, tooLong, type FieldError } from '../../field-error.ts';
 import { notEmpty } from '../../validation/checks.ts';
 import { keyPairProblem } from '../../validation/key-pair.ts';
-import { immutable, invalidAll } from '../../validation/metadata.ts';
+import { checkImmutable, invalidAll } from '../../validation/metadata.ts';
 import { dataMaxBytes, immutableDataErrors } from './config-map.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { configKeyProblems, dnsSubdomainProblems } from '../../validation/names.ts';
@@ -30,15 +30,15 @@ function jsonObjectProblem(text: string): string | undefined {
 /** Credentials for a registry of images are a JSON object. */
 function credentialErrors(data: StringMap, key: string): readonly FieldError[] {
   const value = data[key];
-  if (value === undefined) return [missing(`data[${key}]`)];
+  if (value === undefined) return [requiredField(`data[${key}]`)];
   const problem = jsonObjectProblem(Buffer.from(value, 'base64').toString());
-  return problem === undefined ? [] : [invalid(`data[${key}]`, '<secret contents redacted>', problem)];
+  return problem === undefined ? [] : [invalidField(`data[${key}]`, '<secret contents redacted>', problem)];
 }
 
 /** A secret of a known type must hold certain keys, or have an annotation. */
 function typeErrors({ type, data = {}, metadata }: Secret): readonly FieldError[] {
   const absent = (...keys: readonly string[]): readonly FieldError[] =>
-    keys.filter((key) => !Object.hasOwn(data, key)).map((key) => missing(`data[${key}]`));
+    keys.filter((key) => !Object.hasOwn(data, key)).map((key) => requiredField(`data[${key}]`));
   switch (type) {
     case 'kubernetes.io/service-account-token':
       return notEmpty(`metadata.annotations[${accountAnnotation}]`, metadata.annotations?.[accountAnnotation]);
@@ -109,7 +109,7 @@ export const secrets = defineKind<Secret>({
   validate: validateSecret,
   warnings: secretWarnings,
   validateUpdate: (object, old) => [
-    ...immutable('type', object.type, old.type),
+    ...checkImmutable('type', object.type, old.type),
     ...immutableDataErrors(object, old, ['data']),
     ...validateSecret(object),
   ],

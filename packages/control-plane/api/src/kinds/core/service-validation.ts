@@ -3,10 +3,10 @@ import type { Service, ServicePort, ServiceSpec } from '../../object.ts';
 import { isIP } from 'node:net';
 import {
   collectErrors,
-  duplicate,
+  duplicateField,
   forbidden,
-  invalid,
-  missing,
+  invalidField,
+  requiredField,
   notSupported,
   type FieldError,
 } from '../../field-error.ts';
@@ -14,14 +14,14 @@ import { deepEqual } from '../../object-rules.ts';
 import { protocols } from '../../pod/validate-container.ts';
 import { endpointIpErrors, ipErrors, isDualStack, rangeErrors } from '../../validation/addresses.ts';
 import {
-  each,
+  checkEach,
   requireFormat,
   givenFormatted,
   knownValue,
   requireOneOf,
   optionalFormatted,
   portReference,
-  repeated,
+  findRepeatedIndexes,
 } from '../../validation/checks.ts';
 import { fieldIsImmutable, invalidAll, validateLabels } from '../../validation/metadata.ts';
 import {
@@ -55,19 +55,19 @@ function validatePort(servicePort: ServicePort, path: string, needsName: boolean
 }
 
 function validatePorts({ ports = [], type }: ServiceSpec): readonly FieldError[] {
-  const sameName = repeated(ports, ({ name = '' }) => name);
-  const sameNodePort = repeated(ports, ({ nodePort = 0, protocol = '' }) =>
+  const sameName = findRepeatedIndexes(ports, ({ name = '' }) => name);
+  const sameNodePort = findRepeatedIndexes(ports, ({ nodePort = 0, protocol = '' }) =>
     nodePort === 0 ? '' : `${protocol}/${nodePort}`,
   );
-  const samePort = repeated(ports, ({ port, protocol = '' }) => `${protocol}/${port}`);
-  return each(ports, 'spec.ports', (port, at, index) => [
+  const samePort = findRepeatedIndexes(ports, ({ port, protocol = '' }) => `${protocol}/${port}`);
+  return checkEach(ports, 'spec.ports', (port, at, index) => [
     ...validatePort(port, at, ports.length > 1),
-    ...(sameName.has(index) ? [duplicate(`${at}.name`, port.name)] : []),
+    ...(sameName.has(index) ? [duplicateField(`${at}.name`, port.name)] : []),
     ...(port.nodePort && type === 'ClusterIP'
       ? [forbidden(`${at}.nodePort`, "may not be used when `type` is 'ClusterIP'")]
       : []),
-    ...(sameNodePort.has(index) ? [duplicate(`${at}.nodePort`, port.nodePort)] : []),
-    ...(samePort.has(index) ? [duplicate(at, { protocol: port.protocol, port: port.port })] : []),
+    ...(sameNodePort.has(index) ? [duplicateField(`${at}.nodePort`, port.nodePort)] : []),
+    ...(samePort.has(index) ? [duplicateField(at, { protocol: port.protocol, port: port.port })] : []),
   ]);
 }
 
@@ -84,11 +84,11 @@ function validateExternalName(spec: ServiceSpec): readonly FieldError[] {
 
 function validateFamilies(spec: ServiceSpec): readonly FieldError[] {
   const { ipFamilies, ipFamilyPolicy } = spec;
-  const again = repeated(ipFamilies, (family) => family);
+  const again = findRepeatedIndexes(ipFamilies, (family) => family);
   return [
-    ...each(ipFamilies, 'spec.ipFamilies', (family, at, index) => [
+    ...checkEach(ipFamilies, 'spec.ipFamilies', (family, at, index) => [
       ...knownValue(at, family, ['IPv4', 'IPv6']),
-      ...(again.has(index) ? [duplicate(at, family)] : []),
+      ...(again.has(index) ? [duplicateField(at, family)] : []),
     ]),
     ...knownValue('spec.ipFamilyPolicy', ipFamilyPolicy, ['PreferDualStack', 'RequireDualStack', 'SingleStack']),
   ];
@@ -100,20 +100,20 @@ export function validateClusterIps(spec: ServiceSpec): readonly FieldError[] {
   const mismatch =
     clusterIP === '' ? 'must be empty when `clusterIP` is not specified' : 'first value must match `clusterIP`';
   return [
-    ...((clusterIPs[0] ?? '') === clusterIP ? [] : [invalid(field, clusterIPs, mismatch)]),
+    ...((clusterIPs[0] ?? '') === clusterIP ? [] : [invalidField(field, clusterIPs, mismatch)]),
     ...validateFamilies(spec),
     ...(clusterIPs[0] === 'None' && clusterIPs.length > 1
-      ? [invalid(field, clusterIPs, "'None' must be the first and only value")]
+      ? [invalidField(field, clusterIPs, "'None' must be the first and only value")]
       : []),
-    ...each(clusterIPs, field, (ip, at, index) => (index === 0 && ip === 'None' ? [] : ipErrors(at, ip))),
-    ...(clusterIPs.length > 2 ? [invalid(field, clusterIPs, 'may only hold up to 2 values')] : []),
+    ...checkEach(clusterIPs, field, (ip, at, index) => (index === 0 && ip === 'None' ? [] : ipErrors(at, ip))),
+    ...(clusterIPs.length > 2 ? [invalidField(field, clusterIPs, 'may only hold up to 2 values')] : []),
     ...(clusterIPs.length === 2 && !clusterIPs.includes('None') && !isDualStack(clusterIPs)
-      ? [invalid(field, clusterIPs, 'may specify no more than one IP for each IP family')]
+      ? [invalidField(field, clusterIPs, 'may specify no more than one IP for each IP family')]
       : []),
-    ...each(clusterIPs, field, (ip, at, index) => {
+    ...checkEach(clusterIPs, field, (ip, at, index) => {
       const family = ipFamilies[index];
       if (isIP(ip) === 0 || family === undefined || isIP(ip) === (family === 'IPv6' ? 6 : 4)) return [];
-      return [invalid(at, ip, `expected an ${family} value as indicated by \`ipFamilies[${index}]\``)];
+      return [invalidField(at, ip, `expected an ${family} value as indicated by \`ipFamilies[${index}]\``)];
     }),
   ];
 }
@@ -124,7 +124,7 @@ function validateAffinity({ sessionAffinity, sessionAffinityConfig }: ServiceSpe
   return [
     ...requireOneOf('spec.sessionAffinity', sessionAffinity, ['ClientIP', 'None']),
     ...(sessionAffinity === 'ClientIP' && seconds !== undefined && (seconds <= 0 || seconds > affinityMaxSeconds)
-      ? [invalid(field, seconds, `must be greater than 0 and less than ${affinityMaxSeconds}`)]
+      ? [invalidField(field, seconds, `must be greater than 0 and less than ${affinityMaxSeconds}`)]
       : []),
   ];
 }
@@ -138,7 +138,7 @@ function validateBalancer(spec: ServiceSpec): readonly FieldError[] {
     isSet && !isBalancer ? [forbidden(field, onlyBalanced)] : [];
   return [
     ...misplaced(path, ranges.length > 0),
-    ...each(ranges, path, (range, at) => rangeErrors(at, range.trim())),
+    ...checkEach(ranges, path, (range, at) => rangeErrors(at, range.trim())),
     ...misplaced('spec.allocateLoadBalancerNodePorts', allocateLoadBalancerNodePorts !== undefined),
     ...misplaced('spec.loadBalancerClass', loadBalancerClass !== undefined),
     ...(isBalancer ? givenFormatted('spec.loadBalancerClass', loadBalancerClass, qualifiedNameProblems) : []),
@@ -157,7 +157,7 @@ function validateAnnotations({ metadata, spec }: Service): readonly FieldError[]
   const mismatch = `must match annotations[${hintsAnnotation}] when both are specified`;
   return [
     ...(hints !== undefined && mode !== undefined && hints !== mode
-      ? [invalid(`metadata.annotations[${modeAnnotation}]`, mode, mismatch)]
+      ? [invalidField(`metadata.annotations[${modeAnnotation}]`, mode, mismatch)]
       : []),
     ...(rangesCount && !isLoadBalancer(spec) ? [forbidden(field, onlyBalanced)] : []),
     ...(rangesCount && ranges.trim() !== ''
@@ -172,11 +172,11 @@ function validateTraffic(spec: ServiceSpec): readonly FieldError[] {
     ...(isExternal(spec)
       ? requireOneOf('spec.externalTrafficPolicy', outside, policies)
       : outside
-        ? [invalid('spec.externalTrafficPolicy', outside, 'may only be set for externally-accessible services')]
+        ? [invalidField('spec.externalTrafficPolicy', outside, 'may only be set for externally-accessible services')]
         : []),
     ...(healthCheckNodePort !== 0 && !hasHealthCheck(spec)
       ? [
-          invalid(
+          invalidField(
             'spec.healthCheckNodePort',
             healthCheckNodePort,
             "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'",
@@ -198,16 +198,16 @@ export function validateService(service: Service): readonly FieldError[] {
   const { ports = [], type, externalIPs } = spec;
   const hasName = type === 'ExternalName';
   return [
-    ...(ports.length === 0 && !isHeadless(spec) && !hasName ? [missing('spec.ports')] : []),
+    ...(ports.length === 0 && !isHeadless(spec) && !hasName ? [requiredField('spec.ports')] : []),
     ...(hasName ? validateExternalName(spec) : []),
     ...validatePorts(spec),
     ...validateLabels(spec.selector, 'spec.selector'),
     ...validateAffinity(spec),
     ...(isHeadless(spec) && hasNodePorts(spec)
-      ? [invalid('spec.clusterIPs[0]', 'None', `may not be set to 'None' for ${type} services`)]
+      ? [invalidField('spec.clusterIPs[0]', 'None', `may not be set to 'None' for ${type} services`)]
       : []),
     ...(hasName ? [] : validateClusterIps(spec)),
-    ...each(externalIPs, 'spec.externalIPs', (ip, at) => {
+    ...checkEach(externalIPs, 'spec.externalIPs', (ip, at) => {
       const malformed = ipErrors(at, ip);
       return malformed.length > 0 ? malformed : endpointIpErrors(at, ip);
     }),
@@ -230,14 +230,14 @@ export function validateServiceUpdate(object: Service, { spec: old }: Service): 
     [0, 1].filter((index) => keepsAddress && now[index] && before[index] && now[index] !== before[index]);
   return [
     ...changedAt(clusterIPs, old.clusterIPs ?? [old.clusterIP ?? '']).map((index) =>
-      invalid(`spec.clusterIPs[${index}]`, clusterIPs, 'may not change once set'),
+      invalidField(`spec.clusterIPs[${index}]`, clusterIPs, 'may not change once set'),
     ),
     // Kubernetes names the first family, whichever family changed.
     ...(!(isHeadless(spec) && isHeadless(old)) && changedAt(ipFamilies, old.ipFamilies).length > 0
-      ? [invalid('spec.ipFamilies[0]', ipFamilies, 'may not change once set')]
+      ? [invalidField('spec.ipFamilies[0]', ipFamilies, 'may not change once set')]
       : []),
     ...(isLoadBalancer(spec) && isLoadBalancer(old) && !deepEqual(loadBalancerClass, old.loadBalancerClass)
-      ? [invalid('spec.loadBalancerClass', loadBalancerClass, 'may not change once set')]
+      ? [invalidField('spec.loadBalancerClass', loadBalancerClass, 'may not change once set')]
       : []),
     ...(hasHealthCheck(spec) &&
     hasHealthCheck(old) &&
@@ -255,12 +255,14 @@ export function validateServiceStatus({ spec, status }: Service): readonly Field
   if (ingress.length > 0 && !isLoadBalancer(spec)) {
     return [forbidden(path, "may only be used when `spec.type` is 'LoadBalancer'")];
   }
-  return each(ingress, path, ({ ip = '', ipMode, hostname = '' }, at) => [
+  return checkEach(ingress, path, ({ ip = '', ipMode, hostname = '' }, at) => [
     ...(ip === '' ? [] : ipErrors(`${at}.ip`, ip)),
     ...(ipMode !== undefined && ip === ''
       ? [forbidden(`${at}.ipMode`, 'may not be specified when `ip` is not set')]
       : knownValue(`${at}.ipMode`, ipMode, ['Proxy', 'VIP'])),
     ...optionalFormatted(`${at}.hostname`, hostname, dnsSubdomainProblems),
-    ...(isIP(hostname) === 0 ? [] : [invalid(`${at}.hostname`, hostname, 'must be a DNS name, not an IP address')]),
+    ...(isIP(hostname) === 0
+      ? []
+      : [invalidField(`${at}.hostname`, hostname, 'must be a DNS name, not an IP address')]),
   ]);
 }

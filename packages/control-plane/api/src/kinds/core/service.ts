@@ -14,7 +14,7 @@ import { validateService, validateServiceStatus, validateServiceUpdate } from '.
 import { proxySubresource } from './connections.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { ipWarnings, rangeWarnings } from '../../validation/addresses.ts';
-import { each } from '../../validation/checks.ts';
+import { checkEach } from '../../validation/checks.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
 import { hasAnnotation, applicableWarnings } from '../../validation/warnings.ts';
 
@@ -76,9 +76,9 @@ function serviceWarnings(service: Service): readonly string[] {
 
 function addressWarnings({ spec }: Service): readonly string[] {
   return [
-    ...each(spec.externalIPs, 'spec.externalIPs', (ip, at) => ipWarnings(at, ip)),
+    ...checkEach(spec.externalIPs, 'spec.externalIPs', (ip, at) => ipWarnings(at, ip)),
     ...ipWarnings('spec.loadBalancerIP', spec.loadBalancerIP),
-    ...each(spec.loadBalancerSourceRanges, 'spec.loadBalancerSourceRanges', (cidr, at) => rangeWarnings(at, cidr)),
+    ...checkEach(spec.loadBalancerSourceRanges, 'spec.loadBalancerSourceRanges', (cidr, at) => rangeWarnings(at, cidr)),
   ];
 }
 

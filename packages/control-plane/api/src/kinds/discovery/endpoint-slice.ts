@@ -2,21 +2,21 @@
 import type { Endpoint, EndpointSlice } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
-import { duplicate, invalid, missing, tooMany, type FieldError } from '../../field-error.ts';
+import { duplicateField, invalidField, requiredField, tooMany, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { protocols } from '../../pod/validate-container.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { endpointIpErrors, ipErrors } from '../../validation/addresses.ts';
 import {
-  each,
+  checkEach,
   givenFormatted,
   knownValue,
   requireOneOf,
   optionalFormatted,
-  repeated,
+  findRepeatedIndexes,
 } from '../../validation/checks.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { isIP } from 'node:net';
 import { defineKind } from '../../registration/define-kind.ts';
 import {
@@ -55,11 +55,11 @@ const columns: readonly Column<EndpointSlice>[] = [
 function domainErrors(field: string, name: string): readonly FieldError[] {
   const plain = name.replace(/\.$/u, '');
   const problems = dnsSubdomainProblems(plain);
-  if (name === '') return [missing(field)];
-  if (problems.length > 0) return [invalid(field, plain, problems.join(','))];
+  if (name === '') return [requiredField(field)];
+  if (problems.length > 0) return [invalidField(field, plain, problems.join(','))];
   return plain.includes('.')
     ? []
-    : [invalid(field, plain, 'should be a domain with at least two segments separated by dots')];
+    : [invalidField(field, plain, 'should be a domain with at least two segments separated by dots')];
 }
 
 function addressErrors(address: string, type: string, path: string, listPath: string): readonly FieldError[] {
@@ -67,7 +67,9 @@ function addressErrors(address: string, type: string, path: string, listPath: st
   const malformed = ipErrors(path, address);
   if (malformed.length > 0) return malformed;
   return [
-    ...(isIP(address) === (type === 'IPv6' ? 6 : 4) ? [] : [invalid(listPath, address, `must be an ${type} address`)]),
+    ...(isIP(address) === (type === 'IPv6' ? 6 : 4)
+      ? []
+      : [invalidField(listPath, address, `must be an ${type} address`)]),
     ...endpointIpErrors(path, address),
   ];
 }
@@ -78,9 +80,9 @@ function hintErrors(
   format: (name: string) => readonly string[],
 ): readonly FieldError[] {
   if (hints && hints.length > hintsMax) return [tooMany(path, hints.length, hintsMax)];
-  const again = repeated(hints, ({ name }) => `name ${name}`);
-  return each(hints, path, ({ name }, at, index) => [
-    ...(again.has(index) ? [duplicate(`${at}.name`, name)] : []),
+  const again = findRepeatedIndexes(hints, ({ name }) => `name ${name}`);
+  return checkEach(hints, path, ({ name }, at, index) => [
+    ...(again.has(index) ? [duplicateField(`${at}.name`, name)] : []),
     ...givenFormatted(`${at}.name`, name, format),
   ]);
 }
@@ -88,9 +90,9 @@ function hintErrors(
 function endpointErrors({ addresses, nodeName, hostname, hints }: Endpoint, path: string, type: string) {
   const field = `${path}.addresses`;
   return [
-    ...(addresses.length === 0 ? [missing(field, 'must contain at least 1 address')] : []),
+    ...(addresses.length === 0 ? [requiredField(field, 'must contain at least 1 address')] : []),
     ...(addresses.length > addressesMax ? [tooMany(field, addresses.length, addressesMax)] : []),
-    ...each(addresses, field, (address, at) => addressErrors(address, type, at, field)),
+    ...checkEach(addresses, field, (address, at) => addressErrors(address, type, at, field)),
     ...givenFormatted(`${path}.nodeName`, nodeName, dnsSubdomainProblems),
     ...givenFormatted(`${path}.hostname`, hostname, dnsLabelProblems),
     ...hintErrors(hints?.forZones, `${path}.hints.forZones`, labelValueProblems),
@@ -100,10 +102,10 @@ function endpointErrors({ addresses, nodeName, hostname, hints }: Endpoint, path
 
 function portErrors(ports: EndpointSlice['ports']): readonly FieldError[] {
   if (ports.length > portsMax) return [tooMany('ports', ports.length, portsMax)];
-  const again = repeated(ports, ({ name = '' }) => `name ${name}`);
-  return each(ports, 'ports', ({ name = '', protocol, appProtocol }, at, index) => [
+  const again = findRepeatedIndexes(ports, ({ name = '' }) => `name ${name}`);
+  return checkEach(ports, 'ports', ({ name = '', protocol, appProtocol }, at, index) => [
     ...optionalFormatted(`${at}.name`, name, dnsLabelProblems),
-    ...(again.has(index) ? [duplicate(`${at}.name`, name)] : []),
+    ...(again.has(index) ? [duplicateField(`${at}.name`, name)] : []),
     ...knownValue(`${at}.protocol`, protocol, protocols),
     ...givenFormatted(`${at}.appProtocol`, appProtocol, qualifiedNameProblems),
   ]);
@@ -116,7 +118,9 @@ function validateSlice({ addressType, endpoints, ports }: EndpointSlice, old?: E
     ...portErrors(ports),
     ...(endpoints.length > endpointsMax
       ? [tooMany('endpoints', endpoints.length, endpointsMax)]
-      : each(isSettled ? [] : endpoints, 'endpoints', (endpoint, at) => endpointErrors(endpoint, at, addressType))),
+      : checkEach(isSettled ? [] : endpoints, 'endpoints', (endpoint, at) =>
+          endpointErrors(endpoint, at, addressType),
+        )),
   ];
 }
 
@@ -144,7 +148,7 @@ export const endpointSlices = defineKind<EndpointSlice>({
   validate: (object) => validateSlice(object),
   validateUpdate: (object, old) => [
     ...validateSlice(object, old),
-    ...immutable('addressType', object.addressType, old.addressType),
+    ...checkImmutable('addressType', object.addressType, old.addressType),
   ],
   warnings: ({ addressType }) => (addressType === 'FQDN' ? ['spec.addressType: FQDN endpoints are deprecated'] : []),
   raisesGeneration: (object, old) => {

@@ -1,11 +1,18 @@
 /** FlowSchemas: which requests share a priority level, and how they are told apart. */
 import { ageColumn, integerColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, duplicate, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import {
+  type FieldError,
+  duplicateField,
+  forbidden,
+  invalidField,
+  requiredField,
+  notSupported,
+} from '../../field-error.ts';
 import type { flowcontrolV1 as v1 } from '../../object.ts';
 import { whenFieldChanged, withOldMetadata } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each, notEmpty, repeated, wildcardAlone } from '../../validation/checks.ts';
+import { checkEach, notEmpty, findRepeatedIndexes, wildcardAlone } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 
@@ -34,7 +41,7 @@ function subjectErrors(subject: v1.Subject, path: string): readonly FieldError[]
   return [
     ...(own
       ? notEmpty(`${at}.name`, own.name)
-      : [missing(at, `${fields[kind]} is required when subject kind is '${kind}'`)]),
+      : [requiredField(at, `${fields[kind]} is required when subject kind is '${kind}'`)]),
     ...(subject.serviceAccount && kind === 'ServiceAccount' ? accountErrors(subject.serviceAccount, at) : []),
     ...others.map(([other, field]) =>
       forbidden(`${path}.${field}`, `${field} is forbidden when subject kind is not '${other}'`),
@@ -46,13 +53,13 @@ function accountErrors({ name, namespace }: v1.ServiceAccountSubject, path: stri
   return [
     ...(name === '' || name === '*' ? [] : invalidAll(`${path}.name`, name, dnsSubdomainProblems(name))),
     ...(namespace === ''
-      ? [missing(`${path}.namespace`, 'must specify namespace for service account')]
+      ? [requiredField(`${path}.namespace`, 'must specify namespace for service account')]
       : invalidAll(`${path}.namespace`, namespace, dnsLabelProblems(namespace))),
   ];
 }
 
 function verbErrors(asked: readonly string[], path: string): readonly FieldError[] {
-  if (asked.length === 0) return [missing(path, 'verbs must contain at least one value')];
+  if (asked.length === 0) return [requiredField(path, 'verbs must contain at least one value')];
   if (asked.includes('*')) return wildcardAlone(path, asked, 'verbs');
   return asked.every((verb) => verbs.includes(verb)) ? [] : [notSupported(path, asked, verbs)];
 }
@@ -64,37 +71,37 @@ function resourceRuleErrors(rule: v1.ResourcePolicyRule, path: string): readonly
   return [
     ...verbErrors(rule.verbs, `${path}.verbs`),
     ...(apiGroups.length === 0
-      ? [missing(`${path}.apiGroups`, 'resource rules must supply at least one api group')]
+      ? [requiredField(`${path}.apiGroups`, 'resource rules must supply at least one api group')]
       : wildcardAlone(`${path}.apiGroups`, apiGroups, 'api groups')),
     ...(resources.length === 0
-      ? [missing(`${path}.resources`, 'resource rules must supply at least one resource')]
+      ? [requiredField(`${path}.resources`, 'resource rules must supply at least one resource')]
       : wildcardAlone(`${path}.resources`, resources, 'resources')),
-    ...(namespaces.length === 0 && !clusterScope ? [missing(`${path}.namespaces`, nowhere)] : []),
+    ...(namespaces.length === 0 && !clusterScope ? [requiredField(`${path}.namespaces`, nowhere)] : []),
     ...wildcardAlone(`${path}.namespaces`, namespaces, 'namespaces'),
     ...(namespaces.includes('*')
       ? []
-      : each(namespaces, `${path}.namespaces`, (namespace, at) =>
-          dnsLabelProblems(namespace).map((problem) => invalid(at, namespace, intro + problem)),
+      : checkEach(namespaces, `${path}.namespaces`, (namespace, at) =>
+          dnsLabelProblems(namespace).map((problem) => invalidField(at, namespace, intro + problem)),
         )),
   ];
 }
 
 function urlErrors(url: string, path: string): readonly FieldError[] {
   const stars = url.split('*').length - 1;
-  if (url === '') return [invalid(path, url, 'must not be empty')];
-  if (!url.startsWith('/')) return [invalid(path, url, 'must start with slash')];
-  if (url.includes(' ')) return [invalid(path, url, 'must not contain white-space')];
-  if (url.includes('//')) return [invalid(path, url, 'must not contain double slash')];
+  if (url === '') return [invalidField(path, url, 'must not be empty')];
+  if (!url.startsWith('/')) return [invalidField(path, url, 'must start with slash')];
+  if (url.includes(' ')) return [invalidField(path, url, 'must not contain white-space')];
+  if (url.includes('//')) return [invalidField(path, url, 'must not contain double slash')];
   const isPrefix = stars === 0 || (stars === 1 && url.endsWith('/*'));
-  return isPrefix ? [] : [invalid(path, url, 'wildcard can only do suffix matching')];
+  return isPrefix ? [] : [invalidField(path, url, 'wildcard can only do suffix matching')];
 }
 
 function pathRuleErrors({ verbs: asked, nonResourceURLs: urls }: v1.NonResourcePolicyRule, path: string) {
   const at = `${path}.nonResourceURLs`;
   return [
     ...verbErrors(asked, `${path}.verbs`),
-    ...(urls.length === 0 ? [missing(at, 'nonResourceURLs must contain at least one value')] : []),
-    ...(urls.includes('*') ? wildcardAlone(at, urls, 'non-resource URLs') : each(urls, at, urlErrors)),
+    ...(urls.length === 0 ? [requiredField(at, 'nonResourceURLs must contain at least one value')] : []),
+    ...(urls.includes('*') ? wildcardAlone(at, urls, 'non-resource URLs') : checkEach(urls, at, urlErrors)),
   ];
 }
 
@@ -102,17 +109,17 @@ function ruleErrors(rule: v1.PolicyRulesWithSubjects, path: string): readonly Fi
   const { subjects, resourceRules = [], nonResourceRules = [] } = rule;
   const empty = 'at least one of resourceRules and nonResourceRules has to be non-empty';
   return [
-    ...(subjects.length === 0 ? [missing(`${path}.subjects`, 'subjects must contain at least one value')] : []),
-    ...each(subjects, `${path}.subjects`, subjectErrors),
-    ...(resourceRules.length + nonResourceRules.length === 0 ? [missing(path, empty)] : []),
-    ...each(resourceRules, `${path}.resourceRules`, resourceRuleErrors),
-    ...each(nonResourceRules, `${path}.nonResourceRules`, pathRuleErrors),
+    ...(subjects.length === 0 ? [requiredField(`${path}.subjects`, 'subjects must contain at least one value')] : []),
+    ...checkEach(subjects, `${path}.subjects`, subjectErrors),
+    ...(resourceRules.length + nonResourceRules.length === 0 ? [requiredField(path, empty)] : []),
+    ...checkEach(resourceRules, `${path}.resourceRules`, resourceRuleErrors),
+    ...checkEach(nonResourceRules, `${path}.nonResourceRules`, pathRuleErrors),
   ];
 }
 
 function precedenceErrors({ metadata, spec }: v1.FlowSchema): readonly FieldError[] {
   const { matchingPrecedence: value } = spec;
-  const refuse = (detail: string): readonly FieldError[] => [invalid('spec.matchingPrecedence', value, detail)];
+  const refuse = (detail: string): readonly FieldError[] => [invalidField('spec.matchingPrecedence', value, detail)];
   if (value <= 0) return refuse('must be a positive value');
   if (value > lastPrecedence) return refuse(`must not be greater than ${lastPrecedence}`);
   if (value > 1 || metadata.name === 'exempt') return [];
@@ -129,18 +136,18 @@ function validateSchema(schema: v1.FlowSchema): readonly FieldError[] {
       ? [notSupported('spec.distinguisherMethod.type', method.type, methods)]
       : []),
     ...(level.name === ''
-      ? [missing(levelPath, 'must reference a priority level')]
+      ? [requiredField(levelPath, 'must reference a priority level')]
       : invalidAll(levelPath, level.name, dnsSubdomainProblems(level.name))),
-    ...each(rules, 'spec.rules', ruleErrors),
+    ...checkEach(rules, 'spec.rules', ruleErrors),
   ];
 }
 
 /** Errors of conditions, in flow schemas and in priority levels. */
 export function flowConditionErrors(conditions: readonly v1.FlowSchemaCondition[] | undefined): readonly FieldError[] {
-  const again = repeated(conditions, ({ type = '' }) => type);
-  return each(conditions, 'status.conditions', ({ type = '' }, path, index) => [
+  const again = findRepeatedIndexes(conditions, ({ type = '' }) => type);
+  return checkEach(conditions, 'status.conditions', ({ type = '' }, path, index) => [
     ...notEmpty(`${path}.type`, type),
-    ...(again.has(index) ? [duplicate(`${path}.type`, type)] : []),
+    ...(again.has(index) ? [duplicateField(`${path}.type`, type)] : []),
   ]);
 }
 

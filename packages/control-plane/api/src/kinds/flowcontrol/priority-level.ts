@@ -1,13 +1,13 @@
 /** PriorityLevelConfigurations: how many requests of a kind are worked on at a time, and how the others wait. */
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, forbidden, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { Cell, Column } from '../../kind.ts';
 import type { flowcontrolV1 as v1 } from '../../object.ts';
 import { whenFieldChanged, withOldMetadata } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { within } from '../../validation/checks.ts';
+import { checkRange } from '../../validation/checks.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { flowConditionErrors } from './flow-schema.ts';
 
@@ -19,15 +19,15 @@ const hashBits = 60;
 
 function atLeast(field: string, value: number | undefined, min: 0 | 1): readonly FieldError[] {
   if (value === undefined || value >= min) return [];
-  return [invalid(field, value, min === 1 ? 'must be positive' : 'must be a non-negative integer')];
+  return [invalidField(field, value, min === 1 ? 'must be positive' : 'must be a non-negative integer')];
 }
 
 function handErrors({ queues, handSize }: v1.QueuingConfiguration, path: string): readonly FieldError[] {
-  if (handSize <= 0) return [invalid(path, handSize, 'must be positive')];
-  if (handSize > queues) return [invalid(path, handSize, `should not be greater than queues (${queues})`)];
+  if (handSize <= 0) return [invalidField(path, handSize, 'must be positive')];
+  if (handSize > queues) return [invalidField(path, handSize, `should not be greater than queues (${queues})`)];
   if (Math.ceil(Math.log2(queues) * handSize) <= hashBits) return [];
   const detail = `required entropy bits of deckSize ${queues} and handSize ${handSize} should not be greater than ${hashBits}`;
-  return [invalid(path, handSize, detail)];
+  return [invalidField(path, handSize, detail)];
 }
 
 function responseErrors({ type, queuing }: v1.LimitResponse, path: string): readonly FieldError[] {
@@ -36,12 +36,12 @@ function responseErrors({ type, queuing }: v1.LimitResponse, path: string): read
     case 'Reject':
       return queuing ? [forbidden(at, 'must be nil if limited.limitResponse.type is not Limited')] : [];
     case 'Queue':
-      if (!queuing) return [missing(at, 'must not be empty if limited.limitResponse.type is Limited')];
+      if (!queuing) return [requiredField(at, 'must not be empty if limited.limitResponse.type is Limited')];
       return [
         ...atLeast(`${at}.queueLengthLimit`, queuing.queueLengthLimit, 1),
         ...atLeast(`${at}.queues`, queuing.queues, 1),
         ...(queuing.queues > queuesMax
-          ? [invalid(`${at}.queues`, queuing.queues, `must not be greater than ${queuesMax}`)]
+          ? [invalidField(`${at}.queues`, queuing.queues, `must not be greater than ${queuesMax}`)]
           : []),
         ...handErrors(queuing, `${at}.handSize`),
       ];
@@ -55,9 +55,9 @@ function limitedErrors(limited: v1.LimitedPriorityLevelConfiguration): readonly 
   const { borrowingLimitPercent: borrowed = 0 } = limited;
   return [
     ...atLeast(`${path}.nominalConcurrencyShares`, limited.nominalConcurrencyShares, 0),
-    ...within(`${path}.lendablePercent`, limited.lendablePercent, { min: 0, max: 100 }),
+    ...checkRange(`${path}.lendablePercent`, limited.lendablePercent, { min: 0, max: 100 }),
     ...(borrowed < 0
-      ? [invalid(`${path}.borrowingLimitPercent`, borrowed, 'if specified, must be a non-negative integer')]
+      ? [invalidField(`${path}.borrowingLimitPercent`, borrowed, 'if specified, must be a non-negative integer')]
       : []),
     ...responseErrors(limited.limitResponse ?? { type: '' }, `${path}.limitResponse`),
   ];
@@ -66,20 +66,24 @@ function limitedErrors(limited: v1.LimitedPriorityLevelConfiguration): readonly 
 function validateLevel({ metadata, spec }: Level): readonly FieldError[] {
   const { type, limited, exempt } = spec;
   const isMisnamed = (metadata.name === 'exempt') !== (type === 'Exempt');
-  const named = isMisnamed ? [invalid('spec.type', type, "must be 'Exempt' if and only if `name` is 'exempt'")] : [];
+  const named = isMisnamed
+    ? [invalidField('spec.type', type, "must be 'Exempt' if and only if `name` is 'exempt'")]
+    : [];
   switch (type) {
     case 'Exempt':
       return [
         ...named,
         ...(limited ? [forbidden('spec.limited', 'must be nil if the type is not Limited')] : []),
         ...atLeast('spec.exempt.nominalConcurrencyShares', exempt?.nominalConcurrencyShares, 0),
-        ...within('spec.exempt.lendablePercent', exempt?.lendablePercent, { min: 0, max: 100 }),
+        ...checkRange('spec.exempt.lendablePercent', exempt?.lendablePercent, { min: 0, max: 100 }),
       ];
     case 'Limited':
       return [
         ...named,
         ...(exempt ? [forbidden('spec.exempt', 'must be nil if the type is Limited')] : []),
-        ...(limited ? limitedErrors(limited) : [missing('spec.limited', 'must not be empty when type is Limited')]),
+        ...(limited
+          ? limitedErrors(limited)
+          : [requiredField('spec.limited', 'must not be empty when type is Limited')]),
       ];
     default:
       return [...named, notSupported('spec.type', type, ['Exempt', 'Limited'])];

@@ -1,12 +1,12 @@
 /** IngressClasses: which controller serves which ingresses. */
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, forbidden, missing, tooLong } from '../../field-error.ts';
+import { type FieldError, forbidden, requiredField, tooLong } from '../../field-error.ts';
 import type { IngressClass, IngressClassParametersReference } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { domainPrefixedPath, requireFormat, givenFormatted, knownValue } from '../../validation/checks.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
 
 const controllerMaxLength = 250;
@@ -19,7 +19,7 @@ function parameterErrors({ apiGroup, kind, name, scope = '', namespace }: Ingres
     ...requireFormat(`${path}.name`, name, pathSegmentProblems),
     ...knownValue(`${path}.scope`, scope, ['Cluster', 'Namespace']),
     ...(scope === 'Namespace' && namespace === undefined
-      ? [missing(`${path}.namespace`, "`parameters.scope` is set to 'Namespace'")]
+      ? [requiredField(`${path}.namespace`, "`parameters.scope` is set to 'Namespace'")]
       : []),
     ...(scope === 'Namespace' ? givenFormatted(`${path}.namespace`, namespace, dnsLabelProblems) : []),
     ...(scope === 'Cluster' && namespace !== undefined
@@ -63,7 +63,7 @@ export const ingressClasses = defineKind<IngressClass>({
   validate: validateClass,
   validateUpdate: (object, old) => [
     ...validateClass(object),
-    ...immutable('spec.controller', object.spec.controller, old.spec.controller),
+    ...checkImmutable('spec.controller', object.spec.controller, old.spec.controller),
   ],
   raisesGeneration: whenFieldChanged('spec'),
 });

@@ -2,12 +2,12 @@
 import { isIP } from 'node:net';
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, invalid, missing } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField } from '../../field-error.ts';
 import type { HTTPIngressPath, Ingress, IngressBackend, IngressRule } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ipErrors } from '../../validation/addresses.ts';
-import { each, requireFormat, givenFormatted, knownValue, optionalFormatted } from '../../validation/checks.ts';
+import { checkEach, requireFormat, givenFormatted, knownValue, optionalFormatted } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
@@ -20,7 +20,7 @@ import {
 import { hasAnnotation, applicableWarnings } from '../../validation/warnings.ts';
 
 function backendErrors({ service, resource }: IngressBackend, path: string): readonly FieldError[] {
-  if (service && resource) return [invalid(path, '', 'cannot set both resource and service backends')];
+  if (service && resource) return [invalidField(path, '', 'cannot set both resource and service backends')];
   if (resource) {
     return [
       ...givenFormatted(`${path}.resource.apiGroup`, resource.apiGroup, dnsSubdomainProblems),
@@ -28,12 +28,12 @@ function backendErrors({ service, resource }: IngressBackend, path: string): rea
       ...requireFormat(`${path}.resource.name`, resource.name, pathSegmentProblems),
     ];
   }
-  if (!service) return [invalid(path, '', 'resource or service backend is required')];
+  if (!service) return [invalidField(path, '', 'resource or service backend is required')];
   const { name = '', number = 0 } = service.port ?? {};
   const named = requireFormat(`${path}.service.name`, service.name, dnsLabelProblems);
-  if (name !== '' && number !== 0) return [...named, invalid(path, '', 'cannot set both port name & port number')];
+  if (name !== '' && number !== 0) return [...named, invalidField(path, '', 'cannot set both port name & port number')];
   if (name !== '') return [...named, ...invalidAll(`${path}.service.port.name`, name, portNameProblems(name))];
-  if (number === 0) return [...named, missing(path, 'port name or number is required')];
+  if (number === 0) return [...named, requiredField(path, 'port name or number is required')];
   return [...named, ...invalidAll(`${path}.service.port.number`, number, portNumberProblems(number))];
 }
 
@@ -42,18 +42,18 @@ const badSequences = ['//', '/./', '/../', '%2f', '%2F'];
 const badEndings = ['/..', '/.'];
 
 function pathErrors({ path = '', pathType, backend }: HTTPIngressPath, at: string): readonly FieldError[] {
-  if (pathType === '') return [missing(`${at}.pathType`, 'pathType must be specified')];
+  if (pathType === '') return [requiredField(`${at}.pathType`, 'pathType must be specified')];
   const field = `${at}.path`;
   const isCompared = pathType === 'Exact' || pathType === 'Prefix';
   const isRelative = !path.startsWith('/') && (isCompared || path !== '');
   const [sequences, endings] = isCompared ? [badSequences, badEndings] : [[], []];
   return [
     ...knownValue(`${at}.pathType`, pathType, ['Exact', 'ImplementationSpecific', 'Prefix']),
-    ...(isRelative ? [invalid(field, path, 'must be an absolute path')] : []),
+    ...(isRelative ? [invalidField(field, path, 'must be an absolute path')] : []),
     ...sequences
       .filter((sequence) => path.includes(sequence))
-      .map((sequence) => invalid(field, path, `must not contain '${sequence}'`)),
-    ...endings.filter((end) => path.endsWith(end)).map((end) => invalid(field, path, `cannot end with '${end}'`)),
+      .map((sequence) => invalidField(field, path, `must not contain '${sequence}'`)),
+    ...endings.filter((end) => path.endsWith(end)).map((end) => invalidField(field, path, `cannot end with '${end}'`)),
     ...backendErrors(backend, `${at}.backend`),
   ];
 }
@@ -64,15 +64,15 @@ function hostErrors(host: string, field: string): readonly FieldError[] {
 }
 
 function addressErrors(host: string, field: string): readonly FieldError[] {
-  return isIP(host) === 0 ? [] : [invalid(field, host, 'must be a DNS name, not an IP address')];
+  return isIP(host) === 0 ? [] : [invalidField(field, host, 'must be a DNS name, not an IP address')];
 }
 
 function ruleErrors({ host = '', http }: IngressRule, path: string): readonly FieldError[] {
   return [
     ...addressErrors(host, `${path}.host`),
     ...(host === '' ? [] : hostErrors(host, `${path}.host`)),
-    ...(http && http.paths.length === 0 ? [missing(`${path}.http.paths`)] : []),
-    ...each(http?.paths, `${path}.http.paths`, pathErrors),
+    ...(http && http.paths.length === 0 ? [requiredField(`${path}.http.paths`)] : []),
+    ...checkEach(http?.paths, `${path}.http.paths`, pathErrors),
   ];
 }
 
@@ -82,12 +82,12 @@ function validateIngress({ spec }: Ingress): readonly FieldError[] {
   const { rules = [], defaultBackend, tls, ingressClassName } = spec;
   return [
     ...(rules.length === 0 && !defaultBackend
-      ? [invalid('spec', spec.rules, 'either `defaultBackend` or `rules` must be specified')]
+      ? [invalidField('spec', spec.rules, 'either `defaultBackend` or `rules` must be specified')]
       : []),
     ...(defaultBackend ? backendErrors(defaultBackend, 'spec.defaultBackend') : []),
-    ...each(rules, 'spec.rules', ruleErrors),
-    ...each(tls, 'spec.tls', ({ hosts, secretName }, path) => [
-      ...each(hosts, `${path}.hosts`, (host, at) => hostErrors(host, at)),
+    ...checkEach(rules, 'spec.rules', ruleErrors),
+    ...checkEach(tls, 'spec.tls', ({ hosts, secretName }, path) => [
+      ...checkEach(hosts, `${path}.hosts`, (host, at) => hostErrors(host, at)),
       ...optionalFormatted(`${path}.secretName`, secretName, dnsSubdomainProblems),
     ]),
     ...givenFormatted('spec.ingressClassName', ingressClassName, dnsSubdomainProblems),
@@ -100,11 +100,17 @@ function classErrors({ metadata, spec }: Ingress): readonly FieldError[] {
   const { ingressClassName } = spec;
   return annotated === undefined || ingressClassName === undefined || annotated === ingressClassName
     ? []
-    : [invalid(`annotations.${classAnnotation}`, annotated, 'must match `ingressClassName` when both are specified')];
+    : [
+        invalidField(
+          `annotations.${classAnnotation}`,
+          annotated,
+          'must match `ingressClassName` when both are specified',
+        ),
+      ];
 }
 
 function validateStatus({ status }: Ingress): readonly FieldError[] {
-  return each(status?.loadBalancer?.ingress, 'status.loadBalancer.ingress', ({ ip = '', hostname = '' }, at) => [
+  return checkEach(status?.loadBalancer?.ingress, 'status.loadBalancer.ingress', ({ ip = '', hostname = '' }, at) => [
     ...(ip === '' ? [] : ipErrors(`${at}.ip`, ip)),
     ...optionalFormatted(`${at}.hostname`, hostname, dnsSubdomainProblems),
     ...addressErrors(hostname, `${at}.hostname`),

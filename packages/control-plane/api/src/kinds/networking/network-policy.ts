@@ -1,25 +1,25 @@
 /** NetworkPolicies: which pods may reach which. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
+import { type FieldError, forbidden, invalidField, requiredField } from '../../field-error.ts';
 import type { IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { selectorText } from '../../pod/pod-columns.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { isWithin, parseRange, rangeErrors } from '../../validation/addresses.ts';
-import { each, knownValue, portReference } from '../../validation/checks.ts';
+import { checkEach, knownValue, portReference } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 function endPortErrors({ port, endPort }: NetworkPolicyPort, field: string): readonly FieldError[] {
   if (endPort === undefined) return [];
-  if (port === undefined) return [invalid(field, endPort, 'may not be specified when `port` is not specified')];
+  if (port === undefined) return [invalidField(field, endPort, 'may not be specified when `port` is not specified')];
   if (typeof port === 'string') {
-    return [invalid(field, endPort, 'may not be specified when `port` is non-numeric')];
+    return [invalidField(field, endPort, 'may not be specified when `port` is non-numeric')];
   }
   return [
     // The error shows the first port, as that of Kubernetes does.
-    ...(endPort < port ? [invalid(field, port, 'must be greater than or equal to `port`')] : []),
+    ...(endPort < port ? [invalidField(field, port, 'must be greater than or equal to `port`')] : []),
     ...portReference(field, endPort),
   ];
 }
@@ -33,14 +33,17 @@ function portErrors(ports: NetworkPolicyPort, path: string): readonly FieldError
 }
 
 function blockErrors({ cidr, except = [] }: IPBlock, path: string): readonly FieldError[] {
-  if (cidr === '') return [missing(`${path}.cidr`)];
+  if (cidr === '') return [requiredField(`${path}.cidr`)];
   const whole = parseRange(cidr);
   return [
     ...rangeErrors(`${path}.cidr`, cidr),
-    ...each(whole && except, `${path}.except`, (part, at) => {
+    ...checkEach(whole && except, `${path}.except`, (part, at) => {
       const range = parseRange(part);
       const isInside = !range || !whole || isWithin(range, whole);
-      return [...rangeErrors(at, part), ...(isInside ? [] : [invalid(at, part, 'must be a strict subset of `cidr`')])];
+      return [
+        ...rangeErrors(at, part),
+        ...(isInside ? [] : [invalidField(at, part, 'must be a strict subset of `cidr`')]),
+      ];
     }),
   ];
 }
@@ -50,7 +53,7 @@ function peerErrors(
   path: string,
 ): readonly FieldError[] {
   const isSelected = podSelector !== undefined || namespaceSelector !== undefined;
-  if (!isSelected && !ipBlock) return [missing(path, 'must specify a peer')];
+  if (!isSelected && !ipBlock) return [requiredField(path, 'must specify a peer')];
   return [
     ...validateLabelSelector(podSelector, `${path}.podSelector`),
     ...validateLabelSelector(namespaceSelector, `${path}.namespaceSelector`),
@@ -63,17 +66,17 @@ function validatePolicy({ spec }: NetworkPolicy): readonly FieldError[] {
   const { policyTypes = [] } = spec;
   return [
     ...validateLabelSelector(spec.podSelector, 'spec.podSelector'),
-    ...each(spec.ingress, 'spec.ingress', ({ ports, from }, path) => [
-      ...each(ports, `${path}.ports`, portErrors),
-      ...each(from, `${path}.from`, peerErrors),
+    ...checkEach(spec.ingress, 'spec.ingress', ({ ports, from }, path) => [
+      ...checkEach(ports, `${path}.ports`, portErrors),
+      ...checkEach(from, `${path}.from`, peerErrors),
     ]),
-    ...each(spec.egress, 'spec.egress', ({ ports, to }, path) => [
-      ...each(ports, `${path}.ports`, portErrors),
-      ...each(to, `${path}.to`, peerErrors),
+    ...checkEach(spec.egress, 'spec.egress', ({ ports, to }, path) => [
+      ...checkEach(ports, `${path}.ports`, portErrors),
+      ...checkEach(to, `${path}.to`, peerErrors),
     ]),
     ...(policyTypes.length > 2
-      ? [invalid('spec.policyTypes', policyTypes, 'may not specify more than two policyTypes')]
-      : each(policyTypes, 'spec.policyTypes', (type, path) => knownValue(path, type, ['Ingress', 'Egress']))),
+      ? [invalidField('spec.policyTypes', policyTypes, 'may not specify more than two policyTypes')]
+      : checkEach(policyTypes, 'spec.policyTypes', (type, path) => knownValue(path, type, ['Ingress', 'Egress']))),
   ];
 }
 

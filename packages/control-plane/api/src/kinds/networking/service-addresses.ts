@@ -2,12 +2,12 @@
 import { shortIpv6 } from '@flotilla/base';
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, invalid, missing } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField } from '../../field-error.ts';
 import type { IPAddress, ServiceCIDR } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ipErrors, parseRange, rangeErrors } from '../../validation/addresses.ts';
-import { each, requireFormat, optionalFormatted } from '../../validation/checks.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { checkEach, requireFormat, optionalFormatted } from '../../validation/checks.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
 import { withResetMetadata } from '../../object-rules.ts';
 
@@ -22,7 +22,7 @@ function addressNameProblems(name: string): readonly string[] {
 
 function parentErrors({ spec: { parentRef } }: IPAddress): readonly FieldError[] {
   const path = 'spec.parentRef';
-  if (!parentRef) return [missing(path)];
+  if (!parentRef) return [requiredField(path)];
   return [
     ...optionalFormatted(`${path}.group`, parentRef.group, dnsSubdomainProblems),
     ...requireFormat(`${path}.resource`, parentRef.resource, pathSegmentProblems),
@@ -51,19 +51,19 @@ export const ipAddresses = defineKind<IPAddress>({
   validate: parentErrors,
   validateUpdate: (object, old) => [
     ...parentErrors(object),
-    ...immutable('spec.parentRef', object.spec.parentRef, old.spec.parentRef),
+    ...checkImmutable('spec.parentRef', object.spec.parentRef, old.spec.parentRef),
   ],
 });
 
 function rangesErrors({ spec }: ServiceCIDR): readonly FieldError[] {
   const { cidrs = [] } = spec;
-  if (cidrs.length === 0) return [missing('spec.cidrs', 'at least one CIDR required')];
+  if (cidrs.length === 0) return [requiredField('spec.cidrs', 'at least one CIDR required')];
   const families = cidrs.map((cidr) => parseRange(cidr)?.family);
   return [
-    ...each(cidrs, 'spec.cidrs', (cidr, path) => rangeErrors(path, cidr)),
+    ...checkEach(cidrs, 'spec.cidrs', (cidr, path) => rangeErrors(path, cidr)),
     ...(cidrs.length > 2 || (cidrs.length === 2 && families[0] === families[1])
       ? [
-          invalid(
+          invalidField(
             'spec.cidrs',
             cidrs,
             'may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64',
@@ -77,9 +77,9 @@ function rangesErrors({ spec }: ServiceCIDR): readonly FieldError[] {
 function rangeChangeErrors(object: ServiceCIDR, old: ServiceCIDR): readonly FieldError[] {
   const [{ cidrs = [] }, { cidrs: before = [] }] = [object.spec, old.spec];
   const isAdded = before.length === 1 && cidrs.length === 2;
-  if (cidrs.length !== before.length && !isAdded) return immutable('spec.cidrs', cidrs, before);
+  if (cidrs.length !== before.length && !isAdded) return checkImmutable('spec.cidrs', cidrs, before);
   return [
-    ...each(before, 'spec.cidrs', (cidr, path, index) => immutable(path, cidrs[index], cidr)),
+    ...checkEach(before, 'spec.cidrs', (cidr, path, index) => checkImmutable(path, cidrs[index], cidr)),
     ...(isAdded ? rangesErrors(object) : []),
   ];
 }

@@ -1,18 +1,18 @@
 /** RuntimeClasses: they choose the runtime of a pod's containers. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, duplicate } from '../../field-error.ts';
+import { type FieldError, duplicateField } from '../../field-error.ts';
 import type { RuntimeClass } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { validateOverhead } from '../../pod/validate-resources.ts';
 import { validateTolerations } from '../../pod/validate-scheduling.ts';
-import { each, requireFormat, repeated } from '../../validation/checks.ts';
-import { immutable, validateLabels } from '../../validation/metadata.ts';
+import { checkEach, requireFormat, findRepeatedIndexes } from '../../validation/checks.ts';
+import { checkImmutable, validateLabels } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 
 function validateClass({ handler, overhead, scheduling }: RuntimeClass): readonly FieldError[] {
   const { nodeSelector, tolerations } = scheduling ?? {};
-  const again = repeated(tolerations, ({ key, operator, value, effect }) =>
+  const again = findRepeatedIndexes(tolerations, ({ key, operator, value, effect }) =>
     JSON.stringify([key, operator, value, effect]),
   );
   return [
@@ -20,8 +20,8 @@ function validateClass({ handler, overhead, scheduling }: RuntimeClass): readonl
     ...validateOverhead(overhead?.podFixed, 'overhead'),
     ...validateLabels(nodeSelector, 'scheduling.nodeSelector'),
     ...validateTolerations(tolerations, 'scheduling.tolerations'),
-    ...each(tolerations, 'scheduling.tolerations', (toleration, path, index) =>
-      again.has(index) ? [duplicate(path, toleration)] : [],
+    ...checkEach(tolerations, 'scheduling.tolerations', (toleration, path, index) =>
+      again.has(index) ? [duplicateField(path, toleration)] : [],
     ),
   ];
 }
@@ -41,6 +41,9 @@ export const runtimeClasses = defineKind<RuntimeClass>({
     ageColumn,
   ],
   validate: validateClass,
-  validateUpdate: (object, old) => [...validateClass(object), ...immutable('handler', object.handler, old.handler)],
+  validateUpdate: (object, old) => [
+    ...validateClass(object),
+    ...checkImmutable('handler', object.handler, old.handler),
+  ],
   strategy: { allowCreateOnUpdate: true, allowUnconditionalUpdate: false },
 });

@@ -1,7 +1,7 @@
 /** PodDisruptionBudgets: how many of some pods may be evicted at a time. */
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, invalid } from '../../field-error.ts';
+import { type FieldError, invalidField } from '../../field-error.ts';
 import type { IntOrString, PodDisruptionBudget } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -18,7 +18,7 @@ function validateBudget({ spec }: PodDisruptionBudget): readonly FieldError[] {
   const { minAvailable, maxUnavailable, selector, unhealthyPodEvictionPolicy } = spec;
   return [
     ...(minAvailable !== undefined && maxUnavailable !== undefined
-      ? [invalid('spec', spec, 'minAvailable and maxUnavailable cannot be both set')]
+      ? [invalidField('spec', spec, 'minAvailable and maxUnavailable cannot be both set')]
       : []),
     ...limitErrors('spec.minAvailable', minAvailable),
     ...limitErrors('spec.maxUnavailable', maxUnavailable),

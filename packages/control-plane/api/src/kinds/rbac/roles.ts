@@ -1,10 +1,10 @@
 /** Roles and ClusterRoles: what may be done, in a namespace or everywhere. */
 import { defineKind } from '../../registration/define-kind.ts';
 import { createdColumn, nameColumn } from '../../columns.ts';
-import { invalid, missing } from '../../field-error.ts';
+import { invalidField, requiredField } from '../../field-error.ts';
 import type { ClusterRole, Role } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each } from '../../validation/checks.ts';
+import { checkEach } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { pathSegmentProblems } from '../../validation/names.ts';
 import { ruleErrors } from './rules.ts';
@@ -23,7 +23,7 @@ export const roles = defineKind<Role>({
   plural: 'roles',
   namespaced: true,
   model: loadModel('rbac/v1', 'Role'),
-  validate: ({ rules }) => each(rules, 'rules', (rule, path) => ruleErrors(rule, path, { isNamespaced: true })),
+  validate: ({ rules }) => checkEach(rules, 'rules', (rule, path) => ruleErrors(rule, path, { isNamespaced: true })),
 });
 
 export const clusterRoles = defineKind<ClusterRole>({
@@ -33,18 +33,18 @@ export const clusterRoles = defineKind<ClusterRole>({
   namespaced: false,
   model: loadModel('rbac/v1', 'ClusterRole'),
   validate: ({ rules, aggregationRule }) => [
-    ...each(rules, 'rules', (rule, path) => ruleErrors(rule, path, { isNamespaced: false })),
+    ...checkEach(rules, 'rules', (rule, path) => ruleErrors(rule, path, { isNamespaced: false })),
     ...(aggregationRule && !aggregationRule.clusterRoleSelectors?.length
       ? [
-          missing(
+          requiredField(
             'aggregationRule.clusterRoleSelectors',
             'at least one clusterRoleSelector required if aggregationRule is non-nil',
           ),
         ]
       : []),
-    ...each(aggregationRule?.clusterRoleSelectors, 'aggregationRule.clusterRoleSelectors', (selector, path) => {
+    ...checkEach(aggregationRule?.clusterRoleSelectors, 'aggregationRule.clusterRoleSelectors', (selector, path) => {
       const errors = validateLabelSelector(selector, path);
-      return errors.length === 0 ? [] : [...errors, invalid(path, null, 'invalid label selector.')];
+      return errors.length === 0 ? [] : [...errors, invalidField(path, null, 'invalid label selector.')];
     }),
   ],
 });

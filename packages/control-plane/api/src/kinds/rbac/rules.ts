@@ -1,8 +1,8 @@
 /** The part that roles and bindings share: the rules of access, and the subjects of a binding. */
 import type { rbacV1 } from '../../object.ts';
-import { type FieldError, invalid, missing, notSupported } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { each, requireFormat, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
+import { checkEach, requireFormat, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
 import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
 
 export function ruleErrors(
@@ -10,20 +10,20 @@ export function ruleErrors(
   path: string,
   { isNamespaced }: { readonly isNamespaced: boolean },
 ): readonly FieldError[] {
-  const noVerbs = verbs.length === 0 ? [missing(`${path}.verbs`, 'verbs must contain at least one value')] : [];
+  const noVerbs = verbs.length === 0 ? [requiredField(`${path}.verbs`, 'verbs must contain at least one value')] : [];
   if (nonResourceURLs.length === 0) {
     return [
       ...noVerbs,
       ...(apiGroups.length === 0
-        ? [missing(`${path}.apiGroups`, 'resource rules must supply at least one api group')]
+        ? [requiredField(`${path}.apiGroups`, 'resource rules must supply at least one api group')]
         : []),
       ...(resources.length === 0
-        ? [missing(`${path}.resources`, 'resource rules must supply at least one resource')]
+        ? [requiredField(`${path}.resources`, 'resource rules must supply at least one resource')]
         : []),
     ];
   }
   const isMixed = apiGroups.length + resources.length + resourceNames.length > 0;
-  const wrong = (detail: string): FieldError => invalid(`${path}.nonResourceURLs`, nonResourceURLs, detail);
+  const wrong = (detail: string): FieldError => invalidField(`${path}.nonResourceURLs`, nonResourceURLs, detail);
   return [
     ...noVerbs,
     ...(isNamespaced ? [wrong('namespaced rules cannot apply to non-resource URLs')] : []),
@@ -52,7 +52,7 @@ function subjectErrors(subject: rbacV1.Subject, path: string, isNamespaced: bool
         ...named,
         ...optionalFormatted(`${path}.name`, name, dnsSubdomainProblems),
         ...(apiGroup === '' ? [] : [notSupported(`${path}.apiGroup`, apiGroup, [''])]),
-        ...(!isNamespaced && namespace === '' ? [missing(`${path}.namespace`)] : []),
+        ...(!isNamespaced && namespace === '' ? [requiredField(`${path}.namespace`)] : []),
       ];
     case 'User':
     case 'Group':
@@ -75,7 +75,7 @@ export function bindingErrors(
     ...knownValue('roleRef.apiGroup', roleRef.apiGroup, [rbacGroup]),
     ...knownValue('roleRef.kind', roleRef.kind, isNamespaced ? ['Role', 'ClusterRole'] : ['ClusterRole']),
     ...requireFormat('roleRef.name', roleRef.name, pathSegmentProblems),
-    ...each(subjects, 'subjects', (subject, path) => subjectErrors(subject, path, isNamespaced)),
+    ...checkEach(subjects, 'subjects', (subject, path) => subjectErrors(subject, path, isNamespaced)),
   ];
 }
 
@@ -83,7 +83,7 @@ export function bindingErrors(
 export function roleRefErrors({ roleRef }: Binding, { roleRef: old }: Binding): readonly FieldError[] {
   const { apiGroup: APIGroup, kind: Kind, name: Name } = roleRef;
   // Shown as Go prints it.
-  return deepEqual(roleRef, old) ? [] : [invalid('roleRef', { APIGroup, Kind, Name }, 'cannot change roleRef')];
+  return deepEqual(roleRef, old) ? [] : [invalidField('roleRef', { APIGroup, Kind, Name }, 'cannot change roleRef')];
 }
 
 /** Returns the subjects of one kind, for `kubectl get -o wide`. */

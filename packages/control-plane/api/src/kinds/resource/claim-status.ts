@@ -1,12 +1,12 @@
 /** The status of a ResourceClaim: the devices that it was given, who uses them, and what their drivers report. */
-import { type FieldError, duplicate, forbidden, invalid, tooLong, tooMany } from '../../field-error.ts';
+import { type FieldError, duplicateField, forbidden, invalidField, tooLong, tooMany } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
 import { parseRange, rangeText } from '../../validation/addresses.ts';
-import { each, notEmpty, requireOneOf, repeated } from '../../validation/checks.ts';
+import { checkEach, notEmpty, requireOneOf, findRepeatedIndexes } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { claimSettingErrors, defaultTolerations, rawErrors, referenceErrors, requestNames } from './device-claim.ts';
 import { byValue, listErrors } from './device-lists.ts';
 import { bindingErrors, driverErrors, poolErrors, wordErrors } from './device-names.ts';
@@ -33,14 +33,14 @@ function idErrors({ driver, pool, device, shareID }: DeviceId, path: string): re
     ...wordErrors(`${path}.device`, device),
     ...(shareID === undefined || /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/u.test(shareID)
       ? []
-      : [invalid(`${path}.shareID`, shareID, form)]),
+      : [invalidField(`${path}.shareID`, shareID, form)]),
   ];
 }
 
 /** An allocation is checked when it is first written. It never changes afterwards. */
 function allocationErrors(allocation: v1.AllocationResult, { spec, status }: v1.ResourceClaim): readonly FieldError[] {
   const path = 'status.allocation';
-  if (status?.allocation) return immutable(path, allocation, status.allocation);
+  if (status?.allocation) return checkImmutable(path, allocation, status.allocation);
   const known = requestNames(spec.devices);
   const { results, config } = allocation.devices ?? {};
   return [
@@ -65,10 +65,10 @@ function allocationErrors(allocation: v1.AllocationResult, { spec, status }: v1.
 function interfaceAddressErrors(address: string, field: string): readonly FieldError[] {
   const range = parseRange(address);
   if (!range) {
-    return [invalid(field, address, 'must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)')];
+    return [invalidField(field, address, 'must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)')];
   }
   const canonical = rangeText(range);
-  return canonical === address ? [] : [invalid(field, address, `must be in canonical form ("${canonical}")`)];
+  return canonical === address ? [] : [invalidField(field, address, `must be in canonical form ("${canonical}")`)];
 }
 
 function networkErrors(network: v1.NetworkDeviceData, path: string): readonly FieldError[] {
@@ -82,19 +82,19 @@ function networkErrors(network: v1.NetworkDeviceData, path: string): readonly Fi
 
 function reportErrors({ devices, allocation }: v1.ResourceClaimStatus): readonly FieldError[] {
   const allocated = new Set(allocation?.devices?.results?.map(idText));
-  const again = repeated(devices, idText);
-  return each(devices, 'status.devices', (report, path, index) => {
+  const again = findRepeatedIndexes(devices, idText);
+  return checkEach(devices, 'status.devices', (report, path, index) => {
     const { driver, pool, device, shareID, conditions, data, networkData = {} } = report;
     return [
       ...idErrors(report, path),
       ...(allocated.has(idText(report))
         ? []
-        : [invalid(path, { driver, pool, device, shareID }, 'must be an allocated device in the claim')]),
+        : [invalidField(path, { driver, pool, device, shareID }, 'must be an allocated device in the claim')]),
       ...(conditions.length > conditionsMax ? [tooMany(`${path}.conditions`, conditions.length, conditionsMax)] : []),
       ...validateConditions(conditions, `${path}.conditions`),
       ...(data === undefined ? [] : rawErrors(`${path}.data`, data)),
       ...networkErrors(networkData, `${path}.networkData`),
-      ...(again.has(index) ? [duplicate(path, idText(report))] : []),
+      ...(again.has(index) ? [duplicateField(path, idText(report))] : []),
     ];
   });
 }

@@ -1,8 +1,8 @@
 /** A device that several claims share may say in which amounts its capacity is handed out. */
-import { type FieldError, forbidden, invalid, missing } from '../../field-error.ts';
+import { type FieldError, forbidden, invalidField, requiredField } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { addQuantities, formatQuantity, parseQuantity, quantityUnits } from '../../units/quantity.ts';
-import { each } from '../../validation/checks.ts';
+import { checkEach } from '../../validation/checks.ts';
 import { listErrors } from './device-lists.ts';
 
 const validValuesMax = 10;
@@ -19,26 +19,26 @@ function exceeds(amount: string | undefined, limit: string | undefined): boolean
 
 function valuesErrors(values: readonly string[], path: string, { capacity, usual }: Amounts): readonly FieldError[] {
   const fits = (value: string, at: string): readonly FieldError[] =>
-    exceeds(value, capacity) ? [invalid(at, value, `option is larger than capacity value: ${capacity}`)] : [];
+    exceeds(value, capacity) ? [invalidField(at, value, `option is larger than capacity value: ${capacity}`)] : [];
   return [
-    ...each(values, path, (value, at, index) =>
-      exceeds(values[index - 1], value) ? [invalid(at, value, 'values must be sorted in ascending order')] : [],
+    ...checkEach(values, path, (value, at, index) =>
+      exceeds(values[index - 1], value) ? [invalidField(at, value, 'values must be sorted in ascending order')] : [],
     ),
     ...listErrors(values, path, fits, { max: validValuesMax, keyOf: (value) => String(quantityUnits(value)) }),
     ...(values.some((value) => !exceeds(value, usual) && !exceeds(usual, value))
       ? []
-      : [invalid(path, usual, 'default value is not valid according to the requestPolicy')]),
+      : [invalidField(path, usual, 'default value is not valid according to the requestPolicy')]),
   ];
 }
 
 function rangeErrors(range: v1.CapacityRequestPolicyRange, path: string, { capacity, usual }: Amounts) {
   const { min, max, step } = range;
-  if (min === undefined) return [missing(`${path}.min`, 'required when validRange is defined')];
+  if (min === undefined) return [requiredField(`${path}.min`, 'required when validRange is defined')];
   const atMost = (field: string, amount: string | undefined, limit: string | undefined, detail: string) =>
-    exceeds(amount, limit) ? [invalid(`${path}.${field}`, amount, `${detail}: ${limit ?? ''}`)] : [];
+    exceeds(amount, limit) ? [invalidField(`${path}.${field}`, amount, `${detail}: ${limit ?? ''}`)] : [];
   const errors = [
     ...atMost('min', min, capacity, 'min is larger than capacity value'),
-    ...(exceeds(min, usual) ? [invalid(`${path}.min`, usual, `default is less than min: ${min}`)] : []),
+    ...(exceeds(min, usual) ? [invalidField(`${path}.min`, usual, `default is less than min: ${min}`)] : []),
     ...atMost('max', min, max, 'min is larger than max'),
     ...atMost('max', max, capacity, 'max is larger than capacity value'),
     ...atMost('max', usual, max, 'default is more than max'),
@@ -49,11 +49,11 @@ function rangeErrors(range: v1.CapacityRequestPolicyRange, path: string, { capac
   return [
     ...errors,
     ...(exceeds(second, capacity)
-      ? [invalid(field, step, `one step ${second} is larger than capacity value: ${capacity}`)]
+      ? [invalidField(field, step, `one step ${second} is larger than capacity value: ${capacity}`)]
       : []),
     ...[usual, max ?? min]
       .filter((amount) => (quantityUnits(amount) - quantityUnits(min)) % quantityUnits(step) !== 0)
-      .map((amount) => invalid(field, amount, `value is not a multiple of a given step (${step}) from (${min})`)),
+      .map((amount) => invalidField(field, amount, `value is not a multiple of a given step (${step}) from (${min})`)),
   ];
 }
 
@@ -71,7 +71,7 @@ export function requestPolicyErrors(
   }
   if (usual === undefined) {
     const policy = validValues ? 'validValues' : 'validRange';
-    return validValues || validRange ? [missing(`${path}.default`, `required when ${policy} is defined`)] : [];
+    return validValues || validRange ? [requiredField(`${path}.default`, `required when ${policy} is defined`)] : [];
   }
   if (validValues) return valuesErrors(validValues, `${path}.validValues`, { capacity, usual });
   return validRange ? rangeErrors(validRange, `${path}.validRange`, { capacity, usual }) : [];

@@ -1,8 +1,8 @@
 /** Which devices a claim asks for. */
 import { isRecord } from '@flotilla/base';
-import { type FieldError, invalid, missing, notSupported, tooLong } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField, notSupported, tooLong } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
-import { each, requireFormat, knownValue, optionalFormatted } from '../../validation/checks.ts';
+import { checkEach, requireFormat, knownValue, optionalFormatted } from '../../validation/checks.ts';
 import { dnsSubdomainProblems, labelValueProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { byName, byValue, listErrors } from './device-lists.ts';
 import { driverErrors, fullAttributeErrors, wordErrors } from './device-names.ts';
@@ -42,9 +42,9 @@ function amountErrors({ allocationMode = '', count = 0 }: Wanted, path: string):
   switch (allocationMode) {
     case 'All':
       if (count === 0) return [];
-      return [invalid(`${path}.count`, count, "must not be specified when allocationMode is 'All'")];
+      return [invalidField(`${path}.count`, count, "must not be specified when allocationMode is 'All'")];
     case 'ExactCount':
-      return count > 0 ? [] : [invalid(`${path}.count`, count, 'must be greater than zero')];
+      return count > 0 ? [] : [invalidField(`${path}.count`, count, 'must be greater than zero')];
     default:
       return [notSupported(`${path}.allocationMode`, allocationMode, ['All', 'ExactCount'])];
   }
@@ -55,7 +55,7 @@ function tolerationErrors({ key, operator, value = '', effect }: v1.DeviceTolera
     ...optionalFormatted(`${path}.key`, key, qualifiedNameProblems),
     ...knownValue(`${path}.operator`, operator, ['Equal', 'Exists']),
     ...(operator === 'Exists' && value !== ''
-      ? [invalid(`${path}.value`, value, 'must be empty for operator `Exists`')]
+      ? [invalidField(`${path}.value`, value, 'must be empty for operator `Exists`')]
       : []),
     ...(operator === 'Equal' ? optionalFormatted(`${path}.value`, value, labelValueProblems) : []),
     ...knownValue(`${path}.effect`, effect, taintEffects),
@@ -67,7 +67,7 @@ function wantedErrors(wanted: Wanted, path: string): readonly FieldError[] {
     ...requireFormat(`${path}.deviceClassName`, wanted.deviceClassName, dnsSubdomainProblems),
     ...selectorErrors(wanted.selectors, `${path}.selectors`),
     ...amountErrors(wanted, path),
-    ...each(wanted.tolerations, `${path}.tolerations`, tolerationErrors),
+    ...checkEach(wanted.tolerations, `${path}.tolerations`, tolerationErrors),
   ];
 }
 
@@ -75,8 +75,8 @@ function requestErrors({ name, exactly, firstAvailable = [] }: v1.DeviceRequest,
   const one = 'exactly one of `exactly` or `firstAvailable` is required';
   return [
     ...wordErrors(`${path}.name`, name),
-    ...(!exactly && firstAvailable.length === 0 ? [missing(path, one)] : []),
-    ...(exactly && firstAvailable.length > 0 ? [invalid(path, null, `${one}, but multiple fields are set`)] : []),
+    ...(!exactly && firstAvailable.length === 0 ? [requiredField(path, one)] : []),
+    ...(exactly && firstAvailable.length > 0 ? [invalidField(path, null, `${one}, but multiple fields are set`)] : []),
     ...(exactly ? wantedErrors(exactly, `${path}.exactly`) : []),
     ...listErrors(
       firstAvailable,
@@ -101,7 +101,7 @@ export function requestNames({ requests }: v1.DeviceClaim): ReadonlySet<string> 
 export function referenceErrors(reference: string, path: string, known: ReadonlySet<string>): readonly FieldError[] {
   const unknown =
     "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'";
-  return known.has(reference) ? [] : [invalid(path, reference, unknown)];
+  return known.has(reference) ? [] : [invalidField(path, reference, unknown)];
 }
 
 function referenceListErrors(references: readonly string[] | undefined, path: string, known: ReadonlySet<string>) {
@@ -110,13 +110,13 @@ function referenceListErrors(references: readonly string[] | undefined, path: st
 
 /** A JSON object that only the driver understands. */
 export function rawErrors(field: string, raw: unknown): readonly FieldError[] {
-  if (raw === undefined || raw === null) return [missing(field)];
+  if (raw === undefined || raw === null) return [requiredField(field)];
   if (Buffer.byteLength(JSON.stringify(raw)) > rawMaxBytes) return [tooLong(field, rawMaxBytes)];
-  return isRecord(raw) ? [] : [invalid(field, '<value omitted>', 'must be a valid JSON object')];
+  return isRecord(raw) ? [] : [invalidField(field, '<value omitted>', 'must be a valid JSON object')];
 }
 
 export function settingErrors({ opaque }: v1.DeviceConfiguration, path: string): readonly FieldError[] {
-  if (!opaque) return [missing(`${path}.opaque`)];
+  if (!opaque) return [requiredField(`${path}.opaque`)];
   return [
     ...driverErrors(`${path}.opaque.driver`, opaque.driver),
     ...rawErrors(`${path}.opaque.parameters`, opaque.parameters),
@@ -132,7 +132,7 @@ function constraintErrors(constraint: v1.DeviceConstraint, path: string, known: 
   const needsOne = 'exactly one of "matchAttribute" or "distinctAttribute" is required, but multiple fields are set';
   return [
     ...referenceListErrors(constraint.requests, `${path}.requests`, known),
-    ...(same === undefined && distinct === undefined ? [missing(path, needsOne)] : []),
+    ...(same === undefined && distinct === undefined ? [requiredField(path, needsOne)] : []),
     ...(same === undefined ? [] : fullAttributeErrors(`${path}.matchAttribute`, same)),
     ...(distinct === undefined || same !== undefined ? [] : fullAttributeErrors(`${path}.distinctAttribute`, distinct)),
   ];

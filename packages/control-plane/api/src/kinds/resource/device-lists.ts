@@ -1,6 +1,6 @@
 /** The lists of resource.k8s.io all have a maximum size. The items of a longer one are not validated: that may be costly. */
-import { type FieldError, duplicate, tooMany } from '../../field-error.ts';
-import { each, repeated } from '../../validation/checks.ts';
+import { type FieldError, duplicateField, tooMany } from '../../field-error.ts';
+import { checkEach, findRepeatedIndexes } from '../../validation/checks.ts';
 
 interface ListRules<T> {
   /** Default: 32. */
@@ -16,10 +16,10 @@ export function listErrors<T>(
   { max = 32, keyOf }: ListRules<T> = {},
 ): readonly FieldError[] {
   if (items && items.length > max) return [tooMany(path, items.length, max)];
-  const again = repeated(items, (item) => keyOf?.(item) ?? '');
-  return each(items, path, (item, at, index) => [
+  const again = findRepeatedIndexes(items, (item) => keyOf?.(item) ?? '');
+  return checkEach(items, path, (item, at, index) => [
     ...check(item, at),
-    ...(again.has(index) ? [duplicate(at, keyOf?.(item))] : []),
+    ...(again.has(index) ? [duplicateField(at, keyOf?.(item))] : []),
   ]);
 }
 

@@ -1,5 +1,5 @@
 /** How drivers, their pools, and what they say of devices are named. */
-import { type FieldError, invalid, missing, tooLong } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField, tooLong } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import {
@@ -15,7 +15,7 @@ const poolMaxLength = 253;
 const bindingConditionsMax = 4;
 
 export function driverErrors(field: string, driver: string): readonly FieldError[] {
-  if (driver === '') return [missing(field)];
+  if (driver === '') return [requiredField(field)];
   return [
     ...(driver.length > driverMaxLength ? [tooLong(field, driverMaxLength)] : []),
     ...invalidAll(field, driver, dnsSubdomainProblems(driver.toLowerCase())),
@@ -28,7 +28,7 @@ export function wordErrors(field: string, word: string): readonly FieldError[] {
 }
 
 export function poolErrors(field: string, pool: string): readonly FieldError[] {
-  if (pool === '') return [missing(field)];
+  if (pool === '') return [requiredField(field)];
   return [
     ...(pool.length > poolMaxLength ? [tooLong(field, poolMaxLength)] : []),
     ...pool.split('/').flatMap((part) => invalidAll(field, part, dnsSubdomainProblems(part))),
@@ -42,9 +42,9 @@ export function attributeErrors(field: string, name: string): readonly FieldErro
   // Kubernetes does not look at a name with several slashes.
   if (more.length > 0) return [];
   return [
-    ...(first === '' ? [invalid(field, '', 'the domain must not be empty')] : driverErrors(field, first)),
+    ...(first === '' ? [invalidField(field, '', 'the domain must not be empty')] : driverErrors(field, first)),
     ...(second === ''
-      ? [invalid(field, '', 'the name must not be empty')]
+      ? [invalidField(field, '', 'the name must not be empty')]
       : invalidAll(field, second, identifierProblems(second))),
   ];
 }
@@ -55,7 +55,7 @@ export function fullAttributeErrors(field: string, name: string): readonly Field
   return [
     ...(hasDomain
       ? []
-      : [invalid(field, name, 'a fully qualified name must be a domain and a name separated by a slash')]),
+      : [invalidField(field, name, 'a fully qualified name must be a domain and a name separated by a slash')]),
     ...attributeErrors(field, name),
   ];
 }
@@ -75,14 +75,14 @@ export function bindingErrors(
     ...listErrors(
       failed,
       failedPath,
-      (name, at) => [...nameErrors(name, at), ...(ready?.includes(name) ? [invalid(at, name, overlap)] : [])],
+      (name, at) => [...nameErrors(name, at), ...(ready?.includes(name) ? [invalidField(at, name, overlap)] : [])],
       rules,
     ),
     ...(failed && !ready
-      ? [invalid(readyPath, null, 'bindingConditions are required to use bindingFailureConditions')]
+      ? [invalidField(readyPath, null, 'bindingConditions are required to use bindingFailureConditions')]
       : []),
     ...(ready && !failed
-      ? [invalid(failedPath, null, 'bindingFailureConditions are required to use bindingConditions')]
+      ? [invalidField(failedPath, null, 'bindingFailureConditions are required to use bindingConditions')]
       : []),
   ];
 }

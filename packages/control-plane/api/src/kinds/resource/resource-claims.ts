@@ -1,11 +1,11 @@
 /** ResourceClaims and their templates: pods ask for devices with them. DeviceClasses: what kinds of devices there are to ask for. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { forbidden, invalid } from '../../field-error.ts';
+import { forbidden, invalidField } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { whenFieldChanged, withResetMetadata } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { immutable, validateAnnotations, validateLabels } from '../../validation/metadata.ts';
+import { checkImmutable, validateAnnotations, validateLabels } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { claimStatusErrors, preparedStatus } from './claim-status.ts';
 import { claimErrors, defaultClaim, settingErrors } from './device-claim.ts';
@@ -41,7 +41,7 @@ export const resourceClaims = defineKind<v1.ResourceClaim>({
   ],
   defaults: (object) => ({ ...object, spec: defaultClaim(object.spec) }),
   validate: ({ spec }) => claimErrors(spec, 'spec'),
-  validateUpdate: (object, old) => immutable('spec', object.spec, old.spec),
+  validateUpdate: (object, old) => checkImmutable('spec', object.spec, old.spec),
   validateStatusUpdate: claimStatusErrors,
   strategy: {
     prepareForStatusUpdate: (object, old) => withResetMetadata(preparedStatus(object, old), old),
@@ -72,7 +72,7 @@ export const resourceClaimTemplates = defineKind<v1.ResourceClaimTemplate>({
     // An empty list is forbidden, but no change.
     const given = Object.entries(spec.metadata).filter(([, value]) => !Array.isArray(value) || value.length > 0);
     const compared = { ...spec, metadata: Object.fromEntries(given) };
-    return [...immutable('spec', compared, old.spec), ...extraMetadataErrors(spec)];
+    return [...checkImmutable('spec', compared, old.spec), ...extraMetadataErrors(spec)];
   },
   strategy: { deleteAnswer: 'object' },
 });
@@ -95,7 +95,7 @@ export const deviceClasses = defineKind<v1.DeviceClass>({
     ...listErrors(config, 'spec.config', settingErrors),
     ...(name === undefined || isExtendedResource(name)
       ? []
-      : [invalid('spec.extendedResourceName', name, 'must be a valid extended resource name')]),
+      : [invalidField('spec.extendedResourceName', name, 'must be a valid extended resource name')]),
   ],
   raisesGeneration: whenFieldChanged('spec'),
   strategy: { deleteAnswer: 'object' },

@@ -1,13 +1,13 @@
 /** ResourceSlices: the devices that a driver has, and on which nodes. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, invalid, missing, tooLong, tooMany } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField, tooLong, tooMany } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { requireFormat, requireOneOf } from '../../validation/checks.ts';
-import { immutable, invalidAll } from '../../validation/metadata.ts';
+import { checkImmutable, invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
   dnsSubdomainProblems,
@@ -41,10 +41,10 @@ function placesOf(place: Place): readonly string[] {
 function placeErrors(place: Place, path: string): readonly FieldError[] {
   const { nodeName, nodeSelector } = place;
   const isFalse = (field: 'allNodes' | 'perDeviceNodeSelection'): readonly FieldError[] =>
-    place[field] === false ? [invalid(`${path}.${field}`, false, 'must be either unset or set to true')] : [];
+    place[field] === false ? [invalidField(`${path}.${field}`, false, 'must be either unset or set to true')] : [];
   return [
     ...(nodeName === ''
-      ? [invalid(`${path}.nodeName`, nodeName, 'must be either unset or set to a non-empty string')]
+      ? [invalidField(`${path}.nodeName`, nodeName, 'must be either unset or set to a non-empty string')]
       : invalidAll(`${path}.nodeName`, nodeName, nodeName === undefined ? [] : dnsSubdomainProblems(nodeName))),
     ...nodeSelectorErrors(nodeSelector, `${path}.nodeSelector`),
     ...isFalse('allNodes'),
@@ -60,10 +60,10 @@ function slicePlaceErrors(spec: v1.ResourceSliceSpec): readonly FieldError[] {
   return [
     ...placeErrors(spec, 'spec'),
     ...(terms !== undefined && terms.length !== 1
-      ? [invalid('spec.nodeSelector.nodeSelectorTerms', terms, 'must have exactly one node selector term')]
+      ? [invalidField('spec.nodeSelector.nodeSelectorTerms', terms, 'must have exactly one node selector term')]
       : []),
-    ...(places.length === 0 ? [missing('spec', one)] : []),
-    ...(places.length > 1 ? [invalid('spec', named, `${one}, but multiple fields are set`)] : []),
+    ...(places.length === 0 ? [requiredField('spec', one)] : []),
+    ...(places.length > 1 ? [invalidField('spec', named, `${one}, but multiple fields are set`)] : []),
   ];
 }
 
@@ -74,13 +74,13 @@ function devicePlaceErrors(device: v1.Device, path: string, isPerDevice: boolean
     const alone = `${fields} and \`allNodes\` can only be set if \`perDeviceNodeSelection\` is set to true in the ResourceSlice spec`;
     return (device.nodeName ?? device.nodeSelector ?? device.allNodes) === undefined
       ? []
-      : [invalid(path, null, alone)];
+      : [invalidField(path, null, alone)];
   }
   const one = `exactly one of ${fields}, or \`allNodes\` is required when \`perDeviceNodeSelection\` is set to true in the ResourceSlice spec`;
   return [
     ...placeErrors(device, path),
-    ...(places.length === 0 ? [missing(path, one)] : []),
-    ...(places.length > 1 ? [invalid(path, `{${places.map((field) => `\`${field}\``).join(', ')}}`, one)] : []),
+    ...(places.length === 0 ? [requiredField(path, one)] : []),
+    ...(places.length > 1 ? [invalidField(path, `{${places.map((field) => `\`${field}\``).join(', ')}}`, one)] : []),
   ];
 }
 
@@ -103,19 +103,19 @@ function valueErrors(attribute: v1.DeviceAttribute, path: string): readonly Fiel
   const { version } = attribute;
   const count = Object.values(attribute).filter((value) => value !== undefined).length;
   return [
-    ...(count === 1 ? [] : [invalid(path, count === 0 ? '' : attribute, 'exactly one value must be specified')]),
+    ...(count === 1 ? [] : [invalidField(path, count === 0 ? '' : attribute, 'exactly one value must be specified')]),
     ...(['string', 'version'] as const)
       .filter((field) => Buffer.byteLength(attribute[field] ?? '') > valueMaxBytes)
       .map((field) => tooLong(`${path}.${field}`, valueMaxBytes)),
     ...(version === undefined || semanticVersion.test(version)
       ? []
-      : [invalid(`${path}.version`, version, 'must be a string compatible with semver.org spec 2.0.0')]),
+      : [invalidField(`${path}.version`, version, 'must be a string compatible with semver.org spec 2.0.0')]),
   ];
 }
 
 function counterErrors(counters: v1.CounterSet['counters'], path: string): readonly FieldError[] {
   const names = Object.keys(counters);
-  if (names.length === 0) return [missing(path)];
+  if (names.length === 0) return [requiredField(path)];
   if (names.length > countersMax) return [tooMany(path, names.length, countersMax)];
   return names.flatMap((name) => wordErrors(path, name));
 }
@@ -126,7 +126,7 @@ function deviceErrors(device: v1.Device, path: string): readonly FieldError[] {
   const tooMuch = `the total number of attributes and capacities must not exceed ${factsMax}`;
   return [
     ...wordErrors(`${path}.name`, device.name),
-    ...(count > factsMax ? [invalid(path, count, tooMuch)] : []),
+    ...(count > factsMax ? [invalidField(path, count, tooMuch)] : []),
     ...Object.entries(attributes).flatMap(([name, attribute]) => [
       ...attributeErrors(`${path}.attributes`, name),
       ...valueErrors(attribute, `${path}.attributes[${name}]`),
@@ -168,11 +168,13 @@ function validateSlice({ spec }: v1.ResourceSlice): readonly FieldError[] {
   return [
     ...driverErrors('spec.driver', spec.driver),
     ...poolErrors('spec.pool.name', name),
-    ...(count > 0 ? [] : [invalid('spec.pool.resourceSliceCount', count, 'must be greater than zero')]),
-    ...(generation < 0 ? [invalid('spec.pool.generation', generation, 'must be greater than or equal to zero')] : []),
+    ...(count > 0 ? [] : [invalidField('spec.pool.resourceSliceCount', count, 'must be greater than zero')]),
+    ...(generation < 0
+      ? [invalidField('spec.pool.generation', generation, 'must be greater than or equal to zero')]
+      : []),
     ...slicePlaceErrors(spec),
     ...(spec.sharedCounters && spec.devices
-      ? [invalid('spec', '', 'only one of `sharedCounters` or `devices` is allowed')]
+      ? [invalidField('spec', '', 'only one of `sharedCounters` or `devices` is allowed')]
       : []),
     ...devicesErrors(spec),
     ...listErrors(
@@ -217,9 +219,9 @@ export const resourceSlices = defineKind<v1.ResourceSlice>({
   validate: validateSlice,
   validateUpdate: (object, old) => [
     ...validateSlice(object),
-    ...immutable('spec.pool.name', object.spec.pool.name, old.spec.pool.name),
-    ...immutable('spec.driver', object.spec.driver, old.spec.driver),
-    ...immutable('spec.nodeName', object.spec.nodeName, old.spec.nodeName),
+    ...checkImmutable('spec.pool.name', object.spec.pool.name, old.spec.pool.name),
+    ...checkImmutable('spec.driver', object.spec.driver, old.spec.driver),
+    ...checkImmutable('spec.nodeName', object.spec.nodeName, old.spec.nodeName),
   ],
   raisesGeneration: whenFieldChanged('spec'),
   strategy: { deleteAnswer: 'object', defaultTimes },

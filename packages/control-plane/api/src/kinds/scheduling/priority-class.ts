@@ -5,7 +5,7 @@ import { type FieldError, forbidden } from '../../field-error.ts';
 import type { PriorityClass } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { requireOneOf } from '../../validation/checks.ts';
-import { immutable } from '../../validation/metadata.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 export const userPriorityMax = 1_000_000_000;
@@ -71,7 +71,7 @@ export const priorityClasses = defineKind<PriorityClass>({
   validate: validateClass,
   validateUpdate: (object, old) => [
     ...(object.value === old.value ? [] : [forbidden('value', 'may not be changed in an update.')]),
-    ...immutable('preemptionPolicy', object.preemptionPolicy, old.preemptionPolicy),
+    ...checkImmutable('preemptionPolicy', object.preemptionPolicy, old.preemptionPolicy),
   ],
   // The generation stays at 1.
   raisesGeneration: () => false,

@@ -1,7 +1,7 @@
 /** The kinds through which storage drivers and the cluster speak: drivers, their nodes, attachments and capacities. */
 import { ageColumn, booleanColumn, integerColumn, joinOrNone, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { duplicate, type FieldError, forbidden, invalid, missing, tooLong } from '../../field-error.ts';
+import { duplicateField, type FieldError, forbidden, invalidField, requiredField, tooLong } from '../../field-error.ts';
 import type {
   CSIDriver,
   CSINode,
@@ -13,9 +13,17 @@ import type {
 import { deepEqual, withMetadata, withResetMetadata } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each, knownValue, nonNegative, notEmpty, repeated, tokenLifeErrors, within } from '../../validation/checks.ts';
+import {
+  checkEach,
+  knownValue,
+  nonNegative,
+  notEmpty,
+  findRepeatedIndexes,
+  tokenLifeErrors,
+  checkRange,
+} from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
-import { immutable, invalidAll } from '../../validation/metadata.ts';
+import { checkImmutable, invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { amountErrors } from '../../validation/resource-names.ts';
 import { driverNameErrors } from '../../volume/sources.ts';
@@ -28,23 +36,23 @@ const updatePeriodMinSeconds = 10;
 
 function validateDriver({ spec }: CSIDriver): readonly FieldError[] {
   const { tokenRequests = [], nodeAllocatableUpdatePeriodSeconds: period, serviceAccountTokenInSecrets } = spec;
-  const again = repeated(tokenRequests, ({ audience }) => `audience ${audience}`);
+  const again = findRepeatedIndexes(tokenRequests, ({ audience }) => `audience ${audience}`);
   return [
     ...knownValue('spec.fsGroupPolicy', spec.fsGroupPolicy, ['File', 'None', 'ReadWriteOnceWithFSType']),
-    ...each(tokenRequests, 'spec.tokenRequests', ({ audience, expirationSeconds }, path, index) =>
+    ...checkEach(tokenRequests, 'spec.tokenRequests', ({ audience, expirationSeconds }, path, index) =>
       again.has(index)
-        ? [duplicate(`${path}.audience`, audience)]
+        ? [duplicateField(`${path}.audience`, audience)]
         : tokenLifeErrors(`${path}.expirationSeconds`, expirationSeconds),
     ),
     ...(spec.volumeLifecycleModes ?? []).flatMap((mode) =>
       knownValue('spec.volumeLifecycleModes', mode, ['Persistent', 'Ephemeral']),
     ),
     ...(period !== undefined && period < updatePeriodMinSeconds
-      ? [invalid('spec.nodeAllocatableUpdatePeriodSeconds', period, 'must be greater than or equal to 10 seconds')]
+      ? [invalidField('spec.nodeAllocatableUpdatePeriodSeconds', period, 'must be greater than or equal to 10 seconds')]
       : []),
     ...(serviceAccountTokenInSecrets !== undefined && tokenRequests.length === 0
       ? [
-          invalid(
+          invalidField(
             'spec.serviceAccountTokenInSecrets',
             serviceAccountTokenInSecrets,
             'serviceAccountTokenInSecrets is set but no tokenRequests are specified',
@@ -111,8 +119,8 @@ export const csiDrivers = defineKind<CSIDriver>({
   validateUpdate: (object, old) => [
     ...validateDriver(object),
     // Kubernetes' message spells the field like this.
-    ...immutable('spec.attachedRequired', object.spec.attachRequired, old.spec.attachRequired),
-    ...immutable('spec.volumeLifecycleModes', object.spec.volumeLifecycleModes, old.spec.volumeLifecycleModes),
+    ...checkImmutable('spec.attachedRequired', object.spec.attachRequired, old.spec.attachRequired),
+    ...checkImmutable('spec.volumeLifecycleModes', object.spec.volumeLifecycleModes, old.spec.volumeLifecycleModes),
   ],
   strategy: {
     allowUnconditionalUpdate: false,
@@ -128,27 +136,27 @@ export const csiDrivers = defineKind<CSIDriver>({
 const nodeIdMaxLength = 256;
 
 function driverOfNodeErrors({ name, nodeID, allocatable, topologyKeys }: CSINodeDriver, path: string) {
-  const again = repeated(topologyKeys, (key) => key);
+  const again = findRepeatedIndexes(topologyKeys, (key) => key);
   return [
     ...driverNameErrors(`${path}.name`, name),
     ...notEmpty(`${path}.nodeID`, nodeID),
     ...(nodeID.length > nodeIdMaxLength
-      ? [invalid(`${path}.nodeID`, nodeID, `must be ${nodeIdMaxLength} characters or less`)]
+      ? [invalidField(`${path}.nodeID`, nodeID, `must be ${nodeIdMaxLength} characters or less`)]
       : []),
     ...nonNegative(`${path}.allocatable.count`, allocatable?.count),
     ...topologyKeys.flatMap((key, index) => [
-      ...(key === '' ? [missing(path)] : []),
-      ...(again.has(index) ? [duplicate(path, key)] : []),
+      ...(key === '' ? [requiredField(path)] : []),
+      ...(again.has(index) ? [duplicateField(path, key)] : []),
       ...invalidAll(path, key, qualifiedNameProblems(key)),
     ]),
   ];
 }
 
 function validateCsiNode({ spec }: CSINode): readonly FieldError[] {
-  const again = repeated(spec.drivers, ({ name }) => name);
-  return each(spec.drivers, 'spec.drivers', (driver, path, index) => [
+  const again = findRepeatedIndexes(spec.drivers, ({ name }) => name);
+  return checkEach(spec.drivers, 'spec.drivers', (driver, path, index) => [
     ...driverOfNodeErrors(driver, path),
-    ...(again.has(index) ? [duplicate(`${path}.name`, driver.name)] : []),
+    ...(again.has(index) ? [duplicateField(`${path}.name`, driver.name)] : []),
   ]);
 }
 
@@ -157,7 +165,7 @@ function driverChanges({ spec }: CSINode, old: CSINode): readonly FieldError[] {
   const stored = new Map(old.spec.drivers.map((driver) => [driver.name, driver]));
   return spec.drivers.flatMap((driver) => {
     const before = stored.get(driver.name) ?? driver;
-    return immutable('spec.drivers', { ...driver, allocatable: undefined }, { ...before, allocatable: undefined });
+    return checkImmutable('spec.drivers', { ...driver, allocatable: undefined }, { ...before, allocatable: undefined });
   });
 }
 
@@ -183,12 +191,14 @@ function validateAttachment({ spec }: VolumeAttachment): readonly FieldError[] {
   const onlyOne = 'must specify exactly one of inlineVolumeSpec and persistentVolumeName';
   return [
     ...driverNameErrors('spec.attacher', spec.attacher),
-    ...(volume === undefined && !inlineVolumeSpec ? [missing(path, onlyOne)] : []),
+    ...(volume === undefined && !inlineVolumeSpec ? [requiredField(path, onlyOne)] : []),
     ...(volume !== undefined && inlineVolumeSpec ? [forbidden(path, onlyOne)] : []),
     ...(inlineVolumeSpec && volume === undefined
       ? validateInlineVolumeSpec(inlineVolumeSpec, `${path}.inlineVolumeSpec`)
       : []),
-    ...(volume === '' ? [missing(`${path}.persistentVolumeName`, 'must specify non empty persistentVolumeName')] : []),
+    ...(volume === ''
+      ? [requiredField(`${path}.persistentVolumeName`, 'must specify non empty persistentVolumeName')]
+      : []),
     ...invalidAll('spec.nodeName', spec.nodeName, dnsSubdomainProblems(spec.nodeName)),
     ...(volume === undefined ? [] : invalidAll(`${path}.persistentVolumeName`, volume, dnsSubdomainProblems(volume))),
   ];
@@ -211,7 +221,7 @@ function validateAttachmentStatus({ status }: VolumeAttachment): readonly FieldE
       return [
         // Kubernetes names the other limit in this text.
         ...(isLong ? [tooLong(`status.${name}.message`, attachmentMetadataMaxBytes)] : []),
-        ...within(`status.${name}.errorCode`, errorCode, { min: 0, max: 2 ** 31 - 1 }),
+        ...checkRange(`status.${name}.errorCode`, errorCode, { min: 0, max: 2 ** 31 - 1 }),
       ];
     }),
   ];
@@ -233,7 +243,7 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
     ageColumn,
   ],
   validate: validateAttachment,
-  validateUpdate: (object, old) => [...validateAttachment(object), ...immutable('spec', object.spec, old.spec)],
+  validateUpdate: (object, old) => [...validateAttachment(object), ...checkImmutable('spec', object.spec, old.spec)],
   validateStatusUpdate: validateAttachmentStatus,
   strategy: {
     statusKeeps: [['metadata']],
@@ -268,8 +278,8 @@ export const csiStorageCapacities = defineKind<CSIStorageCapacity>({
   validate: validateCapacity,
   validateUpdate: (object, old) => [
     ...validateCapacity(object),
-    ...immutable('storageClassName', object.storageClassName, old.storageClassName),
-    ...immutable('nodeTopology', object.nodeTopology, old.nodeTopology),
+    ...checkImmutable('storageClassName', object.storageClassName, old.storageClassName),
+    ...checkImmutable('nodeTopology', object.nodeTopology, old.nodeTopology),
   ],
   strategy: { allowUnconditionalUpdate: false },
 });

@@ -1,5 +1,5 @@
 /** Rules for the name and the parameters of a driver in classes of volumes. */
-import { type FieldError, invalid, missing, tooLong } from '../../field-error.ts';
+import { type FieldError, invalidField, requiredField, tooLong } from '../../field-error.ts';
 import type { StringMap } from '../../object.ts';
 import { requireFormat } from '../../validation/checks.ts';
 import { qualifiedNameProblems } from '../../validation/names.ts';
@@ -17,7 +17,7 @@ export function parameterErrors(parameters: StringMap = {}): readonly FieldError
   const bytes = entries.reduce((sum, [key, value]) => sum + Buffer.byteLength(key) + Buffer.byteLength(value), 0);
   return [
     ...(entries.length > parametersMax ? [tooLong('parameters', parametersMax)] : []),
-    ...(Object.hasOwn(parameters, '') ? [invalid('parameters', '', 'field can not be empty.')] : []),
+    ...(Object.hasOwn(parameters, '') ? [invalidField('parameters', '', 'field can not be empty.')] : []),
     ...(bytes > parametersMaxBytes ? [tooLong('parameters', parametersMaxBytes)] : []),
   ];
 }
@@ -27,6 +27,6 @@ export function requiredParameterErrors(parameters: StringMap = {}): readonly Fi
   const isEmpty = Object.keys(parameters).length === 0;
   return [
     ...parameterErrors(parameters),
-    ...(isEmpty ? [missing('parameters', 'must contain at least one key/value pair')] : []),
+    ...(isEmpty ? [requiredField('parameters', 'must contain at least one key/value pair')] : []),
   ];
 }

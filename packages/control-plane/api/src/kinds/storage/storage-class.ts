@@ -1,12 +1,12 @@
 /** StorageClasses: how volumes are made for claims. */
 import { ageColumn, booleanColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { duplicate, type FieldError, missing } from '../../field-error.ts';
+import { duplicateField, type FieldError, requiredField } from '../../field-error.ts';
 import type { StorageClass, TopologySelectorTerm } from '../../object.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { each, knownValue, repeated } from '../../validation/checks.ts';
-import { immutable, invalidAll } from '../../validation/metadata.ts';
+import { checkEach, knownValue, findRepeatedIndexes } from '../../validation/checks.ts';
+import { checkImmutable, invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { driverErrors, parameterErrors } from './drivers.ts';
 
@@ -14,16 +14,16 @@ const defaultMark = 'storageclass.kubernetes.io/is-default-class';
 
 /** A term says where volumes may lie: each label stands in a term once, with at least one value. */
 function termErrors({ matchLabelExpressions: expressions }: TopologySelectorTerm, path: string): readonly FieldError[] {
-  const again = repeated(expressions, ({ key }) => key);
-  return each(expressions, `${path}.matchLabelExpressions`, ({ key, values }, at, index) => {
-    const sameValue = repeated(values, (value) => value);
+  const again = findRepeatedIndexes(expressions, ({ key }) => key);
+  return checkEach(expressions, `${path}.matchLabelExpressions`, ({ key, values }, at, index) => {
+    const sameValue = findRepeatedIndexes(values, (value) => value);
     return [
-      ...(values.length === 0 ? [missing(`${at}.values`)] : []),
-      ...each(values, `${at}.values`, (value, valuePath, valueIndex) =>
-        sameValue.has(valueIndex) ? [duplicate(valuePath, value)] : [],
+      ...(values.length === 0 ? [requiredField(`${at}.values`)] : []),
+      ...checkEach(values, `${at}.values`, (value, valuePath, valueIndex) =>
+        sameValue.has(valueIndex) ? [duplicateField(valuePath, value)] : [],
       ),
       ...invalidAll(`${at}.key`, key, qualifiedNameProblems(key)),
-      ...(again.has(index) ? [duplicate(`${at}.key`, key)] : []),
+      ...(again.has(index) ? [duplicateField(`${at}.key`, key)] : []),
     ];
   });
 }
@@ -35,16 +35,16 @@ function termText({ matchLabelExpressions: expressions = [] }: TopologySelectorT
 
 function validateClass(object: StorageClass): readonly FieldError[] {
   const { provisioner, parameters, reclaimPolicy, volumeBindingMode, allowedTopologies } = object;
-  const again = repeated(allowedTopologies, termText);
+  const again = findRepeatedIndexes(allowedTopologies, termText);
   return [
     ...driverErrors('provisioner', provisioner),
     ...parameterErrors(parameters),
     ...knownValue('reclaimPolicy', reclaimPolicy || undefined, ['Delete', 'Retain']),
     ...knownValue('volumeBindingMode', volumeBindingMode, ['Immediate', 'WaitForFirstConsumer']),
-    ...each(allowedTopologies, 'allowedTopologies', (term, path, index) => [
+    ...checkEach(allowedTopologies, 'allowedTopologies', (term, path, index) => [
       ...termErrors(term, path),
       // Kubernetes calls an empty term a duplicate too.
-      ...(again.has(index) || !term.matchLabelExpressions ? [duplicate(`${path}.matchLabelExpressions`, '')] : []),
+      ...(again.has(index) || !term.matchLabelExpressions ? [duplicateField(`${path}.matchLabelExpressions`, '')] : []),
     ]),
   ];
 }
@@ -83,10 +83,10 @@ export const storageClasses = defineKind<StorageClass>({
   validate: validateClass,
   validateUpdate: (object, old) => [
     ...validateClass(object),
-    ...immutable('parameters', object.parameters, old.parameters),
-    ...immutable('provisioner', object.provisioner, old.provisioner),
-    ...immutable('reclaimPolicy', object.reclaimPolicy, old.reclaimPolicy),
-    ...immutable('volumeBindingMode', object.volumeBindingMode, old.volumeBindingMode),
+    ...checkImmutable('parameters', object.parameters, old.parameters),
+    ...checkImmutable('provisioner', object.provisioner, old.provisioner),
+    ...checkImmutable('reclaimPolicy', object.reclaimPolicy, old.reclaimPolicy),
+    ...checkImmutable('volumeBindingMode', object.volumeBindingMode, old.volumeBindingMode),
   ],
   strategy: { deleteAnswer: 'object' },
 });

@@ -7,7 +7,7 @@ import {
   type Kind,
   type KubeObject,
   type ServedPart,
-  addressed,
+  matchToRequestUrl,
   decodeObject,
   isReason,
   servedPart,
@@ -74,14 +74,14 @@ export async function withChange(kind: Kind, attributes: AdmissionAttributes, ch
   }
   const part = scalePartOf(attributes);
   const place = { kind, namespace, name: current || isCreatedByUpdate ? name : '' };
-  const sent = addressed(decodeObject(part?.type ?? kind, changed).object, place);
+  const sent = matchToRequestUrl(decodeObject(part?.type ?? kind, changed).object, place);
   // A change of scale records no time.
   if (part) return part.merged(sent, object, '');
   // A custom object goes back to the version of the request.
   const own = attributes.kind;
   const back =
     kind !== own && kind.conversion?.strategy === 'None'
-      ? addressed(decodeObject(own, { ...(changed as object), apiVersion: own.apiVersion }).object, place)
+      ? matchToRequestUrl(decodeObject(own, { ...(changed as object), apiVersion: own.apiVersion }).object, place)
       : await servedObject(own, kind.toStored(sent));
   // The next plugin must see the added parts with their defaults, as it would see them in a request.
   return own.resource.defaults(back);

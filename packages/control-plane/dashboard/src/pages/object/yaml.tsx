@@ -19,7 +19,7 @@ import {
   typingPauseMs,
   writablePart,
 } from '../../server/drafts.ts';
-import { replace } from '../../server/writes.ts';
+import { replaceObject } from '../../server/writes.ts';
 
 /** Keyed by uid. A draft survives a look at another tab or page. */
 const drafts = new Map<string | undefined, Draft>();
@@ -54,7 +54,7 @@ export function Yaml(props: Props): VNode {
     setState({ verdict: outcome });
   };
   const apply = async (): Promise<void> => {
-    if (draft) await replace(object, { yaml: rebaseDraft(draft, object), dryRun: false });
+    if (draft) await replaceObject(object, { yaml: rebaseDraft(draft, object), dryRun: false });
     finish({ tone: 'good', text: 'Applied.' });
   };
   useEffect(() => {

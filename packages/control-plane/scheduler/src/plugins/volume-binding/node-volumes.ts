@@ -51,7 +51,7 @@ function reachOf({ spec }: PersistentVolume): NodeMatcher {
   return required === undefined ? () => true : selectorMatcher(required);
 }
 
-export const reaches = (volume: PersistentVolume, node: Node): boolean => reachOf(volume)(node);
+export const isVolumeReachable = (volume: PersistentVolume, node: Node): boolean => reachOf(volume)(node);
 
 export interface NodeVolumesInput {
   readonly state: Extract<ClaimState, { readonly outcome: 'ready' }>;

@@ -19,7 +19,7 @@ import type { Placement, Plugin, PluginContext } from '../../framework/plugin.ts
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { listPodClaims } from '../../volumes/pod-claims.ts';
 import { type ClaimState, computeClaimState } from './claim-state.ts';
-import { type VolumeChoice, type VolumeChooser, reaches, volumeChooser } from './node-volumes.ts';
+import { type VolumeChoice, type VolumeChooser, isVolumeReachable, volumeChooser } from './node-volumes.ts';
 
 export interface VolumeBindingArgs {
   /** How long a pod's volumes may take, before another node is looked for. Default: 600. */
@@ -136,7 +136,7 @@ function claimBinder({ cache, client }: PluginContext) {
     if (!current) throw new OperatingError('CLAIM_GONE', `claim ${keyOf(claim)} was deleted`);
     if (isBound(current)) {
       const volume = cache(persistentVolumes).get(current.spec.volumeName ?? '');
-      if (!volume || reaches(volume, node)) return volume !== undefined;
+      if (!volume || isVolumeReachable(volume, node)) return volume !== undefined;
       throw new OperatingError('VOLUME_ELSEWHERE', `node ${name} cannot access the volume of claim ${keyOf(claim)}`);
     }
     const isOld = current.metadata.resourceVersion === claim.metadata.resourceVersion;

@@ -13,7 +13,7 @@ import {
 } from '@flotilla/cri';
 import { hasStartGate } from '../../pod/docker-annotations.ts';
 import { sharedLimits } from '../../pod/pod-limits.ts';
-import { allContainers, expand } from '../../pod/pod-spec.ts';
+import { allContainers, expandVariables } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
 import { normalizeSysctl } from '../../pod/sysctls.ts';
 import { type NodeDns, buildDnsConfig } from './dns-config.ts';
@@ -96,7 +96,7 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     throw new OperatingError('CONTAINER_CONFIG', "the container's command or one of its arguments contains a NUL byte");
   const spend = execBudget('arguments', pod);
   const expandAll = (argv: readonly string[] | undefined): string[] =>
-    (argv ?? []).map((argument) => expand(argument, variables, spend));
+    (argv ?? []).map((argument) => expandVariables(argument, variables, spend));
   return {
     metadata: { name: container.name, attempt },
     image: { image: imageRef, user_specified_image: container.image ?? '' },

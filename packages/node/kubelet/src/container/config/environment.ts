@@ -3,7 +3,7 @@ import type { Container, EnvVar, Pod, Service } from '@flotilla/api';
 import { OperatingError, createPacer, systemClock } from '@flotilla/base';
 import type { ConfigObject, ConfigObjectName } from '../../pod/config-objects.ts';
 import { fieldValue, resourceValue, type PodPlacement } from '../../pod/downward-api.ts';
-import { expand } from '../../pod/pod-spec.ts';
+import { expandVariables } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
 import { serviceVariables } from './service-variables.ts';
 import { variableFromFile } from './env-file.ts';
@@ -43,7 +43,7 @@ export async function containerEnvironment(
   for (const variable of container.env ?? []) {
     const value = variable.valueFrom
       ? await valueFrom(variable, { container, sources })
-      : expand(variable.value ?? '', variables, execBudget('variables'));
+      : expandVariables(variable.value ?? '', variables, execBudget('variables'));
     if (value !== undefined) define(variable.name, value);
     await pace();
   }

@@ -12,7 +12,7 @@ import {
   formatHeader,
   readFileMetadata,
   newHeader,
-  padding,
+  blockPadding,
   readTar,
   tarTypes,
 } from '../../layers/tar.ts';
@@ -104,7 +104,7 @@ export async function* writeEntries(entries: Iterable<Placed>): AsyncGenerator<B
     if (!content || first !== undefined) return;
     written.set(content, path);
     yield* bytes;
-    yield padding(content.size);
+    yield blockPadding(content.size);
   }
   /** Archive → position → the files with that content. */
   const members = new Map<string, Map<number, Placed[]>>();

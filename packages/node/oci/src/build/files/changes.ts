@@ -5,7 +5,15 @@ import { markHandled, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { type UserNamespace, toolEnvironment } from '@flotilla/linux';
 import { opaqueMarker, splitEntryPath, whiteout } from '../../layers/entries.ts';
-import { type TarHeader, blockBytes, formatHeader, newHeader, padding, readTar, tarTypes } from '../../layers/tar.ts';
+import {
+  type TarHeader,
+  blockBytes,
+  formatHeader,
+  newHeader,
+  blockPadding,
+  readTar,
+  tarTypes,
+} from '../../layers/tar.ts';
 import { instructionError } from '../dockerfile/words.ts';
 import { deviceField } from './archives.ts';
 import { type FileNode, checkName, nodeAt } from './tree.ts';
@@ -80,7 +88,7 @@ async function* translateChanges(chunks: AsyncIterator<Buffer>, options: ChangeO
     }
     yield formatHeader(header);
     yield* entry.content;
-    yield padding(header.size);
+    yield blockPadding(header.size);
     if (old?.children && entry.records.get(`${overlayRecords}opaque`) === 'y') yield marker(path, opaqueMarker);
   }
   if (!isEmpty) yield Buffer.alloc(2 * blockBytes);

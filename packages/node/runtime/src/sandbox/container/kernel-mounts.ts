@@ -75,7 +75,7 @@ export function mountProcAndSys(
 ): Step[] {
   const masks = [
     ...readOnlyPaths.filter((path) => existsSync(path)).map((path): Step => ['make_read_only', path]),
-    ...maskedPaths.filter((path) => existsSync(path)).map(mask),
+    ...maskedPaths.filter((path) => existsSync(path)).map(maskPathStep),
   ];
   return [
     joinsPids ? ['mount_joined_proc', kernelOptions] : ['mount_new', 'proc', '/proc', 'proc', kernelOptions],
@@ -86,7 +86,7 @@ export function mountProcAndSys(
 }
 
 /** Covers a path that the host has too with an empty directory or file. */
-export function mask(path: string): Step {
+export function maskPathStep(path: string): Step {
   return statSync(path).isDirectory()
     ? ['mount_new', 'tmpfs', path, 'tmpfs', 'ro']
     : ['mount_bind', '/dev/null', path, 'ro'];

@@ -19,7 +19,7 @@ import type { ContainerConfig, Mount } from '@flotilla/cri';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
 import { containerUserOf } from '../init/process-steps.ts';
-import { mask } from './kernel-mounts.ts';
+import { maskPathStep } from './kernel-mounts.ts';
 
 /** The directory in which containers find the running Node binary, unless it is on their PATH anyway. */
 const nodeDirectory = '/node';
@@ -78,7 +78,7 @@ export function mountMachineRoot(directory: string, { config, covered }: RootCon
   return [
     ['mount_root', directory, ''],
     ...shown.filter((path) => existsSync(path)).map((path) => mountHostPath(path, root, config.mounts)),
-    ...covered.filter((path) => existsSync(path)).map(mask),
+    ...covered.filter((path) => existsSync(path)).map(maskPathStep),
     ...mountRunningNode(),
   ];
 }

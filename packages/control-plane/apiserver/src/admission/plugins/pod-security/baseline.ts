@@ -10,7 +10,7 @@ import {
   type PodLike,
   allContainers,
   describeSetters,
-  distinct,
+  sortedUnique,
   formatNamedItems,
   namesWhere,
   quotedList,
@@ -50,7 +50,7 @@ const appArmor: Find = (pod) => {
     annotations.length === 0 ? undefined : `annotation${annotations.length === 1 ? '' : 's'}`,
   ].filter((setter) => setter !== undefined);
   if (setters.length === 0) return undefined;
-  const values = [...distinct([ofPod, ...allContainers(pod.spec).map(typeOf)].filter(isBad)), ...annotations];
+  const values = [...sortedUnique([ofPod, ...allContainers(pod.spec).map(typeOf)].filter(isBad)), ...annotations];
   return {
     reason: `forbidden AppArmor profile${values.length === 1 ? '' : 's'}`,
     detail: `${setters.join(' and ')} must not set AppArmor profile type to ${quotedList(values)}`,
@@ -62,7 +62,7 @@ const capabilities: Find = (pod) => {
     (securityContext?.capabilities?.add ?? []).filter((name) => !harmlessCapabilities.has(name));
   const bad = namesWhere(pod, (container) => added(container).length > 0);
   if (bad.length === 0) return undefined;
-  const names = quotedList(distinct(allContainers(pod.spec).flatMap(added)));
+  const names = quotedList(sortedUnique(allContainers(pod.spec).flatMap(added)));
   return {
     reason: 'non-default capabilities',
     detail: `${formatNamedItems('container', bad)} must not include ${names} in securityContext.capabilities.add`,
@@ -87,7 +87,7 @@ const hostPorts: Find = (pod) => {
     );
   const bad = namesWhere(pod, (container) => portsOf(container).length > 0);
   if (bad.length === 0) return undefined;
-  const ports = distinct(allContainers(pod.spec).flatMap(portsOf));
+  const ports = sortedUnique(allContainers(pod.spec).flatMap(portsOf));
   const uses = `${bad.length === 1 ? 'uses' : 'use'} hostPort${ports.length === 1 ? '' : 's'}`;
   return { reason: 'hostPort', detail: `${formatNamedItems('container', bad)} ${uses} ${ports.join(', ')}` };
 };
@@ -107,7 +107,7 @@ const probedHosts: Find = (pod) => {
   };
   const bad = namesWhere(pod, (container) => hostsOf(container).length > 0);
   if (bad.length === 0) return undefined;
-  const hosts = formatNamedItems('probe or lifecycle host', distinct(allContainers(pod.spec).flatMap(hostsOf)));
+  const hosts = formatNamedItems('probe or lifecycle host', sortedUnique(allContainers(pod.spec).flatMap(hostsOf)));
   const uses = bad.length === 1 ? 'uses' : 'use';
   return { reason: 'probe or lifecycle host', detail: `${formatNamedItems('container', bad)} ${uses} ${hosts}` };
 };
@@ -125,7 +125,7 @@ const procMount: Find = (pod) => {
   const mountOf = ({ securityContext }: AnyContainer): string => securityContext?.procMount ?? 'Default';
   const bad = namesWhere(pod, (container) => mountOf(container) !== 'Default');
   if (bad.length === 0) return undefined;
-  const types = distinct(
+  const types = sortedUnique(
     allContainers(pod.spec)
       .map(mountOf)
       .filter((type) => type !== 'Default'),
@@ -147,7 +147,9 @@ function seLinux(allowedTypes: readonly string[]): Find {
       namesWhere(pod, ({ securityContext }) => isBad(securityContext?.seLinuxOptions)),
     );
     if (setters === undefined) return undefined;
-    const types = distinct(all.map((options) => options?.type ?? '').filter((type) => !allowedTypes.includes(type)));
+    const types = sortedUnique(
+      all.map((options) => options?.type ?? '').filter((type) => !allowedTypes.includes(type)),
+    );
     const faults = [
       ...(types.length > 0 ? [formatNamedItems('type', types)] : []),
       ...(all.some((options) => options?.user) ? ['user may not be set'] : []),
@@ -173,7 +175,7 @@ const seccompAnnotations: Find = ({ metadata, spec }) => {
   });
   if (bad.length === 0) return undefined;
   const word = `annotation${bad.length === 1 ? '' : 's'}`;
-  return { reason: 'seccompProfile', detail: `forbidden ${word} ${distinct(bad).join(', ')}` };
+  return { reason: 'seccompProfile', detail: `forbidden ${word} ${sortedUnique(bad).join(', ')}` };
 };
 
 export function isSafeSeccomp(type: string | undefined): boolean {
@@ -189,7 +191,7 @@ export const seccomp: Find = (pod: PodLike) => {
     namesWhere(pod, (container) => isBad(typeOf(container))),
   );
   if (setters === undefined) return undefined;
-  const types = distinct([pod.spec, ...allContainers(pod.spec)].map(typeOf).filter(isBad));
+  const types = sortedUnique([pod.spec, ...allContainers(pod.spec)].map(typeOf).filter(isBad));
   return {
     reason: 'seccompProfile',
     detail: `${setters} must not set securityContext.seccompProfile.type to ${quotedList(types)}`,

@@ -45,7 +45,7 @@ export function quotedList(names: readonly string[]): string {
 }
 
 /** Each value once, in order. */
-export function distinct(values: readonly string[]): readonly string[] {
+export function sortedUnique(values: readonly string[]): readonly string[] {
   return [...new Set(values)].toSorted();
 }
 

@@ -7,7 +7,7 @@ import {
   type Find,
   allContainers,
   describeSetters,
-  distinct,
+  sortedUnique,
   formatNamedItems,
   namesWhere,
   quotedList,
@@ -28,7 +28,7 @@ const capabilities: Find = (pod) => {
   const added = ({ securityContext }: AnyContainer): readonly string[] =>
     (securityContext?.capabilities?.add ?? []).filter((name) => name !== 'NET_BIND_SERVICE');
   const adding = namesWhere(pod, (container) => added(container).length > 0);
-  const names = quotedList(distinct(allContainers(pod.spec).flatMap(added)));
+  const names = quotedList(sortedUnique(allContainers(pod.spec).flatMap(added)));
   const faults = [
     ...(keeping.length > 0
       ? [`${formatNamedItems('container', keeping)} must set securityContext.capabilities.drop=["ALL"]`]
@@ -58,7 +58,7 @@ const volumes: Find = ({ spec }) => {
     return allowedVolumes.has(type) ? [] : [{ name: volume.name, type }];
   });
   if (bad.length === 0) return undefined;
-  const types = distinct(bad.map(({ type }) => type));
+  const types = sortedUnique(bad.map(({ type }) => type));
   const names = formatNamedItems(
     'volume',
     bad.map(({ name }) => name),
