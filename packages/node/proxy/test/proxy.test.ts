@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { endpointSlices, events, pods, services } from '@flotilla/api';
-import { type Clock, type NetworkAccess, ownNetwork, silentLogger, systemClock } from '@flotilla/base';
+import { type Clock, type NetworkAccess, createManualClock, ownNetwork, silentLogger } from '@flotilla/base';
 import { holdPort, startProxy } from '@flotilla/proxy';
 import { ask, call, closed, openProxy, startEndpoint, testAddress, testPort, until } from './support/proxy-bench.ts';
 
@@ -303,11 +303,13 @@ t.test('of several proxies one serves a port, and another takes over when it is 
 const standsBy = { skip: process.platform !== 'linux' && 'only Linux has abstract names' };
 t.test('who stands by for a port waits for its holder to end, and does not ask meanwhile', standsBy, async (t) => {
   const delaysMs: number[] = [];
+  // On the real clock, the first short timer could fire before the holder's guard has answered.
+  const stopped = createManualClock();
   const clock: Clock = {
-    ...systemClock,
+    ...stopped,
     after(delayMs, callback, options) {
       delaysMs.push(delayMs);
-      return systemClock.after(delayMs, callback, options);
+      return stopped.after(delayMs, callback, options);
     },
   };
   const portName = `test/${process.pid}`;
