@@ -64,9 +64,8 @@ async function publish(client: ApiClient, name: string, ports: readonly number[]
 t.test('requests come to pods by host, over TLS, HTTP/2 and WebSockets too', async (t) => {
   const client = createMemoryServer().client();
   const pod = await startPod(t, 'pod');
-  const gone = await startPod(t, 'gone');
-  const deadPort = portOf(gone);
-  gone.close();
+  // A port that was just closed could be given to the controller, or to another test.
+  const deadPort = 1;
   const sockets = new WebSocketServer({ server: pod });
   sockets.on('connection', (socket) => socket.on('message', (data: Buffer) => socket.send(`echo ${data.toString()}`)));
   await publish(client, 'web', [deadPort, portOf(pod)]);

@@ -150,8 +150,9 @@ void t.test('a client keeps its place at the only backend, however slow that is'
 void t.test('a client that comes before any backend is held until one lives', async (t) => {
   const a = await startBackend(t, 'a');
   const { port: later } = a;
-  a.kill();
+  // The forwarder listens first, so that it can't be given the backend's port.
   const { port } = await startWith(t, [later]);
+  a.kill();
   const answer = askOnce(port, 'early');
   const server = createServer((socket) => socket.once('data', (bytes) => socket.end(`later:${bytes.toString()}`)));
   t.teardown(() => server.close());
@@ -161,8 +162,8 @@ void t.test('a client that comes before any backend is held until one lives', as
 
 void t.test('with no living backend the connection is closed in the end', async (t) => {
   const a = await startBackend(t, 'a');
-  a.kill();
   const { port } = await startWith(t, [a.port], { holdTimeoutMs: 50 });
+  a.kill();
   const socket = createConnection({ host: '127.0.0.1', port });
   socket.on('error', () => undefined);
   socket.write('x');
