@@ -194,10 +194,12 @@ async function testFurtherAddresses(t: Test, bench: Bench): Promise<void> {
       ...balancerFor('api', { port: 6443 }),
       ...balancerFor('last', { port: 8001 }),
     );
+    // The half second that `fetch` allows for connecting includes the TLS handshake, and is too short for a single try.
+    const fetchPatiently = (url: string) => hosts.outside.sh('curl -fsSk --max-time 60 "$1"', url);
     for (const address of [publicAddress, virtual]) {
       await untilPage(bench, `${address}:8001`);
-      t.match(await fetch(`${address}:22/hostname`), /^[abc]$/);
-      t.equal(await fetch(`https://${address}:6443/livez`), 'ok');
+      t.match(await fetchPatiently(`${address}:22/hostname`), /^[abc]$/);
+      t.equal(await fetchPatiently(`https://${address}:6443/livez`), 'ok');
     }
   });
 
