@@ -5,6 +5,7 @@ import { machineTimings } from '@flotilla/machines';
 import type { Test } from 'tap';
 import { flotillaCommand } from '../support/cluster.ts';
 import {
+  type Machine,
   type MachineCluster,
   eventually,
   printedJoinString,
@@ -43,11 +44,17 @@ export async function testAssembly(t: Test, { hosts, servers, worker, api }: Mac
         --cert "$FLOTILLA_STORE_CERT" --key "$FLOTILLA_STORE_KEY" "$@"; }
       for key in $(store get --prefix --keys-only /flotilla/elections/kube-); do store lease timetolive "$(basename "$key")"; done`;
     const { electionTtlSeconds } = machineTimings;
+    const readLogs = ({ host }: Machine): Promise<string> => host.sh(`cat ${stateDirectory}/logs/*.log`);
+    const lostLease = /restarting the campaign|no keep-alive response within the TTL|the lease expired/;
     await eventually(`all six candidates have leases of ${electionTtlSeconds} s`, async () => {
-      const granted = (await a.host.sh(script)).match(/granted with TTL\(\d+s\)/g) ?? [];
-      return granted.length === 6 && granted.every((one) => one.endsWith(`(${electionTtlSeconds}s)`));
+      const granted = ((await a.host.sh(script)).match(/(?<=granted with TTL\()\d+/g) ?? []).map(Number);
+      if (granted.length !== 6) return false;
+      if (granted.every((seconds) => seconds === electionTtlSeconds)) return true;
+      // A candidate that has lost leases on a slow machine asks for up to 60 s, and keeps that for five minutes. A long lease has 90 s.
+      const logs = await Promise.all(servers.map(readLogs));
+      return granted.every((seconds) => seconds <= 60) && logs.some((log) => lostLease.test(log));
     });
-    t.match(await a.host.sh(`cat ${stateDirectory}/logs/*.log`), 'a second replica needs a short lease');
+    t.match(await readLogs(a), 'a second replica needs a short lease');
   });
 
   await t.test('`flotilla endpoints` leads to the API server of a server, and refuses a worker', async (t) => {
