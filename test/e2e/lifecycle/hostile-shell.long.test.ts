@@ -79,7 +79,9 @@ await t.test(
       t.match(output, /Warning: the file system of \S+ lacks support for overlayfs\. /);
       await second.printed(/Cluster single is up: another `up` has just started it/);
       await get.printed(/node-1 +Ready/);
-      const inherited = await sh(`cd /proc/${pidOf('apiserver-1')}; tr '\\0' '\\n' <environ; ls -l cwd fd`);
+      // `ls` exits with 1 if a descriptor is closed while it reads, as the connection of `get` may be, and with 2 if it can't read at all.
+      const listFiles = 'ls -l cwd fd || [ $? = 1 ]';
+      const inherited = await sh(`cd /proc/${pidOf('apiserver-1')}; tr '\\0' '\\n' <environ; ${listFiles}`);
       t.notMatch(inherited, /NODE_OPTIONS|NODE_TLS|UV_THREAD|-> \S+\/project$/m);
     });
 
