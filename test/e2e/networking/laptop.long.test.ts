@@ -60,6 +60,8 @@ t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl'
     const event = "kubectl get events --field-selector=reason=IngressClassNotServed -o 'jsonpath={..message}'";
     await eventually(event, /"nginx" not found/);
     await first.sh(/kubectl .*/.exec(await first.sh(event))?.[0] ?? 'false');
+    // `flotilla url` waits only 5 s, and the first Ingress gets its address after every pod's network has got rules for it.
+    await eventually("kubectl get ingress shop -o 'jsonpath={..ip}'", /\d/);
     const urls = (await first.sh('flotilla url shop')).split('\n');
     t.match(urls, [/^http:\/\/shop\.localhost:\d+\/$/, /^http:\/\/shop\.example\.localhost:\d+\/cart$/]);
     for (const url of urls) t.match(await get(url), /^10\.244\./);
