@@ -1,6 +1,7 @@
 /** Limits the CPU time of a tree of processes with a cgroup, of version 1 or 2. */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { errorCodeOf } from '@flotilla/base';
 
 const v1Root = '/sys/fs/cgroup/cpu';
 const v2Root = '/sys/fs/cgroup';
@@ -52,7 +53,15 @@ function moveTree(pid: number, group: string): void {
 }
 
 function childrenOf(pid: number): number[] {
-  return readdirSync(`/proc/${pid}/task`).flatMap((task) => numbersIn(`/proc/${pid}/task/${task}/children`));
+  return readdirSync(`/proc/${pid}/task`).flatMap((task) => {
+    try {
+      return numbersIn(`/proc/${pid}/task/${task}/children`);
+    } catch (error) {
+      // A thread may end while its process lives on, or is a zombie.
+      if (['ENOENT', 'ESRCH'].includes(errorCodeOf(error) ?? '')) return [];
+      throw error;
+    }
+  });
 }
 
 function numbersIn(file: string): number[] {
