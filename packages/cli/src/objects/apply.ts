@@ -1,4 +1,6 @@
 /** `flotilla apply`. */
+import { isDeepStrictEqual } from 'node:util';
+import { isRecord } from '@flotilla/base';
 import {
   type ApiResource,
   type KubeConnection,
@@ -6,7 +8,6 @@ import {
   findKind,
   resourcePath,
   bodyOrThrow,
-  stringOrEmpty,
 } from '@flotilla/cluster/kube';
 import type { Manifest } from '@flotilla/cluster/manifests';
 import { readMetadataFields, qualifiedKind } from './targets.ts';
@@ -42,16 +43,21 @@ async function applyOne(
     bodyOrThrow(await connection.send({ method: 'POST', path: collection + query, body }));
     return 'created';
   }
-  const before = versionOf(bodyOrThrow(present));
+  const before = bodyOrThrow(present);
   if (onlyCreates) return undefined;
   const patch = (type: string) =>
     connection.send({ method: 'PATCH', path: path + query, body: { type, value: object } });
   const strategic = await patch('application/strategic-merge-patch+json');
   // A custom resource takes no strategic patch.
   const after = bodyOrThrow(strategic.status === 415 ? await patch('application/merge-patch+json') : strategic);
-  return versionOf(after) === before ? 'unchanged' : 'configured';
+  return isDeepStrictEqual(appliedPart(before, manifest), appliedPart(after, manifest)) ? 'unchanged' : 'configured';
 }
 
-function versionOf(object: unknown): string {
-  return stringOrEmpty(readMetadataFields(object)['resourceVersion']);
+/** Returns the part of a stored object that the manifest can change. A controller may write the status at any moment. */
+function appliedPart(stored: unknown, { object }: Manifest): unknown {
+  return {
+    ...(isRecord(stored) && stored),
+    metadata: { ...readMetadataFields(stored), resourceVersion: undefined, managedFields: undefined },
+    ...(!('status' in object) && { status: undefined }),
+  };
 }

@@ -139,6 +139,16 @@ void t.test('apply creates, changes or leaves each object, and says which', asyn
   t.match(await failure(`apply -f ${write('http:bad.json', map('Bad!'))}`), 'is invalid');
 });
 
+void t.test('a status that is written during an apply is no change of the object', async (t) => {
+  const api = await serveApi(t);
+  const apply = `apply -f ${write('web.json', workload('Deployment', 'web'))}`;
+  await output(apply);
+  api.memory.intercept = async ({ verb, ref }) => {
+    if (verb === 'patch' && !ref.subresource) await api.setStatus('Deployment', { name: 'web' }, { replicas: 1 });
+  };
+  t.equal(await output(apply), 'deployment.apps/web unchanged\n');
+});
+
 void t.test('an object that takes no strategic patch gets a merge patch', async (t) => {
   const api = await serveApi(t);
   await api.put(map('a'));
