@@ -116,14 +116,15 @@ void t.test(
 );
 
 void t.test('an attached up prints the logs, and Ctrl-C stops the services', async (t) => {
+  const port = await reservePort();
   const { service } = await serveProject(t, {
     db: { attach: false },
     old: {},
-    web: { ports: ['127.0.0.1:20053:53/udp'] },
+    web: { ports: [`127.0.0.1:${port}:53/udp`] },
   });
   await reports('up -d old');
   const up = start('compose up');
-  for (const line of [/web-1 .*\n/, /old-1 .*\n/, /web {2}127.0.0.1:20053/]) await up.printed(line);
+  for (const line of [/web-1 .*\n/, /old-1 .*\n/, new RegExp(`web {2}127.0.0.1:${port}`)]) await up.printed(line);
   const { code, stdout, stderr } = await up.pressCtrlC();
   t.strictSame(
     [code, rows(stdout).toSorted()],
