@@ -47,9 +47,14 @@ services:
     depends_on: [kv]`,
   });
   const redis = (...args: string[]) => runCommand('redis-cli', ['-p', String(port), ...args], {});
+  /** Returns the first answer. After a restart, the port may answer once before the proxy has heard that the pod was not ready. */
   async function readKey(): Promise<string> {
-    await until('Redis answers', async () => (await redis('ping')).stdout === 'PONG\n');
-    return (await redis('get', 'k')).stdout;
+    let answer = '';
+    await until('Redis answers', async () => {
+      answer = (await redis('get', 'k')).stdout;
+      return answer !== '' && !answer.startsWith('LOADING');
+    });
+    return answer;
   }
   const up = project.attach(t, 'up');
   await up.untilPrinted(/\| waiting/);
@@ -107,8 +112,10 @@ services:
 
   await cluster.stop();
   await cluster.start();
+  // `up` decides by the service's phase, which follows the pod's by two controllers.
+  const phase = ['get', '-n', 'anon', 'stackservice/db', '-o', 'jsonpath={.status.phase}'];
   const isSettled = async () =>
-    /Exited/.test(await project.output('ps -a')) || (await project.run('exec db true')).code === 0;
+    /Completed|Failed/.test((await cluster.kubectl(...phase)).stdout) || (await project.run('exec db true')).code === 0;
   await until("the service's status is no longer that from before the restart", isSettled);
   await project.output('up --wait');
   t.same(await survivors(), everything, 'and so does a restart of the cluster');
