@@ -312,6 +312,8 @@ export class ContainerProcess {
     if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
     // The report is read from now on, because Node discards unread output when a child exits.
     await allEnded([started, pid !== undefined && programStarted(child.stdio[3])]);
+    // The first call has missed the program if the waiter was forking it at that moment.
+    if (pid !== undefined && child.exitCode === null) isolation.spawned?.(pid, this.#record.config);
     void exited.then((exit) => this.#leaderEnded(exit));
     this.#dependencies.changed(this, 'started');
   }

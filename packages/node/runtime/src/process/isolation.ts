@@ -35,7 +35,7 @@ export interface Isolation {
    * @throws OperatingError `INVALID_CONTAINER`
    */
   firstProgram(context: ContainerContext, cgroup: ContainerCgroup | undefined): Program;
-  /** Called right after the container's waiter was spawned. */
+  /** Called right after the container's waiter was spawned, and again when its program has started. */
   spawned?(pid: number, config: ContainerConfig): void;
   /**
    * The program that execs a command in the container of `leader`.
