@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import type { ContainerConfig } from '@flotilla/cri';
-import { listDescendants } from '@flotilla/linux';
+import { isBelow, listDescendants, machineMounts } from '@flotilla/linux';
 import { findKeptNamespaces, keepNamespaces, openClusterNamespaces, remedyFor } from '@flotilla/runtime';
 import { maskedPaths } from '../dist/masked-paths.js';
 import { containerConfig, createContainer, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
@@ -356,7 +356,10 @@ function networkOf(pid: number): string | undefined {
 await t.test('nothing of the namespaces is left when their owner is killed', whereAllowed, async (test) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
   test.teardown(() => rmSync(directory, { recursive: true }));
-  const mountsBefore = readFileSync('/proc/self/mountinfo', 'utf8');
+  // Other test files mount and unmount in their own temporary directories meanwhile.
+  const listMounts = () =>
+    machineMounts().filter(({ point }) => isBelow(point, directory) || !isBelow(point, tmpdir()));
+  const mountsBefore = listMounts();
   const owner = spawn(
     process.execPath,
     [fileURLToPath(new URL('support/sandbox-process.js', import.meta.url)), directory],
@@ -372,7 +375,7 @@ await t.test('nothing of the namespaces is left when their owner is killed', whe
   owner.kill('SIGKILL');
   await until(() => inside.every(({ pid, network }) => networkOf(pid) !== network));
   // Mounts and links belong to namespaces, which end with their last process.
-  test.equal(readFileSync('/proc/self/mountinfo', 'utf8'), mountsBefore);
+  test.strictSame(listMounts(), mountsBefore);
 });
 
 /** The pods' namespaces that the cluster namespaces hold. */

@@ -123,14 +123,18 @@ t.test(
   async (t) => {
     const { runtime, ...rest } = bench(t);
     const { pod_sandbox_id: pod } = await runtime.runPodSandbox({ config: sandboxConfig(rest) });
-    const program = 'setsid sleep 3600 & a=$!; sleep 3600 & echo "$a $!"; wait';
+    // A process has no environment in the middle of an exec, so the script waits until each child has become `sleep`.
+    const inBackground = (command: string): string =>
+      `${command} & until [ "$(head -c 5 /proc/$!/cmdline)" = sleep ]; do sleep 0.01; done`;
+    const program = `${inBackground('setsid sleep 3600')}; a=$!; ${inBackground('sleep 3600')}; echo "$a $!"; wait`;
     const id = await start(runtime, pod, containerConfig(sh(program)));
     const pids = (await firstLine(runtime, id)).split(' ').map(Number);
     t.ok(pids.length === 2 && pids.every(processRuns));
     await runtime.stopContainer({ container_id: id, timeout: 60 });
     t.notOk(pids.some(processRuns));
 
-    const short = await start(runtime, pod, containerConfig(sh('sleep 3600 & echo $!; exit 5')));
+    const exiting = sh(`${inBackground('sleep 3600')}; echo $!; exit 5`);
+    const short = await start(runtime, pod, containerConfig(exiting, { log_path: 'short/0.log' }));
     t.equal((await ended(runtime, short)).exit_code, 5);
     t.notOk(processRuns(Number(await firstLine(runtime, short))), 'also when it ends by itself');
   },

@@ -4,12 +4,19 @@
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
-import { readProcessCgroup, childCgroup, hasSystemd, removeCgroup, removeTree } from '@flotilla/linux';
+import {
+  readProcessCgroup,
+  childCgroup,
+  childCgroupNames,
+  hasSystemd,
+  removeCgroup,
+  removeTree,
+} from '@flotilla/linux';
 import { openContainerdRuntime } from '@flotilla/runtime';
 import {
   type LayerEntry,
@@ -160,7 +167,7 @@ export async function startContainerd({ systemdCgroup = false, sharesNamespaces 
       process.off('exit', unmount);
       unmount();
       writeFileSync(forwarding, couldForward);
-      removeGroups();
+      removeGroups(directory);
       await removeTree(directory);
     },
   };
@@ -197,8 +204,17 @@ state = "${directory}/state"
   writeFileSync(join(directory, 'net.d', 'test.conflist'), JSON.stringify(network));
 }
 
-/** containerd leaves the cgroup that held those of its pods. Only empty ones can be removed. */
-function removeGroups(): void {
+/**
+ * Removes the cgroups of the pods that were left running, and their parent if it has no others. The containerd of another test file
+ * shares that parent, and its start of a container would fail if a new and still empty cgroup were removed.
+ */
+function removeGroups(stateRoot: string): void {
+  const tasks = join(stateRoot, 'state/io.containerd.runtime.v2.task/k8s.io');
+  const ownIds = existsSync(tasks) ? readdirSync(tasks) : [];
   const top = readProcessCgroup('self').map((directory) => ({ ...directory, path: directory.mountPoint }));
-  removeCgroup(childCgroup(top, 'k8s.io'));
+  const parent = childCgroup(top, 'k8s.io');
+  for (const pod of childCgroupNames(parent).map((name) => childCgroup(parent, name))) {
+    if (childCgroupNames(pod).some((id) => ownIds.includes(id))) removeCgroup(pod);
+  }
+  if (childCgroupNames(parent).length === 0) removeCgroup(parent);
 }
