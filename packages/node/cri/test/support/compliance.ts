@@ -105,6 +105,9 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     const first = await until(async () => (await files())[1]);
     await until(async () => !(await files()).includes(first));
     await bench.runtime.stopContainer({ container_id: id, timeout: 0 });
+    // A runtime that rotates the logs itself may be in the middle of a last rotation, which it finishes when it is closed.
+    await bench.opened.node.close();
+    await bench.opened.reopen();
     const sizes = await Promise.all((await files()).map(async (name) => (await stat(join(directory, name))).size));
     const { logFileMaxBytes = 10 << 20 } = options;
     ok(sizes.length <= 5 && sizes.every((size) => size <= logFileMaxBytes), `the files have ${sizes.join(', ')} bytes`);
@@ -256,7 +259,8 @@ export function runtimeCompliance(options: ComplianceOptions): void {
   });
 
   test('what a container uses is counted while it runs', async (bench) => {
-    const busy = 'i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; exec sleep 3600';
+    // The shell does not call exec, during which it would have no environment to be found by.
+    const busy = 'i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; sleep 3600 & wait';
     const id = await bench.create(await bench.runPod(), busy);
     await bench.runtime.startContainer({ container_id: id });
     await logHolds(bench, id, 'done');
