@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { events, nodes, runtimeClasses, type Pod } from '@flotilla/api';
 import { shutdownPeriods } from '@flotilla/kubelet';
-import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
+import { isReady, main, openKubelet, readContainerLog, sh } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 t.test('flags say what each priority gets at the end of a node', (t) => {
@@ -35,10 +35,14 @@ t.test('a node that shuts down ends its pods by their priority, and tells why', 
   const book = join(bench.directory, 'ended');
   // Each takes a moment to end, and then says so.
   const slow = (name: string) =>
-    sh(`trap "sleep 0.2; echo ${name} >> ${book}; exit 0" TERM; while true; do sleep 0.05; done`);
+    sh(`trap "sleep 0.2; echo ${name} >> ${book}; exit 0" TERM; echo up; while true; do sleep 0.05; done`);
   await bench.createPod('important', { priority: 1000, containers: [main(slow('important'))] });
   await bench.createPod('ordinary', { containers: [main(slow('ordinary'))] });
-  for (const name of ['important', 'ordinary']) await bench.podUntil(name, isReady);
+  for (const name of ['important', 'ordinary']) {
+    await bench.podUntil(name, isReady);
+    // A pod can be ready before its shell has set the trap.
+    await until(async () => (await readContainerLog(bench, name)) === 'up\n');
+  }
   await bench.kubelet.close();
   const [important, ordinary] = await Promise.all(['important', 'ordinary'].map((name) => bench.pod(name)));
   for (const pod of [important, ordinary]) {
