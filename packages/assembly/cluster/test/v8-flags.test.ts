@@ -113,7 +113,9 @@ t.test('a flag that V8 does not know does not end the process', async (t) => {
 
 /**
  * Keeps this much alive in a controller manager's process, and replaces it part by part.
- * @returns the peak of the young generation, and the size of the old one when V8 next starts marking, MiB
+ * It measures only until V8 next starts marking. What is allocated while V8 marks survives that collection and counts as live, and on a
+ * busy machine that can be enough to make a small process look large.
+ * @returns the peak of the young generation until then, and the size of the old one at that moment, MiB
  */
 async function churn(liveMebibytes: number): Promise<{ young: number; old: number; stderr: string }> {
   const work = `
@@ -132,8 +134,10 @@ async function churn(liveMebibytes: number): Promise<{ young: number; old: numbe
     for (let i = 0; i < 240; i++) kept[i % kept.length] = await setImmediate(part());
     const all = profiler.stop().statistics;
     const used = ({ beforeGC }, name) => beforeGC.heapSpaceStatistics.find((one) => one.spaceName === name).spaceUsedSize / 2 ** 20;
-    const young = Math.max(...all.filter((one) => one.gcType === 'Scavenge').map((one) => used(one, 'new_space')));
-    const old = used(all.find((one) => one.gcType !== 'Scavenge') ?? all.at(-1), 'old_space');
+    const marking = all.findIndex((one) => one.gcType !== 'Scavenge');
+    const scavenges = marking === -1 ? all : all.slice(0, marking);
+    const young = Math.max(...scavenges.map((one) => used(one, 'new_space')));
+    const old = used(all.at(marking), 'old_space');
     console.log(JSON.stringify({ young, old }));`;
   const sizeAndRun = `
     import { execFileSync } from 'node:child_process';
@@ -146,7 +150,7 @@ async function churn(liveMebibytes: number): Promise<{ young: number; old: numbe
 
 t.test("a controller manager's heap follows its live data", { skip }, async (t) => {
   const [small, large] = await Promise.all([churn(24), churn(80)]);
-  t.ok(small.young <= 9 && small.old < 70, JSON.stringify(small));
+  t.ok(small.young > 0 && small.young <= 9 && small.old < 70, JSON.stringify(small));
   t.ok(large.young > 9, JSON.stringify(large));
   t.equal(small.stderr, '', 'V8 knows each flag');
 });
