@@ -1,12 +1,13 @@
 import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:https';
-import { type AddressInfo, createServer as createTcpServer } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
 import { silentLogger, systemClock } from '@flotilla/base';
 import { certificateFiles, ensureClusterCertificates, loadComponent, startComponent } from '@flotilla/cluster';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t, { type Test } from 'tap';
 import { machineCatalog } from '../dist/plan/catalog.js';
 
@@ -14,14 +15,6 @@ async function start(t: Test, kind: string, options: object): Promise<void> {
   const context = { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} };
   const started = await startComponent(await loadComponent(machineCatalog, kind), { options, argv: [] }, context);
   t.teardown(() => started.close?.());
-}
-
-async function freePort(): Promise<number> {
-  const server = createTcpServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
 }
 
 void t.test('the loopback balancer cuts the connections to a silent server, and returns to its own', async (t) => {
@@ -43,7 +36,7 @@ void t.test('the loopback balancer cuts the connections to a silent server, and 
     await once(server, 'listening');
     return `127.0.0.1:${(server.address() as AddressInfo).port}`;
   };
-  const [own, other, port] = await Promise.all([serve('own'), serve('other'), freePort()]);
+  const [own, other, port] = await Promise.all([serve('own'), serve('other'), reservePort()]);
   const serversFile = join(stateDirectory, 'api-servers.json');
   await start(t, 'loopback-balancer', { port, stateDirectory, own, probePeriodMs: 200 });
   const ask = (path: string): Promise<string> =>
