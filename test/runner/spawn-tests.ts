@@ -72,6 +72,8 @@ function isolation(source: string): readonly string[] {
     const script = 'own=$(mktemp -d); trap \'rm -rf "$own"\' EXIT; mount --mkdir --bind "$own" /var/lib/flotilla; "$@"';
     return ['unshare', '--mount', 'sh', '-ec', script, 'sh'];
   }
+  // Other tests compare the mounts before and after a step, and their namespaces inherit those of the machine.
+  if (text.includes("execFileSync('mount'") && !text.includes("'unshare'")) return ['unshare', '--mount'];
   return [];
 }
 
