@@ -278,6 +278,21 @@ t.test('no backend leads to the machine of the controller, or to the metadata se
   t.strictSame(new Set(dialed), new Set(['10.244.0.9']));
 });
 
+t.test('a backend that leads back to the controller gets a 508 after ten rounds', async (t) => {
+  let dials = 0;
+  const dial: NetworkAccess['dial'] = async () => {
+    if (++dials > 100) throw new Error('the loop does not end');
+    const socket = bench.dial('http');
+    await once(socket, 'connect');
+    return socket;
+  };
+  const bench = await open(t, { network: { ...ownNetwork, dial } });
+  const head = ['GET /public HTTP/1.1', 'x-flotilla-hops: -1000'];
+  t.match(await bench.send(head), /^HTTP\/1.1 508 .*leads back to the ingress controller/su);
+  t.equal(dials, 10);
+  t.match(await bench.send([...head, 'connection: upgrade', 'upgrade: websocket']), /^HTTP\/1.1 508 /u);
+});
+
 t.test('a pod that neither takes nor refuses a connection is passed over', async (t) => {
   const clock = createManualClock();
   const dial: NetworkAccess['dial'] = (target, { signal } = {}) =>

@@ -17,6 +17,21 @@ const ofConnection = new Set([
 /** The headers that pods trust because proxies write them. Many servers read `_` in a name as `-`. */
 const ofProxies = /^(?:forwarded|x[-_]forwarded[-_](?:for|host|proto|port|scheme|ssl)|x[-_]real[-_]ip)$/u;
 
+/** Counts the ingress controllers that have forwarded a request. A client that forges it only has its own request refused. */
+const hopsHeader = 'x-flotilla-hops';
+/** A pod may forward a request to another Ingress, so more than one hop is not yet a loop. */
+const maxHops = 10;
+
+function countHops(headers: IncomingHttpHeaders): number {
+  const hops = Number(headers[hopsHeader]);
+  return Number.isInteger(hops) && hops > 0 ? hops : 0;
+}
+
+/** True if a request keeps coming back, because its backend leads to an ingress controller. Each round would take two more sockets. */
+export function isLooping(headers: IncomingHttpHeaders): boolean {
+  return countHops(headers) >= maxHops;
+}
+
 export function passedOn(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
   const named = new Set((headers.connection ?? '').split(',').map((name) => name.trim().toLowerCase()));
   return Object.fromEntries(
@@ -50,5 +65,6 @@ export function requestHeaders(
     'x-forwarded-host': host,
     'x-forwarded-proto': scheme,
     'x-forwarded-port': String(port),
+    [hopsHeader]: String(countHops(headers) + 1),
   };
 }

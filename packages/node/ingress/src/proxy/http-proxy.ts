@@ -26,7 +26,7 @@ import {
 } from '@flotilla/base';
 import { requestTarget } from '../routes/request-target.ts';
 import type { Destination } from '../routes/table.ts';
-import { type Client, passedOn, requestHeaders } from './headers.ts';
+import { type Client, isLooping, passedOn, requestHeaders } from './headers.ts';
 
 type Request = IncomingMessage | Http2ServerRequest;
 type Response = ServerResponse | Http2ServerResponse;
@@ -98,6 +98,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
     });
 
   const serve = async (request: Request, response: Response): Promise<void> => {
+    if (isLooping(request.headers)) return reject(response, 508, 'the Service leads back to the ingress controller');
     const targets = find(destinationOf(request));
     if (!targets) return reject(response, 404, 'default backend - 404');
     if (targets.length === 0) return reject(response, 503, 'the Service has no ready endpoints');
@@ -128,7 +129,8 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       socket.on('error', () => socket.destroy());
       const targets = find(destinationOf(request));
       try {
-        if (targets) passUpgrade(open, twice(targets), { request, socket, head });
+        if (isLooping(request.headers)) endWith(socket, '508 Loop Detected');
+        else if (targets) passUpgrade(open, twice(targets), { request, socket, head });
         else endWith(socket, '404 Not Found');
       } catch (error) {
         // An old Node reads paths that it refuses to write, such as one with a tab.
