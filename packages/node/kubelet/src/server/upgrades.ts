@@ -22,7 +22,7 @@ import { startedContainers, type PodTarget } from './containers.ts';
 import { HttpProblem } from './http-problem.ts';
 import { beginExec } from './streaming/begin-exec.ts';
 import { joinProgram, wantedStreams, type CommandChannels, type WantedStreams } from './streaming/command-channels.ts';
-import { forwardOverChannels, forwardOverSpdy, type DialPort } from './streaming/port-forward.ts';
+import { forwardOverChannels, forwardOverSpdy, isPort, type DialPort } from './streaming/port-forward.ts';
 import { spdyChannels, spdyCommandProtocols } from './streaming/spdy-channels.ts';
 import { commandProtocols, websocketChannels } from './streaming/websocket-channels.ts';
 
@@ -66,7 +66,7 @@ export async function answerUpgrade(options: StreamingOptions, upgrade: Upgrade)
     return;
   }
   if (action !== 'portForward' || container !== '') throw new HttpProblem(404, '404 page not found');
-  await forwardPorts(upgrade, url.searchParams, await dialOf(options, { namespace, pod }));
+  await forwardPorts(upgrade, url.searchParams, await dialOf(options, { namespace, pod }), options.clock);
 }
 
 async function commandChannels(
@@ -78,11 +78,11 @@ async function commandChannels(
   return websocketChannels(await acceptWebSocket(upgrade, commandProtocols), wanted);
 }
 
-async function forwardPorts(upgrade: Upgrade, query: URLSearchParams, dial: DialPort): Promise<void> {
-  if (asksForSpdy(upgrade)) return forwardOverSpdy(acceptSpdy(upgrade, [forwardProtocol]), dial);
+async function forwardPorts(upgrade: Upgrade, query: URLSearchParams, dial: DialPort, clock: Clock): Promise<void> {
+  if (asksForSpdy(upgrade)) return forwardOverSpdy(acceptSpdy(upgrade, [forwardProtocol]), dial, clock);
   const ports = wantedPorts(query);
   if (headerWords(upgrade.request.headers['sec-websocket-protocol']).includes(tunnelProtocol))
-    return forwardOverSpdy(spdySession(createWebSocketStream(await acceptTunnel(upgrade))), dial);
+    return forwardOverSpdy(spdySession(createWebSocketStream(await acceptTunnel(upgrade))), dial, clock);
   forwardOverChannels(await acceptWebSocket(upgrade, commandProtocols), ports, dial);
 }
 
@@ -159,7 +159,6 @@ const portsMax = 128;
 /** @throws HttpProblem */
 function wantedPorts(query: URLSearchParams): readonly number[] {
   const ports = query.getAll('port').flatMap((list) => list.split(',').map(Number));
-  if (ports.length <= portsMax && ports.every((port) => Number.isInteger(port) && port > 0 && port <= 65_535))
-    return ports;
+  if (ports.length <= portsMax && ports.every(isPort)) return ports;
   throw new HttpProblem(400, `"port" takes at most ${portsMax} numbers from 1 to 65535`);
 }

@@ -1,11 +1,13 @@
-/** Several ports over one WebSocket, as the Python and Node clients forward them. */
+/** Several ports over one WebSocket, as the Python and Node clients forward them, and SPDY clients that open the wrong streams. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
-import { type Duplex, PassThrough } from 'node:stream';
-import { OperatingError } from '@flotilla/base';
-import t from 'tap';
+import { Duplex, PassThrough } from 'node:stream';
+import { text as readText } from 'node:stream/consumers';
+import { OperatingError, createManualClock } from '@flotilla/base';
+import { spdySession } from '@flotilla/cri';
+import t, { type Test } from 'tap';
 import { WebSocket, WebSocketServer } from 'ws';
-import { forwardOverChannels } from '../../dist/server/streaming/port-forward.js';
+import { forwardOverChannels, forwardOverSpdy } from '../../dist/server/streaming/port-forward.js';
 
 const refused = new OperatingError('DIAL_FAILED', 'connection refused');
 
@@ -50,3 +52,48 @@ for (const [when, refuse] of Object.entries(refusals)) {
     t.equal((await closed)[0], 1000);
   });
 }
+
+/** A SPDY client of a pod whose port 80 echoes, and whose other ports refuse. */
+function openSpdyClient(t: Test) {
+  const [there, back] = [new PassThrough(), new PassThrough()];
+  const client = spdySession(Duplex.from({ readable: back, writable: there }));
+  const clock = createManualClock();
+  const dialed: number[] = [];
+  const dial = (port: number): Promise<Duplex> => {
+    dialed.push(port);
+    return port === 80 ? Promise.resolve(new PassThrough()) : Promise.reject(refused);
+  };
+  const serving = forwardOverSpdy(spdySession(Duplex.from({ readable: there, writable: back })), dial, clock);
+  t.teardown(() => {
+    client.close();
+    return serving;
+  });
+  const open = (streamtype: string, requestid: string, port = '80') =>
+    client.open(new Map(Object.entries({ streamtype, requestid, port })));
+  return { open, clock, dialed };
+}
+
+t.test('over SPDY the data stream may come first, and the error stream still reports a failure', async (t) => {
+  const { open, dialed } = openSpdyClient(t);
+  for (const [port, expected] of Object.entries({
+    80: ['hello', ''],
+    81: ['', 'an error occurred forwarding 81: connection refused'],
+    70_000: ['', 'an error occurred forwarding 70000: invalid port'],
+  })) {
+    const data = (await open('data', port, port)).end('hello');
+    const error = await open('error', port, port);
+    t.strictSame(await Promise.all([readText(data), readText(error)]), expected);
+  }
+  t.strictSame(dialed, [80, 81]);
+});
+
+t.test('over SPDY an unknown or repeated stream is ended at once, and a single one after 30 s', async (t) => {
+  const { open, clock, dialed } = openSpdyClient(t);
+  const [error, data] = [await open('error', '1'), await open('data', '2')];
+  // The server takes streams in order, so it has taken the first two when it ends these.
+  for (const type of ['stdout', 'error']) t.equal(await readText(await open(type, '1')), '');
+  await clock.advance(30_000);
+  t.equal(await readText(error), 'timed out waiting for the data stream of request 1');
+  t.equal(await readText(data), '');
+  t.strictSame(dialed, []);
+});

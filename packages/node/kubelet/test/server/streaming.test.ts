@@ -243,7 +243,7 @@ t.test('streams without end lose their connection, and those that have ended do 
   const [there, back] = [new PassThrough(), new PassThrough()];
   const client = spdySession(Duplex.from({ readable: back, writable: there }));
   const server = spdySession(Duplex.from({ readable: there, writable: back }), 8);
-  const serving = forwardOverSpdy(server, () => Promise.reject(new Error('nobody listens')));
+  const serving = forwardOverSpdy(server, () => Promise.reject(new Error('nobody listens')), createManualClock());
   const open = (streamtype: string) => client.open(new Map(Object.entries({ streamtype, port: '1' })));
   for (let i = 0; i < 12; i++) {
     const streams = [await open('error'), await open('data')];

@@ -5,33 +5,71 @@
 import { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { WebSocket } from 'ws';
-import { errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { type Clock, type Timer, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { SpdySession, SpdyStream } from '@flotilla/cri';
+import { streamCreationTimeoutMs } from './spdy-channels.ts';
 
 /** Connects to a port of the pod. */
 export type DialPort = (port: number) => Promise<Duplex>;
 
-export async function forwardOverSpdy(session: SpdySession, dial: DialPort): Promise<void> {
-  /** Request id → the stream for its errors, until that for its data comes. */
-  const errors = new Map<string, SpdyStream>();
+/** The first stream of a connection, which waits for the second. */
+interface WaitingStream {
+  readonly stream: SpdyStream;
+  readonly timeout: Timer;
+}
+
+const typeOf = (stream: SpdyStream): string | undefined => stream.headers.get('streamtype');
+
+/** Ends a stream. It closes only when the client's end has been read too. */
+const finish = (stream: SpdyStream): void => void stream.resume().end();
+
+/** As in Kubernetes, the two streams of a connection may come in either order, and any other stream is ended at once. */
+export async function forwardOverSpdy(session: SpdySession, dial: DialPort, clock: Clock): Promise<void> {
+  /** Request id → its first stream. */
+  const waiting = new Map<string, WaitingStream>();
   for await (const stream of session.streams) {
+    if (stream.destroyed) continue;
+    const type = typeOf(stream);
     const id = stream.headers.get('requestid') ?? stream.headers.get('port') ?? '';
-    if (stream.headers.get('streamtype') === 'error') {
-      // A stream closes only when its end was read.
-      errors.set(id, stream.resume());
-      stream.once('close', () => errors.get(id) === stream && errors.delete(id));
-      continue;
-    }
-    const error = errors.get(id);
-    errors.delete(id);
-    const port = Number(stream.headers.get('port'));
-    forward(stream, port, dial)
-      .catch((problem: unknown) => error?.write(problemText(port, problem)))
-      .finally(() => {
-        error?.end();
-        stream.resume().end();
+    const first = waiting.get(id);
+    if (type === 'error') stream.resume();
+    if (type !== 'error' && type !== 'data') {
+      finish(stream);
+    } else if (!first) {
+      const timeout = clock.after(streamCreationTimeoutMs, () => {
+        waiting.delete(id);
+        if (type === 'error') stream.write(`timed out waiting for the data stream of request ${id}`);
+        finish(stream);
       });
+      waiting.set(id, { stream, timeout });
+      // The session limits only its open streams, so a client could otherwise fill the map with streams that it resets.
+      stream.once('close', () => {
+        timeout.cancel();
+        if (waiting.get(id)?.stream === stream) waiting.delete(id);
+      });
+    } else if (typeOf(first.stream) === type) {
+      finish(stream);
+    } else {
+      first.timeout.cancel();
+      waiting.delete(id);
+      forwardPair(
+        type === 'data' ? { data: stream, error: first.stream } : { data: first.stream, error: stream },
+        dial,
+      );
+    }
   }
+}
+
+function forwardPair({ data, error }: Readonly<Record<'data' | 'error', SpdyStream>>, dial: DialPort): void {
+  const port = Number(data.headers.get('port'));
+  const forwarding = isPort(port) ? forward(data, port, dial) : Promise.reject(new Error('invalid port'));
+  forwarding
+    .catch((problem: unknown) => error.write(problemText(port, problem)))
+    .finally(() => [error, data].forEach(finish));
+}
+
+export function isPort(port: number): boolean {
+  return Number.isInteger(port) && port > 0 && port <= 65_535;
 }
 
 /** Resolves when both directions have ended, with the errors that broke them. Rejects if the port can't be dialed. */

@@ -8,7 +8,7 @@ import { parseSize } from './websocket-channels.ts';
 export const spdyCommandProtocols = ['v4.channel.k8s.io', 'v5.channel.k8s.io'] as const;
 
 /** A client opens all its streams at once. */
-const streamCreationTimeoutMs = 30_000;
+export const streamCreationTimeoutMs = 30_000;
 /** A line with a size is much shorter. */
 const sizeMaxLength = 256;
 
