@@ -22,7 +22,7 @@ import {
   smallCluster,
   startCluster,
 } from '../e2e/support/cluster.ts';
-import { adminClient, kubectlOutput, pollApi } from '../e2e/support/objects.ts';
+import { adminClient, kubectlOutput, listPods, pollApi } from '../e2e/support/objects.ts';
 import { until } from '../e2e/support/until.ts';
 import { type Guest, guestAddress, shellWords } from './guest.ts';
 
@@ -72,6 +72,18 @@ export async function startGuestNode(t: Teardown, guest: Guest, { flags, user }:
     return node?.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
   });
   return cluster;
+}
+
+/** Waits until the first container of a pod has ended, and returns its reason and exit code. */
+export async function untilTerminated(cluster: Cluster, selector: string): Promise<string> {
+  let ending = '';
+  await pollApi(`the pod with ${selector} has ended`, async () => {
+    const [pod] = await listPods(cluster, selector);
+    const { terminated } = pod?.status?.containerStatuses?.[0]?.state ?? {};
+    ending = `${terminated?.reason} ${terminated?.exitCode}`;
+    return terminated !== undefined;
+  });
+  return ending;
 }
 
 /** Pushes an image to a registry that the guest reaches, and returns the image's name. */

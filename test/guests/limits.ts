@@ -1,7 +1,8 @@
 /** Pods that run into their limits on cgroup v2, and what must happen to them on every runtime. */
 import type { Test } from 'tap';
 import type { Cluster } from '../e2e/support/cluster.ts';
-import { apply, kubectlOutput, listPods, pollApi } from '../e2e/support/objects.ts';
+import { apply, kubectlOutput } from '../e2e/support/objects.ts';
+import { untilTerminated } from './guest-node.ts';
 
 /** The kubelet's `--pod-max-pids` that {@link checkLimits} expects. */
 export const podMaxPids = 100;
@@ -67,16 +68,4 @@ export async function checkLimits(t: Test, cluster: Cluster, image: string): Pro
       t.match(await kubectlOutput(cluster, 'logs', name), log);
     });
   }
-}
-
-/** Waits until the first container of a pod has ended, and returns its reason and exit code. */
-async function untilTerminated(cluster: Cluster, selector: string): Promise<string> {
-  let ending = '';
-  await pollApi(`the pod with ${selector} has ended`, async () => {
-    const [pod] = await listPods(cluster, selector);
-    const { terminated } = pod?.status?.containerStatuses?.[0]?.state ?? {};
-    ending = `${terminated?.reason} ${terminated?.exitCode}`;
-    return terminated !== undefined;
-  });
-  return ending;
 }

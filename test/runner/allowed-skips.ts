@@ -27,6 +27,10 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'multicluster/test/apps/deploying.test.ts': ['with 500 feeds no object grows until it cannot be stored'],
       'kubectl-openapi.test.ts': ['the other releases of kubectl on this machine'],
       'containerd-runtime.long.test.ts': ['a containerd that was killed comes back to its pods, and the kubelet to it'],
+      'machine-node.long.test.ts': [
+        'sandbox: pods get healthy devices, and keep them when the kubelet restarts',
+        'containerd: pods get healthy devices, and keep them when the kubelet restarts',
+      ],
       'runtime/test/process/compliance.test.ts': ['as a user without others'],
       'sandbox-compliance.long.test.ts': ['as root'],
       'cli/test/up.long.test.ts': [
@@ -40,6 +44,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'a deployment is rolled while whoever leads is killed',
       ],
       'chaos/cluster/chaos.long.test.ts': ['all rounds hold with the containerd runtime'],
+      'components/containerd-2.long.test.ts': ['pods with hostUsers: false get users of their own on containerd 2'],
       'components/own-store.long.test.ts': ['the other files, on our store'],
       'components/small-disk.test.ts': [
         'a disk that fills at once catches the state of one member of three, and costs nothing',
@@ -228,6 +233,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'embedding/test-runners.test.ts': ['the example for Vitest'],
       'guests/arm64.long.test.ts': ['a guest with an arm64 kernel'],
       'guests/cgroup-v2.long.test.ts': ['pods in a guest with cgroup v2'],
+      'guests/nfs.long.test.ts': ['NFS volumes in a guest'],
       'interop/helm.test.ts': ['a chart as `helm create` makes it is taken'],
       'interop/kubectl.long.test.ts': ['the releases of kubectl on this machine'],
       'swap/swap.long.test.ts': [

@@ -47,6 +47,14 @@ function buildGo(program: GoProgram, path: string): void {
   run('go', [...(program === 'envtest' ? ['test', '-c'] : ['build']), flags, '-o', path, goPackages[program]]);
 }
 
+/** Builds containerd's release with its own `go.mod`. Optimizations and unused plugins are left out to shorten the build. */
+function installContainerd(manifest: string, directory: string): void {
+  const packages = readFileSync(join(toolSources, manifest), 'utf8').trim().split('\n');
+  const tags = '-tags=no_btrfs,no_devmapper,no_zfs,no_aufs,no_tracing';
+  const flags = ['-trimpath', '-gcflags=all=-N -l -dwarf=false', '-ldflags=-s -w', tags];
+  run('env', ['CGO_ENABLED=0', `GOBIN=${join(directory, 'bin')}`, 'go', 'install', ...flags, ...packages]);
+}
+
 /** Some programs have the path of their libraries written into them, which must be the final one. */
 function createEnvironment(manifest: string, directory: string, finalPath: string): void {
   const prefixes = ['--prefix', directory, '--relocate-prefix', finalPath];
@@ -81,8 +89,10 @@ function createDebianRoot(manifest: string, directory: string): void {
 
 const install: Readonly<Record<Library, (manifest: string, directory: string, finalPath: string) => void>> = {
   buildah: createEnvironment,
+  containerd: installContainerd,
   'debian-booted': createDebianRoot,
   'debian-kernel-amd64': createDebianRoot,
+  'debian-nfs': createDebianRoot,
   'debian-qemu': createDebianRoot,
   'debian-root-arm64': createDebianRoot,
   'docker-compose': createEnvironment,
@@ -94,6 +104,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   mongodb: createEnvironment,
   'node-arm64': unpackNode,
   redis: createEnvironment,
+  runc: createEnvironment,
   tilt: createEnvironment,
   'python-grpc': installPythonPackages,
   'python-kubernetes': installPythonPackages,
@@ -113,7 +124,9 @@ function installerOf(tool: Tool): readonly [program: string, source: string] {
   if (tool.startsWith('debian-')) return ['mmdebstrap', 'on Debian: apt install mmdebstrap'];
   if (tool.startsWith('python-')) return ['pip3', 'on Debian: apt install python3-pip'];
   if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
-  return isLibrary(tool) ? ['npm', 'it comes with Node'] : ['go', 'see https://go.dev/doc/install'];
+  return isLibrary(tool) && tool !== 'containerd'
+    ? ['npm', 'it comes with Node']
+    : ['go', 'see https://go.dev/doc/install'];
 }
 
 /** A tool appears whole or not at all, even if a build is interrupted or two clones build at once. */

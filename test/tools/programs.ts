@@ -1,7 +1,7 @@
 /**
  * The third-party programs and client libraries that tests need. They are kept in the user's cache directory, under a name with a hash of
- * their sources: other clones share them, and a change of the sources leads to a new build. All Go programs come from the one module in
- * this folder, so that what they share is compiled once.
+ * their sources: other clones share them, and a change of the sources leads to a new build. All Go programs but containerd come from the one
+ * module in this folder, so that what they share is compiled once.
  *
  * `make tools` installs those that need no Go or Java build. `make test-long` builds whatever its files need.
  */
@@ -27,8 +27,10 @@ export type GoProgram = keyof typeof goPackages;
 /** Library → the file beside this one that pins its version. Each is installed as a folder. */
 export const libraryManifests = {
   buildah: 'buildah/environment.yml',
+  containerd: 'containerd/packages.txt',
   'debian-booted': 'debian/booted.json',
   'debian-kernel-amd64': 'debian/kernel-amd64.json',
+  'debian-nfs': 'debian/nfs.json',
   'debian-qemu': 'debian/qemu.json',
   'debian-root-arm64': 'debian/root-arm64.json',
   'docker-compose': 'docker-compose/environment.yml',
@@ -41,6 +43,7 @@ export const libraryManifests = {
   mongodb: 'mongodb/environment.yml',
   'node-arm64': 'node-arm64/package.json',
   redis: 'redis/environment.yml',
+  runc: 'runc/environment.yml',
   tilt: 'tilt/environment.yml',
   'python-grpc': '../../examples/grpc/requirements.txt',
   'python-kubernetes': 'python/requirements.txt',

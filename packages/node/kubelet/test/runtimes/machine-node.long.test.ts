@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { type Container, type Pod, namespaces, persistentVolumeClaims, persistentVolumes } from '@flotilla/api';
 import { endAll, silentLogger, systemClock } from '@flotilla/base';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { NodeRuntime } from '@flotilla/cri';
 import { childCgroup, readCgroupFile, readProcessCgroup } from '@flotilla/linux';
 import { openImageLibrary } from '@flotilla/oci';
@@ -16,7 +17,7 @@ import {
   withContainerd,
 } from '@flotilla/runtime/test/support/containerd-bench';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
-import { createTestPlugin, untilCounted, widgets } from '../support/device-plugin.ts';
+import { checkPluginCalls, createTestPlugin, untilCounted, widgets } from '../support/device-plugin.ts';
 import { type KubeletBench, isReady, openKubelet, sh } from '../support/kubelet-bench.ts';
 import { runPod, withHostPaths } from '../support/pod-output.ts';
 
@@ -198,6 +199,17 @@ async function checkDevices(t: Test, bench: KubeletBench): Promise<void> {
   );
 }
 
+/** CI runs this scenario with the process runtime, in `device-plugins.test.ts`. */
+async function checkDeviceCheckpoint(t: Test, runtime: NodeRuntime): Promise<void> {
+  t.teardown(() => runtime.close());
+  const openRuntime = () => Promise.resolve({ ...runtime, close: () => Promise.resolve() });
+  const bench = await openKubelet(t, { openRuntime, devicePluginDirectory: pluginDirectory, stopPodsOnClose: false });
+  await bench.kubelet.registered;
+  const restart = () => bench.kubelet.close().then(() => bench.start({ stopPodsOnClose: true }));
+  const node = { client: bench.client, nodeName: 'node-1', directory: pluginDirectory, image: testImage };
+  await checkPluginCalls(t, node, { restart, failsPodsWithInitDevices: false });
+}
+
 /** CI's kernel has no NFS client, so a script mounts a directory instead. */
 async function checkNfs(t: Test, bench: KubeletBench): Promise<void> {
   onMachine('rm -rf /run/export /run/calls; mkdir /run/export');
@@ -314,5 +326,10 @@ await t.test('a node that is a machine', { skip }, async (t) => {
       );
       t.equal((await listContainerdPods(containerd.endpoint)).includes('default/sharing'), name === 'containerd');
     });
+    await t.test(
+      `${name}: pods get healthy devices, and keep them when the kubelet restarts`,
+      fullSizeOnly,
+      async (t) => checkDeviceCheckpoint(t, await open(containerd)),
+    );
   }
 });

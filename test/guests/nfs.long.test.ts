@@ -1,0 +1,106 @@
+/** NFS volumes with Linux's client and server and Debian's `mount.nfs`, on both runtimes. CI's kernel has no NFS. */
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { busyboxEntries } from '@flotilla/oci/test/support/image-bench';
+import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
+import t, { type Test } from 'tap';
+import type { Cluster } from '../e2e/support/cluster.ts';
+import { apply, kubectlOutput, listPods } from '../e2e/support/objects.ts';
+import { missingTools } from '../e2e/support/tools.ts';
+import { until } from '../e2e/support/until.ts';
+import { programPath, skipWithout } from '../tools/programs.ts';
+import { serveImage, startGuestContainerd, startGuestNode, untilTerminated } from './guest-node.ts';
+import { type Guest, bootGuest, guestAddress, guestsUnsupported, shellWords } from './guest.ts';
+
+/** The directory of the guest that clients see as `/`. An overlay, such as the guest's root, can't be exported. */
+const exported = '/tmp/exported';
+
+/** Puts Debian's NFS programs on the guest's PATH, and serves NFS 4, which needs no rpcbind. */
+async function startNfsServer(guest: Guest): Promise<void> {
+  await guest.run(`root=${shellWords([`/machine${programPath('debian-nfs')}`])}
+    libraries=$root/usr/lib/x86_64-linux-gnu:$root/lib/x86_64-linux-gnu
+    for program in sbin/mount.nfs usr/sbin/{exportfs,rpc.mountd,rpc.nfsd}; do
+      wrapper=/usr/sbin/$(basename $program)
+      printf '#!/bin/sh\\nLD_LIBRARY_PATH=%s exec %s "$@"\\n' "$libraries" "$root/$program" > $wrapper
+      chmod +x $wrapper
+    done
+    cp "$root/etc/netconfig" /etc/
+    mkdir -p ${exported} /var/lib/nfs/v4recovery
+    touch /var/lib/nfs/{etab,rmtab}
+    /guest/modprobe nfsd
+    mount -t nfsd nfsd /proc/fs/nfsd
+    exportfs -i -o rw,fsid=0,no_root_squash,no_subtree_check ${guestAddress}:${exported}
+    rpc.mountd --no-nfs-version 3
+    rpc.nfsd --no-nfs-version 3 --grace-time 10 2`);
+}
+
+/** A PersistentVolume with mount options, and its claim `share`. */
+function claimedVolume(nfs: object): readonly object[] {
+  const [storage, common] = [{ storage: '1Gi' }, { accessModes: ['ReadWriteMany'], storageClassName: '' }];
+  const named = { apiVersion: 'v1', metadata: { name: 'share' } };
+  return [
+    { ...named, kind: 'PersistentVolume', spec: { ...common, nfs, capacity: storage, mountOptions: ['vers=4.1'] } },
+    {
+      ...named,
+      kind: 'PersistentVolumeClaim',
+      spec: { ...common, volumeName: 'share', resources: { requests: storage } },
+    },
+  ];
+}
+
+interface Scene {
+  readonly guest: Guest;
+  readonly cluster: Cluster;
+  readonly image: string;
+}
+
+/** One pod writes a file through an inline volume, and reads it through a read-only claim of the same export. */
+async function checkVolumes(t: Test, { guest, cluster, image }: Scene): Promise<void> {
+  await guest.run(`rm -rf ${exported}/data; mkdir ${exported}/data`);
+  const nfs = { server: guestAddress, path: '/data' };
+  const volumes = [
+    { name: 'inline', nfs },
+    { name: 'claimed', persistentVolumeClaim: { claimName: 'share', readOnly: true } },
+  ];
+  const script = 'echo kept > /inline/file; cat /claimed/file; touch /claimed/other 2>&1; cat /proc/mounts';
+  const volumeMounts = volumes.map(({ name }) => ({ name, mountPath: `/${name}` }));
+  const containers = [{ name: 'main', image, command: ['sh', '-c', script], volumeMounts }];
+  const metadata = { name: 'writer', labels: { app: 'writer' } };
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { restartPolicy: 'Never', volumes, containers } };
+  await apply(cluster, ...claimedVolume(nfs), pod);
+
+  t.equal(await untilTerminated(cluster, 'app=writer'), 'Completed 0');
+  const log = await kubectlOutput(cluster, 'logs', 'writer');
+  t.match(log, /^kept\ntouch: .*Read-only file system\n/);
+  t.match(log, / \/inline nfs4 rw,/);
+  t.match(log, / \/claimed nfs4 ro,\S*vers=4\.1,/);
+
+  await kubectlOutput(cluster, 'delete', 'pod', 'writer', '--wait=false');
+  await until('the pod is gone', async () => (await listPods(cluster, 'app=writer')).length === 0, 1000);
+  await until('its exports are unmounted', async () => !(await guest.run('cat /proc/mounts')).includes(' nfs4 '), 1000);
+  t.equal(await guest.run(`cat ${exported}/data/*`), 'kept\n', 'the server keeps the file');
+}
+
+const skip =
+  fullSizeOnly.skip ||
+  guestsUnsupported() ||
+  withContainerd.skip ||
+  missingTools('kubectl', 'openssl') ||
+  skipWithout('debian-qemu') ||
+  skipWithout('debian-kernel-amd64') ||
+  skipWithout('debian-nfs');
+
+await t.test('NFS volumes in a guest', { skip }, async (t) => {
+  const guest = await bootGuest(t, 'amd64');
+  await startNfsServer(guest);
+  const image = await serveImage(t, guest, { layers: [busyboxEntries()] });
+
+  await t.test('on containerd', async (t) => {
+    const cluster = await startGuestNode(t, guest, { flags: await startGuestContainerd(t, guest) });
+    await checkVolumes(t, { guest, cluster, image });
+  });
+
+  await t.test('in the sandbox', async (t) => {
+    const cluster = await startGuestNode(t, guest, { flags: { runtime: 'sandbox', 'pod-cidr': '10.244.0.0/24' } });
+    await checkVolumes(t, { guest, cluster, image });
+  });
+});
