@@ -8,7 +8,7 @@ TSC := node_modules/.bin/tsc -b
 .DEFAULT_GOAL := help
 .PHONY: help up down runnable build bundle command generated check chosen-tests test watch coverage mutation test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
-help: ## print this list
+help: ## print this list; the values in parentheses are examples, and not always the defaults
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
 
 PACKAGES := $(patsubst %/src,%,$(wildcard packages/*/src packages/*/*/src))
@@ -71,7 +71,7 @@ runnable: $(or $(wildcard node_modules/.installed),node_modules/.installed-for-u
 	echo 'make: bundling the flotilla command'; \
 	node packages/cli/scripts/bundle.js --for-up; }
 
-up: runnable ## start a cluster on this machine; Ctrl-C stops it (CONFIG=cluster-configs/single.yaml)
+up: runnable ## start three nodes on this machine, or the cluster of another config; Ctrl-C stops it (CONFIG=cluster-configs/single.yaml)
 	$(FLOTILLA) up --config $(CONFIG) --apply examples/web.yaml
 
 down: runnable ## stop a cluster that runs in the background
@@ -128,7 +128,7 @@ sim: build ## simulate clusters of the store from seeds (SEEDS=100 FROM=1)
 	SEEDS=$(or $(SEEDS),100) FROM=$(or $(FROM),1) node packages/state-store/simulator/dist/main.js
 
 # Puts known bugs into the compiled code, one at a time, and records a seed that catches each.
-mutants: build ## put known bugs into the store and find them again (SEEDS=40)
+mutants: build ## check that the simulator finds a fixed list of bugs in the store (SEEDS=40)
 	SEEDS=$(or $(SEEDS),40) FROM=$(or $(FROM),1) node packages/state-store/simulator/dist/mutants/main.js $(ONLY)
 
 # Real members, whatever can befall them, and clients that remember everything; a failing round prints how to see it again.
