@@ -6,7 +6,7 @@ import { addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { OperatingError, errorCodeOf, readTail, writeOutputFile } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
-import { listClaimPods } from './claim-pods.ts';
+import { listDirectoryPods } from './claim-pods.ts';
 import type { ClaimName, VolumeContext } from './context.ts';
 import { readClaim } from './read-claim.ts';
 import { type Replaced, type Replacement, replaceClaim } from './replace-claim.ts';
@@ -35,7 +35,7 @@ export async function exportClaim(
   const target = resolve(archive);
   if (!existsSync(`${dirname(target)}/`))
     throw new OperatingError('ARCHIVE_FAILED', `there is no directory ${dirname(target)}: create it first`);
-  const user = (await listClaimPods(context, claim)).find(({ status }) => status?.phase === 'Running');
+  const user = (await listDirectoryPods(context, claim)).find(({ status }) => status?.phase === 'Running');
   if (user) context.report(`Warning: pod ${user.metadata.name} uses the claim, so the archive may be inconsistent`);
   const tar = withProgress(context, readClaim(context, claim, { node }));
   if (archive === '-') return pipeline(tar, process.stdout, { end: false });

@@ -8,6 +8,7 @@ import {
   persistentVolumeClaims,
   persistentVolumes,
   readHold,
+  sharedVolumeLabel,
   timestamp,
   volumeDirectoryName,
 } from '@flotilla/api';
@@ -29,6 +30,8 @@ export interface ClaimInfo extends ClaimName {
   /** Such a claim is listed once for each node on which it has data. */
   readonly isPerNode: boolean;
   readonly state: ClaimState;
+  /** Set for an external claim that leads to the directory of another Compose project's claim. */
+  readonly isLink?: true;
   /** A sentence with the remedy, if the claim is missing, stranded or unreachable. */
   readonly problem: string | undefined;
   /** Only with `measures`. */
@@ -101,6 +104,7 @@ async function describeClaim(
     return [{ ...row, state: 'missing', problem }];
   }
   if (!volume) return [row];
+  if (volume.metadata.labels?.[sharedVolumeLabel] !== undefined) return [{ ...row, state: 'external', isLink: true }];
   if (volumeDirectoryName(volume) === undefined) return [{ ...row, state: 'external' }];
   const places = nodeOfVolume(volume) === undefined ? [undefined] : nodesWithData(volume, survey.nodes.values());
   const describePlace = async (node: string | undefined): Promise<ClaimInfo> => {

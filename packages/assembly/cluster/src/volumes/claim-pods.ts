@@ -9,7 +9,9 @@ import {
   requiredNodeMatcher,
   tolerates,
 } from '@flotilla/api';
+import { getClaim } from './claim-state.ts';
 import type { ClaimName, QuietContext } from './context.ts';
+import { listLinkedClaims } from './shared-claims.ts';
 
 /** The unfinished pods that name the claim. */
 export async function listClaimPods(
@@ -18,6 +20,13 @@ export async function listClaimPods(
 ): Promise<readonly Pod[]> {
   const { items } = await api.resource(pods).list({ namespace, signal });
   return items.filter((pod) => !isFinished(pod) && claimNamesOf(pod).includes(name));
+}
+
+/** The unfinished pods that have the claim's directory, also those of the Compose projects that share it. */
+export async function listDirectoryPods(context: QuietContext, claim: ClaimName): Promise<readonly Pod[]> {
+  const { volumeName } = (await getClaim(context, claim)).spec;
+  const claims = [claim, ...(volumeName ? await listLinkedClaims(context, volumeName) : [])];
+  return (await Promise.all(claims.map((one) => listClaimPods(context, one)))).flat();
 }
 
 /** Why a pod must not be deleted to free its claim, as the end of a sentence about the claim. Undefined if it will be recreated. */

@@ -27,6 +27,7 @@ import { listClaimPods, whyNotReplaceable } from './claim-pods.ts';
 import { getVolume, isDeclaredOff, nodesWithData, surveyNodes } from './claim-state.ts';
 import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
 import { askKubelet } from './kubelet-calls.ts';
+import { listLinkedClaims } from './shared-claims.ts';
 
 const renewalMs = 5_000;
 const pollMs = 250;
@@ -60,7 +61,7 @@ interface Change {
 }
 
 /**
- * Runs `use` while no pod uses the claim. The pods start again afterwards, also after a failure or the death of this process.
+ * Runs `use` while no pod uses the claim, or a claim of another Compose project that shares its directory. The pods start again afterwards, also after a failure or the death of this process.
  * @param purpose completes "the claim is held for", as in "a backup"
  * @throws OperatingError `VOLUME_UNUSABLE`; `VOLUME_HELD` if another command has the claim, or the hold was lost during `use`
  */
@@ -70,21 +71,43 @@ export async function holdClaim<T>(
   purpose: string,
   use: (held: VolumeContext) => Promise<T>,
 ): Promise<T> {
-  const hold = await acquireHold(context, claim, purpose);
+  const own = await acquireHold(context, claim, purpose);
+  const holds = [own];
   try {
-    await hold.stopPods();
-    const result = await use(hold.context);
-    await hold.confirm();
+    const listLinks = () => listLinkedClaims(own.context, own.volume.metadata.name);
+    let held = own.context;
+    // A kubelet may read only the volumes of its own pods, so each link needs a hold of its own.
+    for (const link of await listLinks()) {
+      const hold = await holdVolume(held, { claim: link, name: link.volume.metadata.name, purpose });
+      holds.push(hold);
+      held = hold.context;
+    }
+    for (const hold of holds) await hold.stopPods();
+    const result = await use(held);
+    for (const hold of holds) await hold.confirm();
+    const isNew = ({ metadata }: PersistentVolume) => !holds.some(({ volume }) => volume.metadata.uid === metadata.uid);
+    const late = (await listLinks()).find(({ volume }) => isNew(volume));
+    if (late) {
+      const message = `the Compose project ${late.namespace} began to use claim ${nameKey(claim)} while it was held: try again`;
+      throw new OperatingError('VOLUME_HELD', message);
+    }
     return result;
   } finally {
-    await hold.release();
+    for (const hold of holds) await hold.release();
   }
 }
 
 /** The caller must release the hold. @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_HELD` */
 export async function acquireHold(context: VolumeContext, claim: ClaimName, purpose: string): Promise<Hold> {
+  return holdVolume(context, { claim, name: (await getVolume(context, claim)).metadata.name, purpose });
+}
+
+/** @param name that of the claim's PersistentVolume */
+async function holdVolume(
+  context: VolumeContext,
+  { claim, name, purpose }: { readonly claim: ClaimName; readonly name: string; readonly purpose: string },
+): Promise<Hold> {
   const { clock, report } = context;
-  const { name } = (await getVolume(context, claim)).metadata;
   const id = randomUUID();
   const isOurs = (volume: PersistentVolume): boolean => readHold(volume)?.id === id;
   const lost = new OperatingError(

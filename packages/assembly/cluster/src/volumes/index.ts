@@ -1,7 +1,7 @@
 /** `@flotilla/cluster/volumes`: lists, reads, replaces and moves the data of claims. */
 export { exportClaim, importClaim } from './archive-files.ts';
 export { type ClaimInfo, listClaims, recordBackup } from './claim-list.ts';
-export { listClaimPods } from './claim-pods.ts';
+export { listDirectoryPods } from './claim-pods.ts';
 export type { ClaimName, VolumeContext } from './context.ts';
 export { holdClaim } from './hold-claim.ts';
 export { moveClaim } from './move-claim.ts';

@@ -4,7 +4,7 @@ import { lstatSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { nodes, persistentVolumeClaims, persistentVolumes, pods, readHold } from '@flotilla/api';
+import { nodes, persistentVolumeClaims, persistentVolumes, pods, readHold, sharedVolumeLabel } from '@flotilla/api';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { changeVolume } from '../../dist/volumes/change-volume.js';
@@ -14,6 +14,7 @@ import {
   holdClaim,
   importClaim,
   listClaims,
+  listDirectoryPods,
   readClaim,
   recordBackup,
 } from '../../dist/volumes/index.js';
@@ -44,6 +45,41 @@ void t.test('a hold stops the pods on all nodes, is renewed every 5 s, and ends 
   t.match(seen, { purpose: 'a backup', renewals: 2 });
   t.strictSame(c.reports, ['stopping pod one, which may take 30 s', 'stopping pod two, which may take 7 s']);
   t.equal(readHold(await c.volume()), undefined);
+  t.equal(c.clock.pending, 0);
+});
+
+void t.test('a hold covers the claims of the Compose projects that share the directory', async (t) => {
+  const c = await createVolumeCluster('a');
+  const addLink = (name: string) =>
+    c.volumes.create({
+      apiVersion: 'v1',
+      kind: 'PersistentVolume',
+      metadata: { name, labels: { [sharedVolumeLabel]: 'pv-data' } },
+      spec: {
+        accessModes: ['ReadWriteOnce'],
+        capacity: { storage: '1Gi' },
+        hostPath: { path: '/v' },
+        claimRef: { ...data, name },
+      },
+    });
+  const holdOfLink = async () => readHold(await c.volumes.get({ name: 'link' }));
+  await addLink('link');
+  await c.addUser('own', 'a');
+  await c.addUser('foreign', 'a', { uses: ['link'] });
+  t.strictSame(
+    (await listDirectoryPods(c.context, data)).map(({ metadata }) => metadata.name),
+    ['own', 'foreign'],
+  );
+  t.match(await hold(c, holdOfLink), { purpose: 'a backup' });
+  t.strictSame(c.reports, ['stopping pod own, which may take 30 s', 'stopping pod foreign, which may take 30 s']);
+  t.equal(await holdOfLink(), undefined);
+  const { uid } = (await c.addClaim('link', { volumeName: 'link' })).metadata;
+  await c.volumes.patch({ name: 'link' }, mergePatch({ spec: { claimRef: { uid } } }));
+  t.match(await listClaims(c.context), [
+    { name: 'data', isLink: undefined },
+    { name: 'link', isLink: true },
+  ]);
+  t.match(await describeFailure(hold(c, () => addLink('late'))), /^VOLUME_HELD: .* began to use claim default\/data/);
   t.equal(c.clock.pending, 0);
 });
 

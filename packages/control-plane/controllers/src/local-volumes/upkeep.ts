@@ -22,6 +22,7 @@ import {
   readHold,
   recordedDirectories,
   removedVolumesAnnotation,
+  sharedVolumeLabel,
   volumeDirectoryName,
   withAnnotations,
 } from '@flotilla/api';
@@ -89,11 +90,13 @@ export function registerUpkeep(context: ControllerContext, queueKey: (volumeName
 
   return async (name, signal) => {
     const volume = caches.of(persistentVolumes).get(name);
-    if (!volume || volumeDirectoryName(volume) === undefined || isReclaimable(volume)) {
+    // The volume by which a Compose project shares another's directory has no record, but it can be held.
+    const isLink = volume?.metadata.labels?.[sharedVolumeLabel] !== undefined;
+    if (!volume || (volumeDirectoryName(volume) === undefined && !isLink) || isReclaimable(volume)) {
       for (const memory of [holds, rescheduledAtMs]) memory.delete(name);
       return;
     }
-    const record = newRecord(context, volume);
+    const record = isLink ? undefined : newRecord(context, volume);
     const isAbandoned = isHoldAbandoned(volume);
     if (record === undefined && !isAbandoned) return rescheduleStrayPods(volume, signal);
     const changes = {

@@ -14,6 +14,7 @@ import {
   pods,
   provisionedByAnnotation,
   removedVolumesAnnotation,
+  sharedVolumeLabel,
 } from '@flotilla/api';
 import t, { type Test } from 'tap';
 import { startCluster } from '../support/cluster.ts';
@@ -71,6 +72,18 @@ void t.test('a hold lasts while it is renewed, and no longer', async (t) => {
   t.equal(await annotation(holdAnnotation), 'renewed');
   await run(10_000, 1_000);
   t.equal(await annotation(holdAnnotation), undefined);
+});
+
+void t.test("an abandoned hold also ends on a volume that shares another one's directory", async (t) => {
+  const { run, volumes } = await environment(t, 'n1', {});
+  await volumes.create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
+    metadata: { name: 'link', labels: { [sharedVolumeLabel]: 'pv' }, annotations: { [holdAnnotation]: 'first' } },
+    spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, hostPath: { path: '/v/pv_data' } },
+  });
+  await run(holdTimeoutMs + 5_000, 1_000);
+  t.equal((await volumes.get({ name: 'link' })).metadata.annotations?.[holdAnnotation], undefined);
 });
 
 void t.test("a volume's node changes only together with its directory, and only to another of its own", async (t) => {

@@ -12,6 +12,7 @@ import { basename, dirname, join } from 'node:path';
 import {
   type PersistentVolume,
   type Pod,
+  type VolumeHold,
   claimNamesOf,
   directoryOnNode,
   everyNode,
@@ -30,8 +31,12 @@ import type { BoundClaim, ClaimedPath } from './claims.ts';
 export interface LocalMounts {
   /** @throws OperatingError `MOUNT_FAILED` */
   mount(pod: Pod, bound: BoundClaim, signal: AbortSignal): Promise<ClaimedPath>;
-  /** `relocateSharedVolume` for this node. */
-  relocate(volume: PersistentVolume): PersistentVolume;
+  /**
+   * For a volume that is not the provisioner's. One that shares the directory of a provisioned one can be held like that, and is relocated.
+   * @returns the volume with the path to mount
+   * @throws OperatingError `MOUNT_FAILED`
+   */
+  admit(pod: Pod, bound: BoundClaim, signal: AbortSignal): Promise<PersistentVolume>;
   /** Called when none of the pod's containers runs any more. */
   release(pod: Pod): void;
   /** The uids of the pods that may be using a claim on this node. */
@@ -60,13 +65,15 @@ interface MountSituation {
   exists(path: string): boolean;
 }
 
+const describeHold = ({ purpose }: VolumeHold): string => `is held for ${purpose}; the pod starts when that has ended`;
+
 export function decideMount(volume: PersistentVolume, { nodeName, root, exists }: MountSituation): MountDecision {
   const { claimRef, hostPath, local } = volume.spec;
   const claim = { namespace: claimRef?.namespace, name: claimRef?.name ?? '' };
   const refuse = (why: string): MountDecision => ({ action: 'refuse', reason: `claim ${nameKey(claim)} ${why}` });
   const [hold, home, directory] = [readHold(volume), nodeOfVolume(volume), directoryOnNode(volume, nodeName)];
   if (!directory) return refuse('has no directory');
-  if (hold) return refuse(`is held for ${hold.purpose}; the pod starts when that has ended`);
+  if (hold) return refuse(describeHold(hold));
   if (home !== undefined && home !== everyNode && home !== nodeName)
     return refuse(`is on node ${home}, so the pod must be recreated there`);
   const path = join(root ?? dirname((hostPath ?? local)?.path ?? ''), directory.name);
@@ -99,12 +106,16 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
   const attempts = new Set<Promise<unknown>>();
   const exists = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 
-  const attempt = async (pod: Pod, bound: BoundClaim, signal: AbortSignal): Promise<MountDecision> => {
-    const volume = await client.resource(persistentVolumes).get(bound.persistentVolume.metadata, { signal });
-    const decision = decideMount(volume, { nodeName, root, exists });
+  const grant = (pod: Pod, { claim }: BoundClaim): void => {
     const { uid } = podIdentityOf(pod);
-    if (decision.action === 'mount') granted.set(uid, (granted.get(uid) ?? new Set<string>()).add(keyOf(bound.claim)));
-    return decision;
+    granted.set(uid, (granted.get(uid) ?? new Set<string>()).add(keyOf(claim)));
+  };
+
+  /** Decides by the volume as it is now. `usersOf` waits for the decision. */
+  const attempt = <T>(bound: BoundClaim, signal: AbortSignal, decide: (volume: PersistentVolume) => T): Promise<T> => {
+    const running = client.resource(persistentVolumes).get(bound.persistentVolume.metadata, { signal }).then(decide);
+    attempts.add(running);
+    return running.finally(() => attempts.delete(running));
   };
 
   const createDirectory = async (path: string): Promise<void> => {
@@ -118,9 +129,11 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
     async mount(pod, bound, signal) {
       const deadlineMs = clock.monotonicMs() + recordTimeoutMs;
       while (clock.monotonicMs() < deadlineMs) {
-        const running = attempt(pod, bound, signal);
-        attempts.add(running);
-        const decision = await running.finally(() => attempts.delete(running));
+        const decision = await attempt(bound, signal, (volume) => {
+          const decided = decideMount(volume, { nodeName, root, exists });
+          if (decided.action === 'mount') grant(pod, bound);
+          return decided;
+        });
         if (decision.action === 'refuse') throw new OperatingError('MOUNT_FAILED', decision.reason);
         if (decision.action === 'mount') {
           const takesGroup = bound.persistentVolume.spec.local !== undefined;
@@ -134,7 +147,15 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
       const text = `the provisioner has not yet recorded the new directory of claim ${keyOf(bound.claim)}`;
       throw new OperatingError('MOUNT_FAILED', text);
     },
-    relocate: (volume) => relocateSharedVolume(volume, root),
+    async admit(pod, bound, signal) {
+      if (bound.persistentVolume.metadata.labels?.[sharedVolumeLabel] === undefined) return bound.persistentVolume;
+      return await attempt(bound, signal, (volume) => {
+        const hold = readHold(volume);
+        if (hold) throw new OperatingError('MOUNT_FAILED', `claim ${keyOf(bound.claim)} ${describeHold(hold)}`);
+        grant(pod, bound);
+        return relocateSharedVolume(volume, root);
+      });
+    },
     release: (pod) => void granted.delete(podIdentityOf(pod).uid),
     async usersOf(claim) {
       await Promise.allSettled(attempts);

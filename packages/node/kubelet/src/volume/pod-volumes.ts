@@ -268,6 +268,6 @@ async function prepareBound(
   signal: AbortSignal,
 ) {
   return volumeDirectoryName(bound.persistentVolume) === undefined
-    ? prepareClaimedPath(localMounts.relocate(bound.persistentVolume), (source) => prepareHostPath(pod, source))
+    ? prepareClaimedPath(await localMounts.admit(pod, bound, signal), (source) => prepareHostPath(pod, source))
     : localMounts.mount(pod, bound, signal);
 }

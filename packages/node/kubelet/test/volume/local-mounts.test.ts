@@ -1,15 +1,21 @@
 import {
   type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
   directoriesAnnotation,
   everyNode,
   holdAnnotation,
   localProvisioner,
+  persistentVolumes,
   provisionedByAnnotation,
   sharedVolumeLabel,
   volumeNodeLabel,
 } from '@flotilla/api';
+import { createMemoryServer } from '@flotilla/api-client';
+import { createManualClock } from '@flotilla/base';
+import type { RuntimeService } from '@flotilla/cri';
 import t from 'tap';
-import { decideMount, relocateSharedVolume } from '../../dist/volume/local-mounts.js';
+import { createLocalMounts, decideMount, relocateSharedVolume } from '../../dist/volume/local-mounts.js';
 
 interface Case {
   /** Default: all nodes share the directory. */
@@ -109,3 +115,35 @@ void t.test("a volume that shares another one's directory follows a state direct
   t.equal(locate({}, '/v')?.path, '/elsewhere/pv_1', 'any other volume keeps its path');
   t.equal(locate({ [sharedVolumeLabel]: 'pv' }, undefined)?.path, '/elsewhere/pv_1', 'the node keeps no volumes');
 });
+
+void t.test(
+  "a pod of a volume that shares another one's directory counts as its user, and waits while it is held",
+  async (t) => {
+    const client = createMemoryServer().client();
+    const runtime = { listContainers: () => Promise.resolve({ containers: [] }) } as unknown as RuntimeService;
+    const mounts = createLocalMounts({
+      client,
+      nodeName: 'a',
+      root: '/v',
+      runtime,
+      clock: createManualClock(),
+      pods: () => [],
+      created: () => undefined,
+    });
+    const persistentVolume = await client.resource(persistentVolumes).create({
+      apiVersion: 'v1',
+      kind: 'PersistentVolume',
+      metadata: { name: 'link', labels: { [sharedVolumeLabel]: 'pv' } },
+      spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, hostPath: { path: '/v/pv_1' } },
+    });
+    const metadata = { namespace: 'two', name: 'data' };
+    const bound = { claim: { metadata } as PersistentVolumeClaim, persistentVolume };
+    const admit = (uid: string) =>
+      mounts.admit({ metadata: { ...metadata, uid } } as Pod, bound, new AbortController().signal);
+    await admit('early');
+    const body = { metadata: { annotations: { [holdAnnotation]: '{"id":"1","purpose":"a backup","renewals":0}' } } };
+    await client.resource(persistentVolumes).patch({ name: 'link' }, { type: 'application/merge-patch+json', body });
+    await t.rejects(admit('late'), { code: 'MOUNT_FAILED', message: /^claim two\/data is held for a backup/ });
+    t.strictSame(await mounts.usersOf(metadata), ['early']);
+  },
+);

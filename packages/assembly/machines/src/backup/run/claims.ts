@@ -4,8 +4,8 @@ import { OperatingError, errorMessageOf } from '@flotilla/base';
 import {
   type ClaimInfo,
   holdClaim,
-  listClaimPods,
   listClaims,
+  listDirectoryPods,
   readClaim,
   recordBackup,
 } from '@flotilla/cluster/volumes';
@@ -30,7 +30,8 @@ export async function backUpClaims(context: RunContext, fail: Fail): Promise<voi
   const planned: PlannedClaim[] = [];
   for (const claim of await listClaims(context)) {
     const title = describeSubject(claimSubject(claim));
-    if (claim.state === 'external')
+    if (claim.isLink) context.report(`${title} shares another project's claim, and is backed up with that`);
+    else if (claim.state === 'external')
       context.report(`${title} is left out: its storage is not Flotilla's, and needs its own backups`);
     if (claim.state === 'external' || claim.state === 'unused') continue;
     if (claim.state !== 'present') fail(`${title} was not backed up: ${claim.problem ?? `it is ${claim.state}`}`);
@@ -54,7 +55,7 @@ async function planClaim(context: RunContext, claim: ClaimInfo): Promise<Planned
 async function listUsers(context: RunContext, subjects: readonly ClaimSubject[]): Promise<ReadonlyMap<string, Pod>> {
   const users = new Map<string, Pod>();
   for (const subject of subjects) {
-    for (const pod of await listClaimPods(context, subject)) {
+    for (const pod of await listDirectoryPods(context, subject)) {
       const { nodeName } = pod.spec;
       if (nodeName && (subject.node ?? nodeName) === nodeName) users.set(pod.metadata.uid ?? '', pod);
     }
