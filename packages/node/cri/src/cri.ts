@@ -51,6 +51,8 @@ export interface UserFiles {
   readonly host_paths: readonly string[];
   /** The container's emptyDirs and provisioned volumes. The runtime may change the owners of their files. */
   readonly volumes: readonly string[];
+  /** Those of `volumes` whose owners must not change while they have files or another container uses them. Default: none. */
+  readonly protected_volumes?: readonly string[] | undefined;
   /** True if the pod asks for it for all its containers. */
   readonly is_requested: boolean;
   readonly fs_group?: number | undefined;

@@ -37,6 +37,8 @@ export interface StreamingService {
     readonly stdin: boolean;
     /** Not in CRI: `USER[:GROUP]`, each a name in the container or a number. Default: the container's user. */
     readonly user?: string | undefined;
+    /** Not in CRI, and only with `user`: the sandbox adds the capabilities by which root reads and changes all files. */
+    readonly has_file_rights?: boolean;
   }): Promise<ConnectedProgram>;
   /**
    * Attaches to the container's output from now on, and to its stdin if it has one.

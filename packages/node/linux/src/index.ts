@@ -83,7 +83,7 @@ export {
   exchangeOwners,
   findKeptIds,
   forgetExchange,
-  isMountedByUid,
+  isMountedWithoutKeptIds,
   keptIdMap,
   readExchangeRecord,
   recordNewDirectory,

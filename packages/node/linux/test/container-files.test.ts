@@ -1,7 +1,7 @@
 /** Kept ids, and the walks that change or remove files by their owner. Root needs no user namespace for those, and owns id 0 itself. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
@@ -14,6 +14,7 @@ import {
   packTree,
   readExchangeRecord,
   removeVolumeTree,
+  unpackTree,
   visitSubordinateFiles,
 } from '@flotilla/linux';
 
@@ -117,6 +118,65 @@ t.test('a file whose group the cluster does not map is converted too', asRoot, a
   const [messages] = await Promise.all([buffer(child.stderr), once(child, 'exit')]);
   t.equal(sh('stat -c %u v/root v/user'), '1000\n0\n', { messages: String(messages) });
 });
+
+/** Shell functions that write and print an extended attribute in hex, because the programs for that may be missing. */
+const attributeTools = String.raw`
+set_attribute() { perl -e '($p, $n, $v) = @ARGV; $v = pack "H*", $v; exit !!syscall ${process.arch === 'arm64' ? 5 : 188}, $p, $n, $v, length $v, 0' "$@"; }
+attribute() { perl -le '($p, $n) = @ARGV; $v = "\0" x 99; print unpack "H" . 2 * syscall(${process.arch === 'arm64' ? 8 : 191}, $p, $n, $v, 99), $v' "$@"; }
+describe() { cd "$1"; stat -c '%u:%g %a' root; attribute root security.capability; attribute other system.posix_acl_access; attribute . system.posix_acl_default; }`;
+/** An ACL with entries for one user and one group, whose ids are given as four bytes in little-endian order. */
+const aclOf = (user: string, group: string): string =>
+  `0200000001000600ffffffff02000600${user}04000400ffffffff08000400${group}10000600ffffffff20000400ffffffff`;
+const [aclBefore, aclAfter] = [aclOf('e8030000', '00000000'), aclOf('00000000', '64000000')];
+const netRaw = '0100000200200000000000000000000000000000';
+const withAttributes = `${attributeTools}; ${volume}; set_attribute v/root security.capability ${netRaw}
+  set_attribute v/other system.posix_acl_access ${aclBefore}; set_attribute v system.posix_acl_default ${aclBefore}`;
+const attributesBefore = `0:0 4755\n${netRaw}\n${aclBefore}\n${aclBefore}\n`;
+const attributesAfter = `1000:100 4755\n${netRaw}\n${aclAfter}\n${aclAfter}\n`;
+
+t.test('ACLs are exchanged too, capabilities are kept, and the archive has both as they were', asRoot, async (t) => {
+  const { directory, sh } = openDirectory(t, `${withAttributes}; mkdir copy; seq 100000 > v/large`);
+  await exchangeOwners(join(directory, 'v'), ids);
+  t.equal(sh(`${attributeTools}; describe v`), attributesAfter);
+  const unpacking = unpackTree(join(directory, 'copy'), signal);
+  await unpacking.write(await buffer(packTree(join(directory, 'v'), signal)));
+  await unpacking.finish();
+  t.equal(sh(`${attributeTools}; cmp v/large copy/large; describe copy`), attributesBefore);
+});
+
+t.test(
+  'a file gets its setuid bit and capabilities back if the exchange was killed after its chown',
+  asRoot,
+  async (t) => {
+    const { directory, sh } = openDirectory(t, withAttributes);
+    const [path, record] = [join(directory, 'v'), join(directory, '.kept-ids/v')];
+    await exchangeOwners(path, ids);
+    // The last step is not recorded as done, and this chown clears both, as its own did.
+    writeFileSync(record, readFileSync(record, 'utf8').slice(0, -1));
+    sh('chown 1000:100 v/root');
+    await exchangeOwners(path, ids);
+    t.equal(sh(`${attributeTools}; describe v`), attributesAfter);
+  },
+);
+
+t.test(
+  'if a file refuses its new owner, all files get their former ones, and nothing is recorded',
+  asRoot,
+  async (t) => {
+    const module = JSON.stringify(new URL('../dist/container-files/kept-ids.js', import.meta.url));
+    const program = `import(${module}).then((m) => m.exchangeOwners(process.cwd() + '/v', ${JSON.stringify(ids)})).catch((e) => console.log(e.code, e.message))`;
+    // These refuse in the first step, and in the second.
+    for (const path of ['v', 'v/user']) {
+      const { directory, sh } = openDirectory(t, `${withAttributes}; rm v/hard`);
+      const before = sh(listOwners);
+      const script = `mount --bind -o ro ${path} ${path} && exec "$0" -e "$1"`;
+      const args = ['--mount', 'sh', '-c', script, process.execPath, program];
+      t.match(execFileSync('unshare', args, { cwd: directory, encoding: 'utf8' }), /^OWNERS_REFUSED failed to /);
+      t.strictSame([sh(listOwners), sh(`${attributeTools}; describe v`)], [before, attributesBefore], path);
+      t.equal(readExchangeRecord(join(directory, 'v')), undefined);
+    }
+  },
+);
 
 t.test('only the files of subordinate ids are removed, and no link leads elsewhere', asRoot, async (t) => {
   const { directory, sh } = openDirectory(

@@ -18,12 +18,19 @@ export const dockerAnnotations = {
   imageVolumes: 'flotilla.dev/image-volumes',
   /** On a pod: `SERVICE/KEY`. Its first container continues with the writable layer of an earlier one of this namespace, node and value. */
   keptLayer: 'flotilla.dev/kept-layer',
+  /**
+   * On a pod with `keptLayer`, with the value `true`: it only visits the files of an earlier container. It gets that layer on top of any
+   * image, and waits while another pod has it.
+   */
+  visitsLayer: 'flotilla.dev/visits-layer',
   /** On a pod, with the value `true`: the program of its first container, which needs `stdin`, waits for `kubeletCommands.start`. */
   startGate: 'flotilla.dev/start-gate',
   /** On a pod: the seconds that replace its grace period if it is deleted without one. With 0 it is killed without a stop signal. */
   stopTimeout: 'flotilla.dev/stop-timeout',
   /** On a pod, with the value `true`: on an ordinary user's node, its containers keep that user's ids, as with Podman's `keep-id`. */
   keepId: 'flotilla.dev/keep-id',
+  /** On a pod: names of claims, with commas. If it keeps the user's ids, the node leaves the owners of their files as they are. */
+  protectedClaims: 'flotilla.dev/protected-claims',
   /** On a Service: `KEY=COUNT`, with commas. Each node keeps up to COUNT writable layers of `SERVICE/KEY` while no pod uses them. */
   keptLayers: 'flotilla.dev/kept-layers',
   /** On a pod: `DockerOptions` as JSON. */

@@ -42,14 +42,24 @@ export function describeUserFiles(pod: Pod, container: Container, places: Volume
   const roots = root !== undefined && existsSync(root) ? [root, realpathSync(root)] : [];
   const mounted = new Set(container.volumeMounts?.map(({ name }) => name));
   const [hostPaths, own]: [Set<string>, Set<string>] = [new Set(), new Set()];
+  const protectedClaims = pod.metadata.annotations?.[dockerAnnotations.protectedClaims]?.split(',') ?? [];
+  const protectedVolumes: string[] = [];
   for (const { name, hostPath, emptyDir, persistentVolumeClaim, ephemeral } of pod.spec.volumes ?? []) {
     const path = volumes.get(name);
     const isClaim = (persistentVolumeClaim ?? ephemeral) !== undefined;
     if (path === undefined) continue;
     if (emptyDir || (isClaim && roots.includes(dirname(path)))) {
       if (mounted.has(name)) own.add(path);
+      if (persistentVolumeClaim && protectedClaims.includes(persistentVolumeClaim.claimName))
+        protectedVolumes.push(path);
     } else if (hostPath || isClaim) hostPaths.add(path);
   }
   const fsGroup = pod.spec.securityContext?.fsGroup;
-  return { host_paths: [...hostPaths], volumes: [...own], is_requested: asksToKeepIds(pod), fs_group: fsGroup };
+  return {
+    host_paths: [...hostPaths],
+    volumes: [...own],
+    protected_volumes: protectedVolumes,
+    is_requested: asksToKeepIds(pod),
+    fs_group: fsGroup,
+  };
 }

@@ -12,7 +12,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { errorCodeOf, writeFileAtomically } from '@flotilla/base';
+import { OperatingError, errorCodeOf, writeFileAtomically } from '@flotilla/base';
 import { findContainingMount, isBelow, parseMounts } from '../machine-mounts.ts';
 import { runOwnersAction } from './owners.ts';
 import { type ProcessIdentity, allPids } from '../process-table.ts';
@@ -41,6 +41,9 @@ export interface KeptIds {
 
 /** The usual size of a subordinate range. The exchange needs a spare id near its end. */
 const minimumIds = 65_536;
+
+/** The numbers of the system calls getxattr and setxattr, on the two architectures that the sandbox supports. */
+const attributeCalls = process.arch === 'arm64' ? [8, 5] : [191, 188];
 
 function parseIdMap(map: string): readonly IdRange[] {
   return [...map.matchAll(/(\d+) +(\d+) +(\d+)/g)].map(([, inside, outside, count]) => ({
@@ -75,7 +78,7 @@ function recordOf(directory: string): string {
   return join(dirname(directory), '.kept-ids', basename(directory));
 }
 
-interface ExchangedIds {
+export interface ExchangedIds {
   readonly user: Omit<KeptId, 'count'>;
   readonly group: Omit<KeptId, 'count'>;
 }
@@ -98,12 +101,15 @@ export function readExchangeRecord(directory: string): ExchangeRecord | undefine
 
 /**
  * Exchanges the owners in a directory, unless that was done. An exchange that was interrupted, even by a power loss, continues.
- * @throws OperatingError `OWNERS_FAILED`
+ * It includes the entries of ACLs, and keeps setuid bits and file capabilities.
+ * @throws OperatingError `OWNERS_REFUSED` if a file could not be changed, and all are as they were; otherwise `OWNERS_FAILED`
  */
 export async function exchangeOwners(directory: string, ids: ExchangedIds, signal?: AbortSignal): Promise<void> {
   if (readExchangeRecord(directory)?.isComplete === true) return;
   mkdirSync(dirname(recordOf(directory)), { recursive: true });
-  await runOwnersAction('exchange_ids', [directory, recordOf(directory), formatIds(ids)], signal);
+  const args = [directory, recordOf(directory), formatIds(ids), ...attributeCalls.map(String)];
+  const refusal = await runOwnersAction('exchange_ids', args, signal);
+  if (refusal !== '') throw new OperatingError('OWNERS_REFUSED', refusal.trim());
 }
 
 /** Records that a directory which does not exist yet will have exchanged owners. Only one process may use the directory. */
@@ -136,13 +142,16 @@ export function toVisibleUid({ pid }: ProcessIdentity, uid: number): number | un
   return range && range.outside + uid - range.inside;
 }
 
-/** True if a process with this uid has mounted the directory or a part of it, in a container without kept ids. */
-export function isMountedByUid(directory: string, cluster: ProcessIdentity, uid: number): boolean {
+/**
+ * True if a container without kept ids has mounted the directory or a part of it.
+ * @param uid counts only the processes with this uid. Default: all count
+ */
+export function isMountedWithoutKeptIds(directory: string, cluster: ProcessIdentity, uid?: number): boolean {
   const path = realpathSync(directory);
   const mount = findContainingMount(path);
   const root = join(mount?.root ?? '/', relative(mount?.point ?? '/', path));
   const namespace = readlinkSync(`/proc/${cluster.pid}/ns/user`);
-  const hasUid = new RegExp(`^Uid:.*\\t${toVisibleUid(cluster, uid)}$`, 'm');
+  const hasUid = new RegExp(`^Uid:.*\\t${uid === undefined ? '\\d+' : toVisibleUid(cluster, uid)}$`, 'm');
   return allPids().some((pid) => {
     try {
       return (

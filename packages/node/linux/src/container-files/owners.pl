@@ -25,9 +25,9 @@ sub mount_of {
 sub walk {
   my ($entry, $shown, $mount, $visit) = @_;
   my $handle = pin($entry) or return $! == $ENOENT || die "failed to open $shown: $!\n";
-  my ($device, $inode, $mode, $uid, $gid) = (stat $handle)[0, 1, 2, 4, 5];
+  my ($device, $inode, $mode, $uid, $gid, $size, $modified) = (stat $handle)[0, 1, 2, 4, 5, 7, 9];
   my $file = { entry => $entry, pinned => path_of($handle), shown => $shown, mode => $mode & 07777, uid => $uid, gid => $gid,
-    is_directory => $mode >> 12 == 4, is_link => $mode >> 12 == 10 };
+    key => "$inode:$size:$modified", is_directory => $mode >> 12 == 4, is_link => $mode >> 12 == 10 };
   if ($file->{is_directory}) {
     return if $skipped{"$device:$inode"} || mount_of($handle) != $mount;
     # Only the directory of another user of the machine can be closed to this namespace's root.
@@ -89,46 +89,125 @@ sub chown_subordinate { walk_subordinate(\&give_to_user, @_) }
 
 sub flush { system('sync', @_) == 0 or die "failed to write $_[-1] to the disk\n" }
 
+# The numbers of two system calls.
+my ($getxattr, $setxattr);
+
+# Returns an extended attribute, or an empty string if the file or its file system has none.
+sub read_attribute {
+  my ($path, $name) = ($_[0]{pinned}, $_[1]);
+  my $size = syscall($getxattr, $path, $name, 0, 0);
+  return '' if $size <= 0;
+  my $value = "\0" x $size;
+  $size = syscall($getxattr, $path, $name, $value, $size);
+  $size >= 0 ? substr $value, 0, $size : die "failed to read $name of $_[0]{shown}: $!\n";
+}
+
+sub write_attribute {
+  my ($path, $name, $value) = ($_[0]{pinned}, @_[1, 2]);
+  syscall($setxattr, $path, $name, $value, length $value, 0) == 0 or die "failed to set $name of $_[0]{shown}: $!\n";
+}
+
+# Returns the names and new values of the file's ACLs that name one of the ids. An ACL is a version, and then a tag, permissions and an
+# id for each entry. One that names a user or group which this namespace does not map can't be written, and stays as it is.
+sub replaced_acls {
+  my ($file, $from_uid, $to_uid, $from_gid, $to_gid) = @_;
+  my %replacements = (2 => { $from_uid => $to_uid }, 8 => { $from_gid => $to_gid });
+  my %acls;
+  for my $name ('system.posix_acl_access', $file->{is_directory} ? 'system.posix_acl_default' : ()) {
+    my $old = read_attribute($file, $name);
+    my ($version, @entries) = unpack 'a4 (a8)*', $old;
+    my @named = grep { $replacements{ $_->[0] } } @entries = map { [unpack 'v v V'] } @entries;
+    next if !@named || grep { $_->[2] == 0xffffffff } @named;
+    $_->[2] = $replacements{ $_->[0] }{ $_->[2] } // $_->[2] for @named;
+    my $new = join '', $version, map { pack 'v v V', @$_ } @entries;
+    $acls{$name} = $new if $new ne $old;
+  }
+  %acls;
+}
+
+sub append_to { syswrite($_[0]{handle}, $_[1]) == length $_[1] or die "failed to write $_[0]{path}: $!\n"; flush($_[0]{path}) }
+
+sub read_record {
+  my ($handle) = $_[0]{handle};
+  sysseek $handle, 0, 0;
+  defined sysread $handle, my $text, -s $handle or die "failed to read $_[0]{path}: $!\n";
+  $text;
+}
+
 # Replaces one uid and one gid in a tree, and returns when that is on the disk. It may be repeated.
+# A change of the owner clears the setuid and setgid bits and the capabilities of a file, so those go into the record first.
 sub replace_ids {
-  my ($directory, $from_uid, $to_uid, $from_gid, $to_gid) = @_;
+  my ($directory, $record, @ids) = @_;
+  my ($from_uid, $to_uid, $from_gid, $to_gid) = @ids;
+  my %saved = (read_record($record) =~ s/.*\+//sr) =~ /^(\S+) (\d+ [0-9a-f]*);/mg;
   my $top = pin("$directory/.") or die "failed to open $directory: $!\n";
   my $count = 0;
   walk(path_of($top) . '/.', $directory, mount_of($top), sub {
     my ($file) = @_;
     $count++;
     my ($uid, $gid) = ($file->{uid} == $from_uid ? $to_uid : -1, $file->{gid} == $from_gid ? $to_gid : -1);
-    return if $uid == -1 && $gid == -1;
+    my $changes_owner = $uid != -1 || $gid != -1;
+    my %acls = $file->{is_link} ? () : replaced_acls($file, @ids);
+    return if !$changes_owner && !%acls && !$saved{ $file->{key} };
     return if $file->{uid} == $overflow_id && !is_subordinate($file);
-    change_owner($file, $uid, $gid);
-    # The kernel has cleared setuid and setgid.
-    chmod $file->{mode}, $file->{pinned} if $file->{mode} & 06000;
+    if ($changes_owner && !$file->{is_link} && !$file->{is_directory} && !$saved{ $file->{key} }) {
+      my $capabilities = unpack 'H*', read_attribute($file, 'security.capability');
+      if ($file->{mode} & 06000 || length $capabilities) {
+        $saved{ $file->{key} } = "$file->{mode} $capabilities";
+        append_to($record, "\n$file->{key} $saved{ $file->{key} };");
+      }
+    }
+    change_owner($file, $uid, $gid) if $changes_owner;
+    write_attribute($file, $_, $acls{$_}) for keys %acls;
+    my ($mode, $hex) = split / /, $saved{ $file->{key} } // "$file->{mode} ", 2;
+    chmod $mode, $file->{pinned} if $mode & 06000;
+    my $capabilities = pack 'H*', $hex;
+    return if !length $capabilities || read_attribute($file, 'security.capability') eq $capabilities;
+    write_attribute($file, 'security.capability', $capabilities);
   });
   flush($count > 1 ? '-f' : (), $directory);
 }
 
+# Undoes the step that has failed and those before it, and leaves the record empty. At any moment, the record fits an exchange that
+# was interrupted in the step which is being undone.
+sub undo_steps {
+  my ($directory, $record, @steps) = @_;
+  for my $step (reverse @steps) {
+    replace_ids($directory, $record, @$step[1, 0, 3, 2]);
+    my $last_step_end = rindex read_record($record), '+';
+    truncate $record->{handle}, $last_step_end < 0 ? 0 : $last_step_end or die "failed to write $record->{path}: $!\n";
+    flush($record->{path});
+  }
+}
+
 # Exchanges id 0 with its partner, for users and for groups. An exchange can't be repeated, so it takes three steps through a spare id,
-# each of which can. The record has the ids in its first line, and then a plus sign for each step that is on the disk.
+# each of which can. The record has the ids in its first line, and then a plus sign for each step that is on the disk. Before each plus
+# sign stand the modes and capabilities that the step has saved.
+# If a file can't be changed, it gives all files their former owners, and prints the reason.
 sub exchange_ids {
-  my ($directory, $record_path, $ids) = @_;
-  open my $record, '+>>', $record_path or die "failed to open $record_path: $!\n";
+  my ($directory, $record_path, $ids, @calls) = @_;
+  ($getxattr, $setxattr) = map { 0 + $_ } @calls;
+  open my $handle, '+>>', $record_path or die "failed to open $record_path: $!\n";
   # LOCK_EX
-  flock $record, 2 or die "failed to lock $record_path: $!\n";
-  sysseek $record, 0, 0;
-  sysread $record, my $text, 4096;
-  my $append = sub { syswrite $record, $_[0] or die "failed to write $record_path: $!\n"; flush($record_path) };
+  flock $handle, 2 or die "failed to lock $record_path: $!\n";
+  my $record = { handle => $handle, path => $record_path };
+  my $text = read_record($record);
   if ($text !~ /\A\d+ \d+ \d+ \d+\n/) {
-    truncate $record, 0;
-    $append->($text = "$ids\n");
+    truncate $handle, 0;
+    append_to($record, $text = "$ids\n");
     flush($record_path =~ s{/[^/]*\z}{}r, "$directory/..");
   }
   my (undef, $uid, undef, $gid) = split ' ', $text;
   my ($spare_uid, $spare_gid) = map { $_ == 65531 ? 65530 : 65531 } $uid, $gid;
   my @steps = ([0, $spare_uid, 0, $spare_gid], [$uid, 0, $gid, 0], [$spare_uid, $uid, $spare_gid, $gid]);
   my $done = $text =~ tr/+//;
-  for my $step (@steps[$done .. 2]) {
-    replace_ids($directory, @$step);
-    $append->('+');
+  for my $index ($done .. 2) {
+    if (!eval { replace_ids($directory, $record, @{ $steps[$index] }); 1 }) {
+      my $refusal = $@;
+      undo_steps($directory, $record, @steps[0 .. $index]);
+      return print $refusal;
+    }
+    append_to($record, '+');
   }
 }
 

@@ -9,11 +9,12 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
-import { OperatingError, markHandled, readTail } from '@flotilla/base';
+import { OperatingError, errorCodeOf, markHandled, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from '../tools.ts';
 import { hasSubordinateIds, newUserNamespaceArgs } from '../user-namespace.ts';
-import { exchangeOwners, readExchangeRecord } from './kept-ids.ts';
+import { restoreAttributeIds } from './archive-attributes.ts';
+import { type ExchangedIds, exchangeOwners, readExchangeRecord } from './kept-ids.ts';
 
 const isLinux = process.platform === 'linux';
 /** The end of a program's messages that is kept. */
@@ -69,10 +70,11 @@ async function* pack(
   const tar = startIn(directory, script, signal, subdirectory);
   try {
     tar.stdin.end();
-    yield* tar.stdout as AsyncIterable<Buffer>;
+    const archive = tar.stdout as AsyncIterable<Buffer>;
+    yield* owners.ids && flags.includes(attributeFlags) ? restoreAttributeIds(archive, owners.ids) : archive;
     const { code, messages } = await tar.ended;
     // The archive would have a mix of the old owners, the new ones and the spare id.
-    if (owners.flags === '' && readExchangeRecord(directory))
+    if (!owners.ids && readExchangeRecord(directory))
       throw failure("the volume's owners were converted for a new container while it was read: try again");
     if (code === 0) return '';
     // GNU tar exits with 1 for a file that changed.
@@ -83,16 +85,32 @@ async function* pack(
   }
 }
 
+interface OwnerMaps {
+  /** Absent if the volume's owners are not exchanged. */
+  readonly ids?: ExchangedIds;
+  readonly flags: string;
+  readonly input: string;
+}
+
 /**
  * Undoes the exchange of a volume's owners in its archive. `input` gives `tar` the two maps. A user's id that is too large for the cluster
  * could not be unpacked, so the archive has its partner, which the next exchange turns into the user's id again.
  */
-async function prepareOwnerMaps(directory: string, signal: AbortSignal): Promise<{ flags: string; input: string }> {
+async function prepareOwnerMaps(directory: string, signal: AbortSignal): Promise<OwnerMaps> {
   const record = readExchangeRecord(directory);
   if (!record) return { flags: '', input: '' };
-  await exchangeOwners(directory, record, signal);
+  try {
+    await exchangeOwners(directory, record, signal);
+  } catch (error) {
+    if (errorCodeOf(error) === 'OWNERS_REFUSED') return { flags: '', input: '' };
+    throw error;
+  }
   const maps = [record.user, record.group].map(({ partner }) => `+0 +${partner}\n+${partner} +0\nEND\n`);
-  return { flags: '--owner-map=/dev/fd/3 --group-map=/dev/fd/4', input: `3<<END 4<<END\n${maps.join('')}` };
+  return {
+    ids: record,
+    flags: '--owner-map=/dev/fd/3 --group-map=/dev/fd/4',
+    input: `3<<END 4<<END\n${maps.join('')}`,
+  };
 }
 
 export interface Unpacking {

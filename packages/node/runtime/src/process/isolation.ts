@@ -95,6 +95,8 @@ export interface Command {
   readonly tty: boolean;
   /** `USER[:GROUP]`. Default: the container's user. */
   readonly user?: string | undefined;
+  /** With `user`: adds the capabilities by which root reads and changes all files. */
+  readonly hasFileRights?: boolean | undefined;
 }
 
 /** A program to spawn. */

@@ -19,8 +19,10 @@ export interface ProcessStreamingOptions {
 
 export function processStreaming({ containers, clock, dialPod }: ProcessStreamingOptions): StreamingService {
   return {
-    async exec({ container_id: id, cmd, tty, stdin, user }) {
-      const command = await containers.find(id).exec({ argv: cmd, tty, user }, { hasStdin: stdin || tty });
+    async exec({ container_id: id, cmd, tty, stdin, user, has_file_rights: hasFileRights }) {
+      const command = await containers
+        .find(id)
+        .exec({ argv: cmd, tty, user, hasFileRights }, { hasStdin: stdin || tty });
       return connectCommand(command, { tty, stdin, clock });
     },
     attach: async ({ container_id: id, stdin, lossless = false }) =>

@@ -29,6 +29,7 @@ import { keepImage } from './container/image-root.ts';
 import { prepareImageVolumes } from './container/image-volumes.ts';
 import type { KeepId } from './container/keep-id.ts';
 import { pathsToCover } from './container/machine-files.ts';
+import { withFileRights } from './init/capabilities.ts';
 import { containerUserOf, toNodeId, userNamespaceOptionOf, withUserNamespace } from './init/process-steps.ts';
 import { containerNotices, oneUserNotice } from './notices.ts';
 import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
@@ -222,10 +223,14 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
       }
       const entry = { cluster: namespaces.identity, first, hasOtherUsers };
       if (command.user === undefined) return programForExec(context, command, entry);
-      const config = withExecUser(context.config, command.user, {
-        accounts: readAccounts(context, first),
-        hasOtherUsers,
-      });
+      const config = withExecUser(
+        command.hasFileRights ? withFileRights(context.config) : context.config,
+        command.user,
+        {
+          accounts: readAccounts(context, first),
+          hasOtherUsers,
+        },
+      );
       if (hasOtherUsers) checkIds(config, options);
       return programForExec({ ...context, config }, command, entry);
     },

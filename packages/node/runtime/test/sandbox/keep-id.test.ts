@@ -1,9 +1,14 @@
 /** Which containers keep the user's ids. `test/e2e/compose/own-files.ts` runs such containers. */
-import { chownSync, mkdirSync, statSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chownSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { systemClock } from '@flotilla/base';
+import { type ProcessIdentity, isRootOfMachine, readExchangeRecord } from '@flotilla/linux';
 import t from 'tap';
 import { hasFormerFiles } from '../../dist/sandbox/container/former-files.js';
-import { keepsIds, runsAsUser } from '../../dist/sandbox/container/keep-id.js';
+import { keepsIds, openKeepId, runsAsUser } from '../../dist/sandbox/container/keep-id.js';
+import { effectiveCapabilities, withFileRights } from '../../dist/sandbox/init/capabilities.js';
 import { directoryWith, runAs, secured } from '../support/fixtures.ts';
 import { containerConfig } from '../support/runtime-bench.ts';
 
@@ -60,3 +65,56 @@ t.test(
     t.equal(hasFormerFiles(directory, { uid: 8, beforeMs: Infinity }), false);
   },
 );
+
+t.test(
+  'a protected volume is converted only while it is empty',
+  { skip: !(process.platform === 'linux' && isRootOfMachine()) && 'needs root' },
+  async (t) => {
+    // This process stands for the cluster of the user 1000. It prints a line when it has its namespace, and ends with its input.
+    const holder = spawn('unshare', ['--user', 'sh', '-c', 'echo; read -r line']);
+    const exited = once(holder, 'exit');
+    t.teardown(async () => {
+      holder.stdin.end();
+      await exited;
+    });
+    await once(holder.stdout, 'data');
+    for (const map of ['uid_map', 'gid_map']) writeFileSync(`/proc/${holder.pid}/${map}`, '0 1000 1\n1 100000 65535');
+    const directory = directoryWith(t);
+    const [used = '', empty = '', own = ''] = ['used', 'empty', 'own'].map((name) => join(directory, name));
+    const volumes = [used, empty, own];
+    for (const path of volumes) mkdirSync(path);
+    for (const path of [used, own]) writeFileSync(join(path, 'file'), '');
+    const messages: string[] = [];
+    const keepId = openKeepId({
+      cluster: { pid: holder.pid } as ProcessIdentity,
+      firstUseFile: join(directory, 'first-use'),
+      clock: systemClock,
+      tell: ({ message }) => void messages.push(message),
+    });
+    const config = containerConfig([], {
+      mounts: volumes.map((path) => ({
+        host_path: path,
+        container_path: path,
+        readonly: false,
+        fills_from_image: true,
+      })),
+      user_files: { host_paths: [], volumes, protected_volumes: [used, empty], is_requested: true },
+    });
+    const prepared = await keepId?.prepare(config, { namespace: 'shop', name: 'run', uid: 'u', attempt: 0 });
+    t.strictSame(
+      volumes.map((path) => readExchangeRecord(path) !== undefined),
+      [false, true, true],
+    );
+    t.strictSame(
+      prepared?.mounts.map((mount) => mount.fills_from_image),
+      [false, true, true],
+    );
+    t.match(messages, [/used keeps its owners/]);
+  },
+);
+
+t.test("a command with the rights over files has those beside the container's own capabilities", async (t) => {
+  const capabilities = { add_capabilities: ['KILL'], drop_capabilities: ['ALL', 'CHOWN'] };
+  const config = withFileRights(containerConfig([], secured({ capabilities })));
+  t.strictSame(effectiveCapabilities(config), ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID', 'KILL']);
+});

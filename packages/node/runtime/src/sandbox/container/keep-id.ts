@@ -2,9 +2,9 @@
  * Decides which containers of an ordinary user's cluster keep the user's ids, and prepares their volumes
  * (docs/decisions/the-users-own-files.md). The files of a hostPath are never changed.
  */
-import { accessSync, constants, existsSync, readFileSync, statSync } from 'node:fs';
+import { accessSync, constants, existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Clock, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import type { ContainerConfig, PodSandboxMetadata, RuntimeNotice, UserNamespaceOption } from '@flotilla/cri';
 import {
   type KeptId,
@@ -12,7 +12,7 @@ import {
   type ProcessIdentity,
   exchangeOwners,
   findKeptIds,
-  isMountedByUid,
+  isMountedWithoutKeptIds,
   keptIdMap,
   readExchangeRecord,
   recordNewDirectory,
@@ -80,7 +80,7 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
   const findBusy = async (volumes: readonly string[], timeoutMs: number): Promise<readonly string[]> => {
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     for (;;) {
-      const busy = formerUid === undefined ? [] : volumes.filter((path) => isMountedByUid(path, cluster, uid));
+      const busy = formerUid === undefined ? [] : volumes.filter((path) => isMountedWithoutKeptIds(path, cluster, uid));
       if (busy.length === 0 || clock.monotonicMs() >= deadlineMs) return busy;
       await sleep(clock, busyPollMs);
     }
@@ -91,30 +91,67 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
     users,
     async prepare(config, pod) {
       if (!config.user_files) return undefined;
-      const { volumes, is_requested: isRequested, fs_group: fsGroup } = config.user_files;
+      const {
+        volumes,
+        is_requested: isRequested,
+        fs_group: fsGroup,
+        protected_volumes: guarded = [],
+      } = config.user_files;
       const hostPaths = config.user_files.host_paths.filter(isOpenToUser);
       const directories = [...volumes, ...layerDirectories(config)];
       const isUser = runsAsUser(config, uid);
       const isWanted = isRequested || (isUser && hostPaths.length > 0);
-      const hasExchangedVolume = directories.some((path) => readExchangeRecord(path) !== undefined);
-      if (!isWanted && !hasExchangedVolume) return undefined;
+      if (!isWanted && !directories.some(isExchanged)) return undefined;
 
       const beforeMs = readOrRecordFirstUse(firstUseFile);
       const isFormer = (path: string) => formerUid !== undefined && hasFormerFiles(path, { uid: formerUid, beforeMs });
       const former = isUser ? hostPaths.filter(isFormer) : [];
-      const unexchanged = volumes.filter((path) => readExchangeRecord(path) === undefined);
-      const busy = await findBusy(unexchanged, isRequested ? busyTimeoutMs : 0);
-      const keeps = keepsIds({ isWanted, hasExchangedVolume, hasObstacle: former.length + busy.length > 0 });
-      for (const message of describeObstacles({ container: config.metadata.name, uid, keeps, former, busy }))
+      const unexchanged = volumes.filter((path) => !isExchanged(path));
+      // A one-off container has no reason to expect that a service will stop.
+      const busy = await findBusy(unexchanged, isRequested && guarded.length === 0 ? busyTimeoutMs : 0);
+      const spared = unexchanged.filter(
+        (path) =>
+          guarded.includes(path) && !busy.includes(path) && (hasFiles(path) || isMountedWithoutKeptIds(path, cluster)),
+      );
+      const refusals = new Map<string, string>();
+      const decide = (): boolean =>
+        keepsIds({
+          isWanted,
+          hasExchangedVolume: directories.some(isExchanged),
+          hasObstacle: former.length + busy.length + refusals.size > 0,
+        });
+      const untouched = [...busy, ...spared];
+      for (const path of directories.filter((one) => !untouched.includes(one))) {
+        const refusal = decide() ? await exchange(path, ids) : undefined;
+        if (refusal !== undefined) refusals.set(path, refusal);
+      }
+      const keeps = decide();
+      const obstacles = { former, busy, refusals, spared: keeps ? spared : [] };
+      for (const message of describeObstacles({ container: config.metadata.name, uid, keeps, ...obstacles }))
         tell({ pod, type: 'Warning', reason: 'OwnersDiffer', message });
       if (!keeps) return undefined;
 
-      for (const path of directories.filter((one) => !busy.includes(one))) await exchange(path, ids);
+      // The image's files would get the wrong owners in a volume that is not converted.
+      const mounts = config.mounts.map((mount) =>
+        spared.includes(mount.host_path) ? { ...mount, fills_from_image: false } : mount,
+      );
       // The kubelet has given the pod's Secrets to the cluster's id of this group, which is 0 in the container.
       const groups = [...containerUserOf(config).groups, ...(fsGroup === ids.group.partner ? [0] : [])];
-      return withUserNamespace(config, users, { supplemental_groups: groups });
+      return withUserNamespace({ ...config, mounts }, users, { supplemental_groups: groups });
     },
   };
+}
+
+const isExchanged = (directory: string): boolean => readExchangeRecord(directory) !== undefined;
+
+function hasFiles(directory: string): boolean {
+  try {
+    return readdirSync(directory).length > 0;
+  } catch (error) {
+    // A container has closed the directory, as databases do.
+    if (errorCodeOf(error) === 'EACCES') return true;
+    throw error;
+  }
 }
 
 function toMappings(id: KeptId): UserNamespaceOption['uids'] {
@@ -126,12 +163,15 @@ function layerDirectories({ kept_layer: layer }: ContainerConfig): readonly stri
   return layer === undefined ? [] : [join(layer, 'upper'), join(layer, 'root')];
 }
 
-async function exchange(directory: string, ids: KeptIds): Promise<void> {
+/** Returns the reason if the file system has refused, and the owners are as they were. */
+async function exchange(directory: string, ids: KeptIds): Promise<string | undefined> {
   try {
     // The directories of a new writable layer need their record too, because the container will write to them.
     if (!existsSync(directory)) recordNewDirectory(directory, ids);
     else await exchangeOwners(directory, ids);
+    return undefined;
   } catch (error) {
+    if (errorCodeOf(error) === 'OWNERS_REFUSED') return errorMessageOf(error);
     const message = `failed to prepare a volume for uid ${ids.user.own}; the next start continues: ${errorMessageOf(error)}`;
     throw new OperatingError('INVALID_CONTAINER', message, { cause: error });
   }
@@ -158,9 +198,13 @@ interface Obstacles {
   readonly former: readonly string[];
   /** The volumes that a container without kept ids is using with the user's uid. */
   readonly busy: readonly string[];
+  /** The protected volumes that are not converted. */
+  readonly spared: readonly string[];
+  /** Directory → why its owners could not be converted. */
+  readonly refusals: ReadonlyMap<string, string>;
 }
 
-function describeObstacles({ container, uid, keeps, former, busy }: Obstacles): readonly string[] {
+function describeObstacles({ container, uid, keeps, former, busy, spared, refusals }: Obstacles): readonly string[] {
   const outcome = keeps
     ? `container ${container} sees these files as root's`
     : `uid ${uid} in container ${container} is not your user`;
@@ -175,5 +219,13 @@ function describeObstacles({ container, uid, keeps, former, busy }: Obstacles): 
         `another container is writing to the volume ${path} under a subordinate id, so ${outcome}: ` +
         'stop both, and start this one first',
     ),
+    ...spared.map(
+      (path) =>
+        `the volume ${path} keeps its owners for other containers, so container ${container} sees uid ${uid} and root exchanged in it`,
+    ),
+    ...[...refusals].map(([path, reason]) => {
+      const effect = keeps ? `container ${container} sees uid ${uid} and root exchanged in it` : outcome;
+      return `the owners in ${path} can't be converted, so ${effect}: ${reason}`;
+    }),
   ];
 }

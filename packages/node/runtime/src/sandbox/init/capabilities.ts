@@ -26,6 +26,16 @@ export function effectiveCapabilities({ linux }: ContainerConfig): readonly stri
   return all.filter((name) => (initial.includes(name) || added.includes(name)) && !dropped.includes(name));
 }
 
+/** Returns the config with the default capabilities that let root read and change all files, even if it drops them. */
+export function withFileRights(config: ContainerConfig): ContainerConfig {
+  const added = [...effectiveCapabilities(config), 'CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID'];
+  const capabilities = { add_capabilities: added, drop_capabilities: ['ALL'] };
+  return {
+    ...config,
+    linux: { ...config.linux, security_context: { ...config.linux?.security_context, capabilities } },
+  };
+}
+
 export function capabilityMask(names: readonly string[]): bigint {
   return names.reduce((mask, name) => mask | (1n << BigInt(all.indexOf(name))), 0n);
 }

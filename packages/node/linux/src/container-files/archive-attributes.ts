@@ -1,0 +1,72 @@
+/**
+ * Undoes the exchange of a volume's owners in the extended attributes of its archive. `tar` maps the owners of files itself, but copies
+ * the ids in ACLs and file capabilities as they are on the disk.
+ */
+import type { ExchangedIds } from './kept-ids.ts';
+
+const blockBytes = 512;
+const padded = (bytes: number): number => Math.ceil(bytes / blockBytes) * blockBytes;
+/** An ACL is a version, and then a tag, permissions and an id for each entry. */
+const acl = { versionBytes: 4, entryBytes: 8, idOffset: 4, userTag: 2, groupTag: 8 };
+/** Only the third version of file capabilities names the root for whose namespace they count. */
+const namespacedCapabilities = { bytes: 24, rootOffset: 20 };
+
+/** Yields an archive in the POSIX format with those ids changed. Every length stays the same. */
+export async function* restoreAttributeIds(archive: AsyncIterable<Buffer>, ids: ExchangedIds): AsyncGenerator<Buffer> {
+  /** What comes next. A file's data is passed on as it arrives; the other parts are collected first. */
+  let part: { readonly type: 'header' | 'records' | 'data'; bytes: number } = { type: 'header', bytes: blockBytes };
+  let collected: Buffer[] = [];
+  /** The next file's size, if it is too large for its header. */
+  let largeSize: number | undefined;
+  for await (const chunk of archive) {
+    const output: Buffer[] = [];
+    for (let rest = chunk; rest.length > 0;) {
+      const piece = rest.subarray(0, part.bytes);
+      rest = rest.subarray(piece.length);
+      (part.type === 'data' ? output : collected).push(piece);
+      part.bytes -= piece.length;
+      if (part.bytes > 0) continue;
+      const whole = Buffer.concat(collected);
+      collected = [];
+      output.push(whole);
+      if (part.type === 'records') largeSize = restoreInRecords(whole, ids);
+      if (part.type !== 'header') part = { type: 'header', bytes: blockBytes };
+      else {
+        const size = Number.parseInt(whole.toString('latin1', 124, 136), 8) || 0;
+        const isExtended = whole.toString('latin1', 156, 157) === 'x';
+        part = { type: isExtended ? 'records' : 'data', bytes: padded(largeSize ?? size) };
+        largeSize = undefined;
+      }
+    }
+    const bytes = Buffer.concat(output);
+    if (bytes.length > 0) yield bytes;
+  }
+  if (collected.length > 0) yield Buffer.concat(collected);
+}
+
+/** Changes the records of an extended header in place, each `LENGTH KEY=VALUE\n`. Returns the value of `size`, if there is one. */
+function restoreInRecords(records: Buffer, { user, group }: ExchangedIds): number | undefined {
+  let size: number | undefined;
+  for (let start = 0; ;) {
+    const length = Number.parseInt(records.toString('latin1', start, start + 20));
+    if (!(length > 0)) return size;
+    const record = records.subarray(start, start + length - 1);
+    const key = record.toString('latin1', record.indexOf(' ') + 1, record.indexOf('='));
+    const value = record.subarray(record.indexOf('=') + 1);
+    if (key === 'size') size = Number(value.toString());
+    if (key === 'SCHILY.xattr.security.capability' && value.length === namespacedCapabilities.bytes)
+      exchangeId(value, namespacedCapabilities.rootOffset, user.partner);
+    const aclBytes = key.startsWith('SCHILY.xattr.system.posix_acl_') ? value.length : 0;
+    for (let entry = acl.versionBytes; entry + acl.entryBytes <= aclBytes; entry += acl.entryBytes) {
+      const tag = value.readUInt16LE(entry);
+      if (tag === acl.userTag) exchangeId(value, entry + acl.idOffset, user.partner);
+      if (tag === acl.groupTag) exchangeId(value, entry + acl.idOffset, group.partner);
+    }
+    start += length;
+  }
+}
+
+function exchangeId(value: Buffer, offset: number, partner: number): void {
+  const id = value.readUInt32LE(offset);
+  if (id === 0 || id === partner) value.writeUInt32LE(partner - id, offset);
+}
