@@ -14,8 +14,8 @@ export interface PodExecution {
   /** Default: the pod's only container. */
   readonly container?: string;
   readonly command: readonly string[];
-  /** Runs the command as this `USER[:GROUP]`. It needs Flotilla's kubelet, and the right to create `nodes/proxy`. */
-  readonly as?: { readonly user: string; readonly node: string; readonly container: string } | undefined;
+  /** Runs the command as another user. It needs Flotilla's kubelet, and the right to create `nodes/proxy`. */
+  readonly as?: OtherUser | undefined;
   readonly stdin?: Readable | undefined;
   /** Gives the command a terminal whose size follows this one. */
   readonly terminal?: WriteStream | undefined;
@@ -24,6 +24,15 @@ export interface PodExecution {
   /** If it returns a promise, no more output is read from the connection until that has settled. */
   readonly onOutput: (bytes: Buffer, stream: 'stdout' | 'stderr') => unknown;
   readonly signal: AbortSignal;
+}
+
+interface OtherUser {
+  /** `USER[:GROUP]` */
+  readonly user: string;
+  readonly node: string;
+  readonly container: string;
+  /** In the sandbox, root gets the capabilities to read and change all files, even if the container has dropped them. */
+  readonly hasFileRights?: boolean | undefined;
 }
 
 const channels = { stdin: 0, stdout: 1, stderr: 2, status: 3, size: 4, close: 255 } as const;
@@ -120,6 +129,7 @@ function execPath({ namespace, pod, container, as, command, stdin, terminal }: P
     [error]: String(!terminal),
     tty: String(Boolean(terminal)),
     ...(container !== undefined && { container }),
+    ...(as?.hasFileRights && { fileRights: 'true' }),
   });
   for (const word of command) query.append('command', word);
   const path = as

@@ -57,10 +57,17 @@ export async function answerUpgrade(options: StreamingOptions, upgrade: Upgrade)
     if (found?.state !== 'CONTAINER_RUNNING') throw new HttpProblem(404, `container not found ("${container}")`);
     const wanted = wantedStreams(url.searchParams);
     const request = { container_id: found.id, stdin: wanted.stdin };
+    const rights = user !== undefined && url.searchParams.get('fileRights') === 'true' && { has_file_rights: true };
     const begin = (): Promise<ConnectedProgram> =>
       action === 'attach'
         ? options.streaming.attach(request)
-        : beginExec(options.streaming, { ...request, cmd: url.searchParams.getAll('command'), tty: wanted.tty, user });
+        : beginExec(options.streaming, {
+            ...request,
+            cmd: url.searchParams.getAll('command'),
+            tty: wanted.tty,
+            user,
+            ...rights,
+          });
     const channels = await commandChannels(options, upgrade, wanted);
     if (channels) await joinProgram(channels, begin(), options.clock);
     return;

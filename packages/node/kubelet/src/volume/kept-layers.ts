@@ -5,6 +5,7 @@
  * - A layer belongs to a namespace, which comes from the pod's metadata and never from the annotation.
  * - One pod at a time uses a layer, and only on top of the image with which the layer was created. A pod uses one layer at a time,
  *   which counts as its ephemeral storage.
+ * - A pod with `dockerAnnotations.visitsLayer` gets a layer whatever its image is. A new layer would displace the one that it came for.
  * - A layer that no pod uses is removed unless a Service of its namespace lists it in `dockerAnnotations.keptLayers`. The list is on a
  *   Service because every node may read Services, also after it was switched off for a while.
  * - It is also removed if it exceeds the limits of `kept-layer-limits.ts`.
@@ -22,7 +23,7 @@ import { type IdleLayer, findExcessLayers } from './kept-layer-limits.ts';
 export interface KeptLayers {
   /**
    * Returns the directory of the layer for the pod's first container, or undefined if the pod asks for none.
-   * @throws OperatingError `CONTAINER_CONFIG` for an invalid annotation; the errors of `isTenantPod`
+   * @throws OperatingError `CONTAINER_CONFIG` for an invalid annotation, `KEPT_LAYER_IN_USE` for a visitor; the errors of `isTenantPod`
    */
   acquire(pod: Pod, imageId: string, signal: AbortSignal): Promise<string | undefined>;
   /** Removes the unused layers that their Service does not list, or that are too large. The node's pods must be known by then. */
@@ -125,15 +126,18 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
       const limits = { isTenant, limitBytes: storageLimitBytes(pod) };
       const use = request && { ...request, ...limits, namespace, imageId, podUid, podName, usedAtMs: clock.wallMs() };
       const [layers, isInUse] = [readLayers(), useTest()];
-      const fitting = layers.filter((layer) => use && hasSameKey(layer, use) && layer.imageId === imageId);
+      const isVisitor = pod.metadata.annotations?.[dockerAnnotations.visitsLayer] === 'true';
+      const fitting = layers.filter((one) => use && hasSameKey(one, use) && (isVisitor || one.imageId === imageId));
       const found = fitting.find(isOwn) ?? fitting.find((one) => !isInUse(one));
+      if (isVisitor && !found && fitting.length > 0)
+        throw new OperatingError('KEPT_LAYER_IN_USE', 'waiting for the pod that has the writable layer to end');
       for (const { path, ...earlier } of layers.filter((layer) => isOwn(layer) && layer !== found))
         writeUse(path, { ...earlier, isReleased: true });
       if (!use) return undefined;
       const path = found?.path ?? join(directory, randomUUID());
       // Setuid programs that a container's root creates must be unreachable for host users.
       mkdirSync(path, { recursive: true, mode: 0o700 });
-      writeUse(path, use);
+      writeUse(path, { ...use, imageId: found?.imageId ?? imageId });
       return path;
     },
     async removeUnwanted() {

@@ -19,9 +19,10 @@ function openNode(t: Test) {
   });
   async function start(
     uid: string,
-    { namespace = 'shop', value = 'web/a', image = 'one', limit = '0' } = {},
+    { namespace = 'shop', value = 'web/a', image = 'one', limit = '0', visits = false } = {},
   ): Promise<string> {
-    const metadata = { name: uid, uid, namespace, annotations: { [dockerAnnotations.keptLayer]: value } };
+    const annotations = { [dockerAnnotations.keptLayer]: value, [dockerAnnotations.visitsLayer]: String(visits) };
+    const metadata = { name: uid, uid, namespace, annotations };
     const containers = [{ name: 'main', image, resources: { limits: { 'ephemeral-storage': limit } } }];
     const pod = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { containers } } as unknown as Pod;
     node.pods.push(pod);
@@ -64,6 +65,21 @@ await t.test('a layer stays while a pod uses it or its Service lists it', async 
   t.same(await remaining([service('shop', 'a=1')]), [false, true], 'scaled down');
   t.same(await remaining([service('shop', 'b=1'), service('tenant', 'a=1')]), [false, false], 'recreated');
 });
+
+await t.test(
+  'a visitor gets the layer on top of any image, waits for it, and leaves it to its own image',
+  async (t) => {
+    const { node, layers, start } = openNode(t);
+    node.services = [service('shop', 'a=1')];
+    const layer = await start('stopping');
+    await t.rejects(start('early', { visits: true }), { code: 'KEPT_LAYER_IN_USE' });
+    node.pods = [];
+    t.equal(await start('visitor', { image: 'two', visits: true }), layer);
+    node.pods = [];
+    await layers.removeUnwanted();
+    t.equal(await start('restarted'), layer);
+  },
+);
 
 await t.test('a running pod does not hold more layers by changing its image or its annotation', async (t) => {
   const { layers, start } = openNode(t);
