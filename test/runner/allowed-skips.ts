@@ -81,6 +81,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'the example: nginx, Node, PostgreSQL, Redis and a migration',
         'a user without subordinate ids',
         'existing volumes and directories stay usable',
+        'run, cp and an upgrade keep the files and their owners',
       ],
       'e2e/default-cluster.long.test.ts': [
         'the longest gap takes less than 1000 ms at the median',

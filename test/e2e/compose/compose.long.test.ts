@@ -19,6 +19,7 @@ import {
   testWatchRestart,
 } from './commands.ts';
 import { dataToolsMissing, testData } from './data.ts';
+import { testFilesAtRisk } from './files-at-risk.ts';
 import { testGuestbook } from './guestbook.ts';
 import { testKeys } from './keys.ts';
 import { testMaintenance, testMissingVolume, testRegistry, testRun, testScript } from './scripts.ts';
@@ -40,6 +41,11 @@ await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kube
   );
   await t.test('existing volumes and directories stay usable', { skip: fullSizeOnly.skip || withoutRange }, (t) =>
     testExistingFiles(t, cluster),
+  );
+  await t.test(
+    'run, cp and an upgrade keep the files and their owners',
+    { skip: fullSizeOnly.skip || withoutRange },
+    (t) => testFilesAtRisk(t, cluster),
   );
   await t.test('up in the foreground', (t) => testAttached(t, cluster));
   await t.test('up fails when a service cannot start', (t) => testFailures(t, cluster));

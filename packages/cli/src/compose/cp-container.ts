@@ -4,7 +4,7 @@ import { posix } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
 import { type Pod, pods } from '@flotilla/api';
 import { errorCodeOf, markHandled, sleep, systemClock } from '@flotilla/base';
-import { type ServiceState, buildFilesPod, releaseFiles } from '@flotilla/compose/project';
+import { type ServiceState, buildFilesPod, findLastImageId, releaseFiles } from '@flotilla/compose/project';
 import { runInPod } from './exec.ts';
 import type { Session } from './session.ts';
 import { type Entry, copyFailure, unpackEntries } from './cp-entries.ts';
@@ -33,8 +33,18 @@ if [ -L "$path" ]; then type=file; elif [ -d "$path" ]; then type=directory; eli
 printf '%s %s' "$type" "$path"`;
 const messageMaxLength = 4096;
 
+const runsInSandbox = ({ status }: Pod): boolean =>
+  status?.containerStatuses?.[0]?.containerID?.startsWith('sandbox://') === true;
+
+/** Only the sandbox can give root back its rights over files. Without those, the container's own user reaches more of its files. */
+export function copiesAsRoot(pod: Pod): boolean {
+  const { privileged, capabilities: { add = [], drop = [] } = {} } = pod.spec.containers[0]?.securityContext ?? {};
+  const isDropped = drop.includes('DAC_OVERRIDE') || (drop.includes('ALL') && !add.includes('DAC_OVERRIDE'));
+  return runsInSandbox(pod) || privileged === true || !isDropped;
+}
+
 export function openContainerFiles(session: Session, pod: Pod): ContainerFiles {
-  let user: string | undefined = '0:0';
+  let user = copiesAsRoot(pod) ? '0:0' : undefined;
 
   /** @throws OperatingError `COMPOSE_COPY_FAILED` unless the script succeeds */
   async function sh(
@@ -49,6 +59,7 @@ export function openContainerFiles(session: Session, pod: Pod): ContainerFiles {
     const code = await runInPod(signal ? { ...session, signal: AbortSignal.any([signal, session.signal]) } : session, {
       pod,
       user,
+      hasFileRights: true,
       stdin,
       command: ['sh', '-c', script, 'sh', ...args],
       onOutput(bytes, stream) {
@@ -123,32 +134,51 @@ export async function withFilesPod(
   { service, index }: { readonly service: ServiceState; readonly index: number },
   use: (pod: Pod) => Promise<void>,
 ): Promise<void> {
-  const { api, signal, report } = session;
-  const wanted = buildFilesPod(service, index);
-  await releaseFiles(session, service.object);
-  let pod = await api.resource(pods).create(wanted);
-  const stateOf = () => pod.status?.containerStatuses?.[0]?.state ?? {};
-  const hide = session.waits?.show(
-    () => `the pod for the stopped service's files has not started (${stateOf().waiting?.message ?? 'Pending'})`,
-  );
+  const [imageId, { image }] = [findLastImageId(service, index), service.object.spec.task];
+  const start = (id?: string) => startFilesPod(session, service, buildFilesPod(service, index, id));
   try {
-    while (!stateOf().running) {
-      const { terminated, waiting } = stateOf();
-      if (terminated || pod.status?.phase === 'Failed' || /Err|Invalid/.test(waiting?.reason ?? '')) {
-        const why = terminated?.message ?? waiting?.message ?? pod.status?.message ?? '';
-        throw copyFailure(`can't reach the files of a stopped service, which needs sh in its image: ${why}`);
-      }
-      await sleep(systemClock, pollMs, signal);
-      pod = await api.resource(pods).get(pod.metadata, { signal });
+    let pod = await start(imageId);
+    if (stateOf(pod).waiting?.reason === 'ErrImageNeverPull') {
+      pod = await start();
+      session.report(
+        `warning: ${image} is no longer the image that the service ran. You see the files that it wrote on top of the new image. ` +
+          'Those outside volumes and bind mounts are deleted when it starts again',
+      );
     }
-    hide?.();
-    if (!pod.status?.containerStatuses?.[0]?.containerID?.startsWith('sandbox://'))
-      report(
+    const { running, terminated, waiting } = stateOf(pod);
+    if (!running) {
+      const why = terminated?.message ?? waiting?.message ?? pod.status?.message ?? '';
+      throw copyFailure(`can't reach the files of a stopped service, which needs sh in its image: ${why}`);
+    }
+    if (!runsInSandbox(pod))
+      session.report(
         'warning: with containerd, a service that does not run has only the files of its image, volumes and bind mounts',
       );
     await use(pod);
   } finally {
-    hide?.();
     await releaseFiles(session, service.object);
+  }
+}
+
+const stateOf = ({ status }: Pod) => status?.containerStatuses?.[0]?.state ?? {};
+
+/** Replaces any earlier pod for the service's files. Returns the new one once it runs or has failed. */
+async function startFilesPod(session: Session, service: ServiceState, wanted: Pod): Promise<Pod> {
+  const { api, signal } = session;
+  await releaseFiles(session, service.object);
+  let pod = await api.resource(pods).create(wanted);
+  const hide = session.waits?.show(
+    () => `the pod for the stopped service's files has not started (${stateOf(pod).waiting?.message ?? 'Pending'})`,
+  );
+  try {
+    for (;;) {
+      const { running, terminated, waiting } = stateOf(pod);
+      if (running || terminated || pod.status?.phase === 'Failed' || /Err|Invalid/.test(waiting?.reason ?? ''))
+        return pod;
+      await sleep(systemClock, pollMs, signal);
+      pod = await api.resource(pods).get(pod.metadata, { signal });
+    }
+  } finally {
+    hide?.();
   }
 }

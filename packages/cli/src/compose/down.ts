@@ -18,6 +18,7 @@ import {
 } from '@flotilla/compose/project';
 import { askYesOrNo } from '../terminal/ask.ts';
 import { blankControlCharacters } from '../terminal/text-table.ts';
+import { withPortsReleased } from './local-machine.ts';
 import { awaitsRemoval, chosenServices, findOrphanServices, isStopped, oneOffsIn } from './selection.ts';
 import { type Session, reportService } from './session.ts';
 import { type StopFlags, stop } from './stop.ts';
@@ -90,7 +91,9 @@ export async function remove(
   { timeout: timeoutSeconds }: StopFlags = {},
 ): Promise<void> {
   const onProgress = (name: string, text: string): void => reportService(session, name, text);
-  await removeServices(session, names, { followed, onProgress, timeoutSeconds });
+  await withPortsReleased(session, followed, () =>
+    removeServices(session, names, { followed, onProgress, timeoutSeconds }),
+  );
   await pruneFiles(session);
 }
 

@@ -81,6 +81,10 @@ interface Execution {
   readonly command: readonly string[];
   /** Default: the container's user. */
   readonly user?: string | undefined;
+  /** With the `user` root: it may read and change all files, even if the container has dropped those capabilities. */
+  readonly hasFileRights?: boolean;
+  /** Called when the node has accepted the command. */
+  readonly onStart?: () => void;
   readonly stdin?: Readable | undefined;
   /** Connects the command to this process's terminal. */
   readonly tty?: boolean;
@@ -91,7 +95,7 @@ interface Execution {
 /** @returns the command's exit code. @throws what `execInPod` throws */
 export async function runInPod(session: Session, execution: Execution): Promise<number> {
   const { access, namespace, signal } = session;
-  const { pod, command, user, stdin, tty = false, onOutput = printOutput } = execution;
+  const { pod, command, user, hasFileRights, onStart, stdin, tty = false, onOutput = printOutput } = execution;
   const container = pod.spec.containers[0]?.name ?? '';
   if (tty) process.stdin.setRawMode(true);
   try {
@@ -99,7 +103,8 @@ export async function runInPod(session: Session, execution: Execution): Promise<
       namespace,
       pod: pod.metadata.name,
       container,
-      as: user === undefined ? undefined : { user, container, node: pod.spec.nodeName ?? '' },
+      as: user === undefined ? undefined : { user, container, node: pod.spec.nodeName ?? '', hasFileRights },
+      ...(onStart && { onStart }),
       command,
       stdin,
       terminal: tty ? process.stdout : undefined,

@@ -3,6 +3,7 @@ import { isFinished } from '@flotilla/api';
 import { unlessAborted } from '@flotilla/base';
 import { type ServiceState, followState, readState, stopServices } from '@flotilla/compose/project';
 import { runningPods, signalPod } from './exec.ts';
+import { withPortsReleased } from './local-machine.ts';
 import { chosenServices, findOrphanServices, isStopped, oneOffsIn } from './selection.ts';
 import { type Session, reportService } from './session.ts';
 
@@ -37,7 +38,8 @@ export async function kill(session: Session, flags: KillFlags): Promise<void> {
     }
     reportService(session, name, isFatal ? 'Killed' : `Sent ${flags.signal}`);
   }
-  await unlessAborted(Promise.all(targets.map(([name, service]) => killService(name, service))), session.signal);
+  const killAll = () => Promise.all(targets.map(([name, service]) => killService(name, service)));
+  await unlessAborted(withPortsReleased(session, followed, killAll), session.signal);
 }
 
 /**

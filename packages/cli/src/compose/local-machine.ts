@@ -4,18 +4,27 @@ import { createServer } from 'node:net';
 import { ulimitNames } from '@flotilla/api';
 import { OperatingError, errorCodeOf, sleep, systemClock } from '@flotilla/base';
 import type { PublishedPort, StackService } from '@flotilla/compose';
-import { type Project, type ProjectState, type ServiceState, withServices } from '@flotilla/compose/project';
+import {
+  type FollowedState,
+  type Project,
+  type ProjectState,
+  type ServiceState,
+  withServices,
+} from '@flotilla/compose/project';
 import { readGrantableLimits } from '@flotilla/linux';
 import { chooseSubstitutePort, isPortRefused } from '@flotilla/proxy';
 import { isStopped } from './selection.ts';
+import type { Session } from './session.ts';
 
 type Services = ReadonlyMap<string, StackService>;
 
 /** A substitute that the project publishes itself is moved on by this much: 80, 8080, 18080. */
 const furtherOffset = 10_000;
-/** The cluster gives up the port of a service a moment after `down` has returned. */
-const releaseTimeoutMs = 3_000;
-const releasePollMs = 200;
+/** A port that is in use gets this long to become free. Another command, or a program of the user's, may be ending. */
+const inUseTimeoutMs = 3_000;
+/** If a port that the cluster gives up is still in use after this long, another program has probably taken it. */
+const releaseTimeoutMs = 60_000;
+const releasePollMs = 100;
 
 /** A local cluster moves the ports that its user can't bind. */
 export async function localPortOf(port: number): Promise<number> {
@@ -69,6 +78,14 @@ async function listLocalPorts(services: Services): Promise<readonly LocalPort[]>
   return found;
 }
 
+function listHeldPorts(state: ProjectState): Promise<readonly LocalPort[]> {
+  const holdsPorts = (service: ServiceState): boolean =>
+    !service.object.spec.stopped && !(service.object.spec.oneOff && isStopped(service));
+  return listLocalPorts(
+    new Map([...state].filter(([, one]) => holdsPorts(one)).map(([name, one]) => [name, one.object])),
+  );
+}
+
 function isInUse({ port, protocol }: LocalPort): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = protocol === 'UDP' ? createSocket('udp4') : createServer((client) => client.destroy());
@@ -85,12 +102,9 @@ function isInUse({ port, protocol }: LocalPort): Promise<boolean> {
  * @throws OperatingError `PORT_IN_USE`
  */
 export async function checkLocalPorts(services: Services, before: ProjectState): Promise<void> {
-  const holdsPorts = (service: ServiceState): boolean =>
-    !service.object.spec.stopped && !(service.object.spec.oneOff && isStopped(service));
-  const present = new Map([...before].filter(([, one]) => holdsPorts(one)).map(([name, one]) => [name, one.object]));
-  const [held, wanted] = [await listLocalPorts(present), await listLocalPorts(services)];
+  const [held, wanted] = [await listHeldPorts(before), await listLocalPorts(services)];
   const planned = [...held.filter(({ service }) => !services.has(service)), ...wanted];
-  const deadlineMs = systemClock.monotonicMs() + releaseTimeoutMs;
+  const deadlineMs = systemClock.monotonicMs() + inUseTimeoutMs;
   for (const one of wanted) {
     const isSame = ({ port, protocol }: LocalPort): boolean => port === one.port && protocol === one.protocol;
     const refusal = (problem: string): OperatingError => {
@@ -106,6 +120,36 @@ export async function checkLocalPorts(services: Services, before: ProjectState):
       await sleep(systemClock, releasePollMs);
     }
   }
+}
+
+/**
+ * Runs `end`, and then waits until the ports of the services that it has stopped or removed are free on this machine. A local cluster
+ * closes them some time after the pods have gone, and the user's next command may want them.
+ */
+export async function withPortsReleased<T>(
+  { isLocal, report, waits }: Pick<Session, 'isLocal' | 'report' | 'waits'>,
+  followed: Pick<FollowedState, 'current'>,
+  end: () => Promise<T>,
+): Promise<T> {
+  const before = followed.current();
+  const result = await end();
+  if (!isLocal) return result;
+  const deadlineMs = systemClock.monotonicMs() + releaseTimeoutMs;
+  const keyOf = ({ port, protocol }: LocalPort): string => `${port}/${protocol}`;
+  let open = (await listHeldPorts(before)).filter(({ protocol }) => protocol !== 'SCTP');
+  const hide = waits?.show(() => `the cluster has not closed port ${open[0]?.port}`);
+  while (open.length > 0 && systemClock.monotonicMs() < deadlineMs) {
+    // Another command may have started the service again.
+    const held = new Set((await listHeldPorts(followed.current())).map(keyOf));
+    const left: LocalPort[] = [];
+    for (const one of open) if (!held.has(keyOf(one)) && (await isInUse(one))) left.push(one);
+    open = left;
+    if (open.length > 0) await sleep(systemClock, releasePollMs);
+  }
+  hide?.();
+  for (const { port, service } of open)
+    report(`warning: port ${port} of service ${service} is still in use on this machine`);
+  return result;
 }
 
 /** Returns a warning for each ulimit that the cluster can't grant. Its nodes have the hard limits of the user who started it. */

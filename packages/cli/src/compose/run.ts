@@ -5,7 +5,15 @@
 import { randomBytes } from 'node:crypto';
 import { homedir } from 'node:os';
 import { type Pod, kubeletCommands } from '@flotilla/api';
-import { OperatingError, errorCodeOf, errorMessageOf, markHandled, unlessAborted } from '@flotilla/base';
+import {
+  OperatingError,
+  errorCodeOf,
+  errorMessageOf,
+  markHandled,
+  sleep,
+  systemClock,
+  unlessAborted,
+} from '@flotilla/base';
 import type { StackService } from '@flotilla/compose';
 import {
   type FollowedState,
@@ -17,6 +25,7 @@ import {
   followState,
   oneOffKey,
   overrideService,
+  protectVolumesOfServices,
   removeServices,
   removeVolumes,
   selectServices,
@@ -27,8 +36,8 @@ import {
 import { blankControlCharacters } from '../terminal/text-table.ts';
 import { type Images, ensureImages } from './build.ts';
 import { remove } from './down.ts';
-import { runKubeletCommand, runningPods, signalPod, wantsTerminal } from './exec.ts';
-import { checkLocalPorts, withBindablePorts } from './local-machine.ts';
+import { runInPod, runKubeletCommand, runningPods, signalPod, wantsTerminal } from './exec.ts';
+import { checkLocalPorts, withBindablePorts, withPortsReleased } from './local-machine.ts';
 import { reportPorts } from './ps.ts';
 import { awaitsRemoval, findOrphanServices } from './selection.ts';
 import { type Session, awaitServices, enableAddon, reportService } from './session.ts';
@@ -55,6 +64,8 @@ interface OneOff {
   readonly key: string;
   readonly written: StackService;
   readonly followed: FollowedState;
+  /** The service's `post_start` hook, which this command runs for an attached container. */
+  readonly postStart: readonly string[] | undefined;
 }
 
 /** @returns the container's exit code */
@@ -63,10 +74,11 @@ export async function run(loud: Session, flags: RunFlags, images: Images): Promi
   const quietReport = (line: string): void => void (line.startsWith(' ') || loud.report(line));
   const session = flags.quiet ? { ...loud, report: quietReport } : loud;
   const oneOff = await create(session, { ...flags, quietBuild: flags.quietBuild ?? flags.quiet ?? false }, images);
+  const current = () => new Map([...oneOff.followed.current()].filter(([key]) => key === oneOff.key));
   let pod: Pod;
   try {
     pod = await awaitContainer(session, oneOff);
-    await reportPorts(session, new Map([...oneOff.followed.current()].filter(([key]) => key === oneOff.key)));
+    await reportPorts(session, current());
     session.signal.throwIfAborted();
   } catch (error) {
     // Only a detached container can have begun its work by now.
@@ -85,7 +97,7 @@ export async function run(loud: Session, flags: RunFlags, images: Images): Promi
     session.print(pod.metadata.name);
     return 0;
   }
-  const code = await attach(session, { ...oneOff, pod }, flags);
+  const code = await withPortsReleased(session, { current }, () => attach(session, { ...oneOff, pod }, flags));
   if (flags.rm) await removeQuietly(session, oneOff);
   return code;
 }
@@ -103,11 +115,13 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
     flags,
   );
   const warn = (message: string): void => report(`warning: ${message}`);
-  const changed = overrideService(project, service, flags, {
+  const overridden = overrideService(project, service, flags, {
     directory: process.cwd(),
     home: env['HOME'] ?? homedir(),
     warn,
   });
+  const uid = session.isLocal ? process.getuid?.() : undefined;
+  const changed = protectVolumesOfServices(overridden, { original: project, name: service, uid, warn });
   const fitted = session.isLocal ? await withBindablePorts(changed, warn) : changed;
   const translation = translate(fitted, { sharesFiles: session.isLocal, node: session.node });
   translation.warnings.forEach(warn);
@@ -151,7 +165,8 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
   const unforced = { imageIds: new Map(), recreates: true, forced: [], renewsVolumes: false };
   const stored = await applyProject(session, { ...translation, services }, { ...unforced, project: changed, warn });
   await followed.until((state) => state.has(key));
-  return { key, followed, written: stored.get(key) as StackService };
+  const postStart = translation.services.get(service)?.spec.task.postStart;
+  return { key, followed, written: stored.get(key) as StackService, postStart };
 }
 
 function withPullPolicy(project: Project, { pull }: RunFlags): Project {
@@ -186,9 +201,9 @@ async function awaitContainer(session: Session, { key, written, followed }: OneO
 
 /** Lets the program start, connects it to this process's streams and signals, and returns its exit code. */
 async function attach(session: Session, oneOff: OneOff & { readonly pod: Pod }, flags: RunFlags): Promise<number> {
-  const { pod, key, followed } = oneOff;
+  const { pod, key, followed, postStart } = oneOff;
   // This is also the code of a container that another command has removed.
-  let code = 137;
+  let code = killedCode;
   const ended = followed.until((state) => {
     const service = state.get(key);
     const now = service?.pods.find(({ metadata }) => metadata.uid === pod.metadata.uid);
@@ -199,18 +214,51 @@ async function attach(session: Session, oneOff: OneOff & { readonly pod: Pod }, 
   });
   markHandled(ended);
   const stopForwarding = forwardSignals(session, pod);
+  const exited = new AbortController();
+  let hook: Promise<void> | undefined;
+  const onStart = (): void => {
+    hook = postStart && runPostStart({ ...session, signal: exited.signal }, pod, postStart);
+  };
   try {
     const stdin = flags.interactive === false ? undefined : process.stdin;
-    await runKubeletCommand(session, { pod, command: [kubeletCommands.start], stdin, tty: wantsTerminal(flags) });
+    await runKubeletCommand(session, {
+      pod,
+      command: [kubeletCommands.start],
+      stdin,
+      tty: wantsTerminal(flags),
+      onStart,
+    });
   } catch (error) {
     if (errorCodeOf(error) === 'EXEC_UNREACHABLE')
       session.report(`warning: the container may still be running: see \`compose ps -a\``);
     throw error;
   } finally {
     stopForwarding();
+    exited.abort();
+    await hook;
   }
   await unlessAborted(ended, session.signal);
   return code;
+}
+
+/** The exit code of a process that SIGKILL has ended. */
+const killedCode = 137;
+/** A hook that ends with its container is not reported if the program's own end arrives within this time. */
+const exitDelayMs = 1_000;
+const hookOutputMaxLength = 1_000;
+
+/** Runs the hook beside the program, and warns if it fails. The session's signal must be aborted when the program has exited. */
+async function runPostStart(session: Session, pod: Pod, command: readonly string[]): Promise<void> {
+  let output = '';
+  const onOutput = (bytes: Buffer): void => void (output = (output + bytes.toString()).slice(-hookOutputMaxLength));
+  const outcome = await runInPod(session, { pod, command, onOutput }).catch(errorMessageOf);
+  if (outcome === 0) return;
+  if (outcome === killedCode || typeof outcome === 'string') {
+    await sleep(systemClock, exitDelayMs, session.signal);
+    if (session.signal.aborted) return;
+  }
+  const why = typeof outcome === 'string' ? outcome : output.trim() || `exit code ${outcome}`;
+  session.report(`warning: post_start has failed: ${blankControlCharacters(why)}`);
 }
 
 /** A main process ignores each signal that it has no handler for, so the third Ctrl-C becomes SIGKILL. */

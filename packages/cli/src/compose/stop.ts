@@ -12,7 +12,7 @@ import {
   selectServices,
   stopServices,
 } from '@flotilla/compose/project';
-import { checkLocalPorts } from './local-machine.ts';
+import { checkLocalPorts, withPortsReleased } from './local-machine.ts';
 import { reportPorts } from './ps.ts';
 import { chosenServices } from './selection.ts';
 import { type Session, awaitServices, reportService } from './session.ts';
@@ -35,7 +35,9 @@ export function stopAndReport(
   { timeout: timeoutSeconds }: StopFlags = {},
 ): Promise<void> {
   const onProgress = (name: string, text: string): void => reportService(session, name, text);
-  return stopServices(session, names, { followed, onProgress, timeoutSeconds });
+  return withPortsReleased(session, followed, () =>
+    stopServices(session, names, { followed, onProgress, timeoutSeconds }),
+  );
 }
 
 /** Starts the services that are stopped or have exited, and those that they depend on. */

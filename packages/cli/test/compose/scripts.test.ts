@@ -1,15 +1,20 @@
 /** `flotilla compose ls`, `rm`, `kill`, `pull`, `push` and `cp`, timeouts, and `-p` without a file. `test/e2e/compose/scripts.ts` has `run`. */
 import { failure, flotilla, output, rows } from '../support/flotilla.ts';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { readFileSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import t from 'tap';
-import { pods } from '@flotilla/api';
+import { type Pod, pods } from '@flotilla/api';
+import { findLastImageId } from '@flotilla/compose/project';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { pack } from 'tar-stream';
-import { serveProject } from '../support/compose.ts';
+import { container, serveProject } from '../support/compose.ts';
 import { emptyHome, write } from '../support/home.ts';
 
 const { unpackEntries } = await import('../../dist/compose/cp-entries.js');
 const { writeEntries } = await import('../../dist/compose/cp-local.js');
+const { copiesAsRoot } = await import('../../dist/compose/cp-container.js');
 const { parseCopy } = await import('../../dist/compose/cp.js');
 
 t.afterEach(emptyHome);
@@ -116,6 +121,43 @@ void t.test('a stop without a timeout removes the one that an earlier command ha
   api.requests.length = 0;
   await output('compose stop');
   t.match(JSON.stringify(api.requests), /stop-timeout\\?":null/);
+});
+
+void t.test('stop, kill and down return only when the published ports are free', async (t) => {
+  const port = await reservePort();
+  await serveProject(t, { web: { restart: 'always', ports: [`${port}:80`] } });
+  for (const words of ['stop', 'kill', 'down']) {
+    await output('compose up -d');
+    // It stands for a slow cluster. A command that does not wait returns before the port is closed.
+    const listener = createServer().listen(port, '127.0.0.1');
+    await once(listener, 'listening');
+    setTimeout(() => listener.close(), 300);
+    await output(`compose ${words}`);
+    t.equal(listener.listening, false, words);
+  }
+});
+
+void t.test('stop records the image that a service ran, on which cp looks at its files', async (t) => {
+  const { api, service } = await serveProject(t, { db: shop.db }, volumes);
+  await output('compose up -d');
+  await api.setStatus('Pod', { namespace: 'shop', name: 'db-p1' }, container({ running: {} }, { imageID: 'sha256:1' }));
+  await output('compose stop');
+  t.equal(findLastImageId({ object: await service('db'), pods: [] }, 1), 'sha256:1');
+});
+
+void t.test("cp acts as the container's user where root would have no rights over its files", async (t) => {
+  const cases = [
+    ['sandbox', { drop: ['ALL'] }, true],
+    ['containerd', {}, true],
+    ['containerd', { drop: ['ALL'] }, false],
+    ['containerd', { drop: ['DAC_OVERRIDE'] }, false],
+    ['containerd', { drop: ['ALL'], add: ['DAC_OVERRIDE'] }, true],
+  ] as const;
+  for (const [runtime, capabilities, expected] of cases) {
+    const status = container({}, { containerID: `${runtime}://1` });
+    const pod = { spec: { containers: [{ securityContext: { capabilities } }] }, status } as unknown as Pod;
+    t.equal(copiesAsRoot(pod), expected, `${runtime} ${JSON.stringify(capabilities)}`);
+  }
 });
 
 void t.test('start and restart refuse a service whose dependency has been removed', async (t) => {

@@ -25,7 +25,7 @@ import type {
   StackServiceSpec,
   StackServiceStatus,
 } from '../stack-service/stack-service.ts';
-import { type Subject, type VolumeRecord, isGlobal, isJob } from './subject.ts';
+import { type Subject, type VolumeRecord, findRestartLimit, isGlobal, isJob } from './subject.ts';
 
 /** The replicas of a global service share one claim, which is another directory on each node. */
 const everyNodeSlot = 'node';
@@ -167,6 +167,15 @@ export function anonymousClaims({ namespace, name, volumes }: Subject): readonly
     }));
 }
 
+/**
+ * Whether the replicas take any free layer although they have slots. A service with a restart limit keeps the keys that it would have
+ * without the limit, because earlier versions ran it that way, and its layers must outlive the upgrade.
+ */
+export function sharesLayerKey(subject: VolumeSubject): boolean {
+  const { spec } = subject;
+  return findRestartLimit(spec) !== undefined && (isGlobal(spec) || anonymousTargets(subject).length === 0);
+}
+
 function layerKey({ containerId }: Retention, slot: string | undefined): string {
   return slot === undefined ? containerId : `${containerId}-${slot}`;
 }
@@ -177,7 +186,7 @@ export function retentionAnnotations(subject: Subject, slot: string | undefined)
   if (!retention) return {};
   return {
     [dockerAnnotations.imageVolumes]: JSON.stringify(imageOnlyTargets(subject)),
-    [dockerAnnotations.keptLayer]: `${subject.name}/${layerKey(retention, slot)}`,
+    [dockerAnnotations.keptLayer]: `${subject.name}/${layerKey(retention, sharesLayerKey(subject) ? undefined : slot)}`,
   };
 }
 
@@ -185,10 +194,11 @@ export function retentionAnnotations(subject: Subject, slot: string | undefined)
  * Returns the annotation of the headless Service that tells the kubelets which layers to keep.
  * @param slots undefined if the replicas have no slots; any of them then takes any free layer on its node
  */
-export function keptLayersAnnotation({ spec }: Subject, slots: readonly string[] | undefined): StringMap {
+export function keptLayersAnnotation(subject: Subject, slots: readonly string[] | undefined): StringMap {
+  const { spec } = subject;
   const retention = decideRetention(spec);
   if (!retention) return {};
-  const entries = slots?.map((slot) => `${layerKey(retention, slot)}=1`) ?? [
+  const entries = (sharesLayerKey(subject) ? undefined : slots)?.map((slot) => `${layerKey(retention, slot)}=1`) ?? [
     `${retention.containerId}=${isGlobal(spec) ? 1 : (spec.replicas ?? 1)}`,
   ];
   return { [dockerAnnotations.keptLayers]: entries.join() };

@@ -1,7 +1,7 @@
 /** The input of all plans: one spec of one service, and the few facts of the cluster that shape its objects. */
 import type { KubeObject, NetworkMember, Node, StringMap } from '@flotilla/api';
 import { serviceLabel } from '../stack-service/names.ts';
-import type { StackServiceSpec, StackServiceStatus } from '../stack-service/stack-service.ts';
+import type { RestartPolicy, StackServiceSpec, StackServiceStatus } from '../stack-service/stack-service.ts';
 
 export interface Subject {
   readonly namespace: string | undefined;
@@ -46,7 +46,7 @@ export function serviceObjectMetadata(subject: Subject, suffix = ''): KubeObject
   return { namespace: subject.namespace, name: `${subject.name}${suffix}`, labels: serviceSelector(subject) };
 }
 
-export function isJob({ mode }: StackServiceSpec): boolean {
+export function isJob({ mode }: Pick<StackServiceSpec, 'mode'>): boolean {
   return mode === 'replicated-job' || mode === 'global-job';
 }
 
@@ -56,12 +56,22 @@ export function isGlobal({ mode }: StackServiceSpec): boolean {
 
 /** Whether a replica can end for good. */
 export function canEndForGood(spec: StackServiceSpec): boolean {
-  const { condition = 'any', maxAttempts = 0 } = spec.task.restart ?? {};
-  return isJob(spec) || condition !== 'any' || maxAttempts > 0;
+  const { condition = 'any' } = spec.task.restart ?? {};
+  return isJob(spec) || condition !== 'any' || findRestartLimit(spec) !== undefined;
 }
 
 /** For a service that restarts after any exit, but only so often: that number. The kubelet counts these restarts. */
 export function findRestartLimit(spec: StackServiceSpec): number | undefined {
-  const { condition = 'any', maxAttempts } = spec.task.restart ?? {};
-  return !isJob(spec) && condition === 'any' ? maxAttempts || undefined : undefined;
+  const { condition = 'any', maxRestarts } = spec.task.restart ?? {};
+  return !isJob(spec) && condition === 'any' ? maxRestarts || undefined : undefined;
+}
+
+/** Returns the policy for Docker's condition and `max_attempts`. */
+export function buildRestartPolicy(
+  mode: StackServiceSpec['mode'],
+  condition: RestartPolicy['condition'],
+  limit: number | undefined,
+): RestartPolicy {
+  const restartsAfterAnyExit = !isJob({ mode }) && (condition ?? 'any') === 'any';
+  return { condition, ...(restartsAfterAnyExit ? { maxRestarts: limit } : { maxAttempts: limit }) };
 }

@@ -1,6 +1,6 @@
 /** The client's side of the add-on: it loads compose files, translates them to objects, and writes those to a cluster. */
 export { applyProject, pruneFiles } from './cluster/apply.ts';
-export { buildFilesPod, isAtRest, releaseFiles } from './cluster/file-access.ts';
+export { buildFilesPod, findLastImageId, isAtRest, releaseFiles } from './cluster/file-access.ts';
 export { hasExited, removeServices, restartServices, stopServices } from './cluster/lifecycle.ts';
 export { type Goal, findFinalExitCode, assessServiceProgress } from './cluster/progress.ts';
 export {
@@ -34,6 +34,7 @@ export {
 } from './loader/project.ts';
 export type { WatchRule } from './loader/schema.ts';
 export { projectNamespace } from './translation/context.ts';
+export { protectVolumesOfServices } from './translation/keep-id.ts';
 export { type ServiceOverrides, oneOffKey, oneOffNameOf, overrideService, toOneOff } from './translation/one-off.ts';
 export { buildWarnings, translate } from './translation/translate.ts';
 export { releaseSharedResources } from './cluster/shared-resources.ts';

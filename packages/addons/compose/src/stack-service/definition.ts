@@ -102,7 +102,11 @@ const task = objectOf<types.Task>(
       startIntervalSeconds: count,
     }),
     onUnhealthy: oneOf('report', 'restart'),
-    restart: objectOf<types.RestartPolicy>({ condition: oneOf('any', 'on-failure', 'none'), maxAttempts: count }),
+    restart: objectOf<types.RestartPolicy>({
+      condition: oneOf('any', 'on-failure', 'none'),
+      maxAttempts: count,
+      maxRestarts: count,
+    }),
     networks: { ...listOf(network), maxItems: 20 },
     networkMode: oneOf('host', 'loopback', 'none', 'service'),
     networkService: objectName,

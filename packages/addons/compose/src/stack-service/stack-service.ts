@@ -183,10 +183,15 @@ export interface FileMount {
 export type Healthcheck = DockerHealthcheck;
 
 export interface RestartPolicy {
-  /** Default: `any`, and for jobs `on-failure`. With the other two, or with `maxAttempts`, each replica is a Job. */
+  /** Default: `any`, and for jobs `on-failure`. With the other two, or with `maxRestarts`, each replica is a Job. */
   readonly condition?: 'any' | 'on-failure' | 'none' | undefined;
-  /** How often a replica is restarted at most. Default: no limit. */
+  /**
+   * How often a replica that has failed is restarted at most. Default: no limit.
+   * A service that is no job ignores it with the condition `any`: earlier versions wrote it there, and ran the service without a limit.
+   */
   readonly maxAttempts?: number | undefined;
+  /** For a service with the condition `any` that is no job: how often a replica is restarted at most. Default: no limit. */
+  readonly maxRestarts?: number | undefined;
 }
 
 export interface NetworkAttachment {

@@ -1,6 +1,7 @@
 /** Translates a Swarm service's spec into a StackService's. The original is kept in `source`, because it must come back as it was sent. */
 import { posix } from 'node:path';
 import { isRecord } from '@flotilla/base';
+import { buildRestartPolicy } from '../plan/subject.ts';
 import { toObjectName } from '../stack-service/names.ts';
 import type {
   FileMount,
@@ -40,9 +41,11 @@ export function withDefaults(spec: ServiceSpec): ServiceSpec {
 
 export function toStackServiceSpec(spec: ServiceSpec, context: SpecContext): StackServiceSpec {
   const { Replicated, Global, ReplicatedJob, GlobalJob } = spec.Mode ?? {};
+  const mode =
+    (Global && 'global') ?? (GlobalJob && 'global-job') ?? (ReplicatedJob && 'replicated-job') ?? 'replicated';
   return {
-    task: taskOf(spec, context),
-    mode: (Global && 'global') ?? (GlobalJob && 'global-job') ?? (ReplicatedJob && 'replicated-job') ?? 'replicated',
+    task: taskOf(spec, mode, context),
+    mode,
     replicas: Replicated?.Replicas ?? ReplicatedJob?.TotalCompletions,
     maxConcurrent: ReplicatedJob?.MaxConcurrent,
     ports: spec.EndpointSpec?.Ports?.map((port) => ({
@@ -58,7 +61,7 @@ export function toStackServiceSpec(spec: ServiceSpec, context: SpecContext): Sta
   };
 }
 
-function taskOf(spec: ServiceSpec, context: SpecContext): Task {
+function taskOf(spec: ServiceSpec, mode: StackServiceSpec['mode'], context: SpecContext): Task {
   const {
     ContainerSpec: container,
     Resources: resources,
@@ -76,10 +79,11 @@ function taskOf(spec: ServiceSpec, context: SpecContext): Task {
     pullSecrets: context.pullSecrets,
     onUnhealthy: 'restart',
     drains: true,
-    restart: {
-      condition: restart?.Condition,
-      maxAttempts: restart?.Condition === 'none' ? undefined : restart?.MaxAttempts,
-    },
+    restart: buildRestartPolicy(
+      mode,
+      restart?.Condition,
+      restart?.Condition === 'none' ? undefined : restart?.MaxAttempts,
+    ),
     ...(isOnHost ? { networkMode: 'host' } : { networks }),
     limits: amountsOf(resources?.Limits),
     reservations: amountsOf(resources?.Reservations),

@@ -5,9 +5,10 @@ import { type Task, buildManifests } from '@flotilla/compose';
 import { hostsAnnotation } from '../../dist/plan/name-resolution.js';
 import { networkObjects } from '../../dist/plan/network.js';
 import { buildPodTemplate } from '../../dist/plan/pod-template.js';
+import { keptLayersAnnotation } from '../../dist/plan/retention.js';
 import type { ClusterFacts } from '../../dist/plan/subject.js';
-import { buildWorkloads } from '../../dist/plan/workloads.js';
-import { pod, spec, stackService, steadyPace, subject } from '../support/objects.ts';
+import { buildWorkloads, replicaSlots } from '../../dist/plan/workloads.js';
+import { pod, retention, spec, stackService, steadyPace, subject } from '../support/objects.ts';
 import { asJson } from '../support/results.ts';
 
 const back = [{ name: 'back' }];
@@ -93,10 +94,25 @@ await t.test('a service with its own name servers gets the names of its networks
 });
 
 await t.test('with the condition any and a limit, the kubelet restarts the pod of a Job that often', async (t) => {
-  const workloads = buildWorkloads(subject(spec({ restart: { condition: 'any', maxAttempts: 2 } })), steadyPace);
+  const workloads = buildWorkloads(subject(spec({ restart: { condition: 'any', maxRestarts: 2 } })), steadyPace);
   const template = {
     metadata: { annotations: { [dockerAnnotations.maxRestarts]: '2' } },
     spec: { restartPolicy: 'Never' },
   };
   t.hasStrict(asJson(workloads), [{ kind: 'Job', spec: { backoffLimit: 0, template } }]);
 });
+
+await t.test(
+  'a limit that an earlier version has stored replaces no replica, and one that is applied keeps the layers',
+  async (t) => {
+    const describe = (restart: Task['restart']) => {
+      const service = subject(spec({ restart, retention }, { replicas: 2 }));
+      const workloads = buildWorkloads(service, steadyPace);
+      const layers = workloads.map((one) => one.spec.template.metadata?.annotations?.[dockerAnnotations.keptLayer]);
+      return [workloads[0]?.kind, [...new Set(layers)], keptLayersAnnotation(service, replicaSlots(service))];
+    };
+    const layers = [[`web/${retention.containerId}`], { [dockerAnnotations.keptLayers]: `${retention.containerId}=2` }];
+    t.strictSame(describe({ condition: 'any', maxAttempts: 2 }), ['Deployment', ...layers]);
+    t.strictSame(describe({ condition: 'any', maxRestarts: 2 }), ['Job', ...layers]);
+  },
+);

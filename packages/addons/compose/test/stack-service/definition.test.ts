@@ -55,7 +55,7 @@ const task: Required<Task> = {
   ],
   healthcheck: { test: ['NONE'], intervalSeconds: 1, timeoutSeconds: 2, retries: 3, startPeriodSeconds: 4 },
   onUnhealthy: 'report',
-  restart: { condition: 'any', maxAttempts: 3 },
+  restart: { condition: 'any', maxAttempts: 3, maxRestarts: 3 },
   networks: [{ name: 'a', aliases: ['My_db.local-1'], internal: true, address: '10.0.0.1', ipv6: true }],
   networkMode: 'host',
   extraHosts: [{ name: 'a', address: '::1' }],

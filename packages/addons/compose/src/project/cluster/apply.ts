@@ -12,7 +12,7 @@ import { isAtRest, releaseFiles } from './file-access.ts';
 import { type ProjectState, type Site, readState } from './project-state.ts';
 import { checkDataOutlivesPods, replacesReplicas, specAfterUp } from './recreation.ts';
 import { prepareSharedResources } from './shared-resources.ts';
-import { projectRecord } from './stored-project.ts';
+import { hasProjectRecord, projectRecord } from './stored-project.ts';
 import { markBorrowedClaims } from './volumes.ts';
 
 const types: Readonly<Record<External['kind'], ResourceType>> = {
@@ -126,7 +126,9 @@ function nextServices(
       replaced.add(name);
     }
     if (!present || replaced.has(name)) renewed.add(wanted.metadata.name);
-    const annotations = { ...wanted.metadata.annotations, ...projectRecord(project, name) };
+    // With --no-recreate the spec stays that of an earlier version, which a later `up` must still be able to tell.
+    const staysOld = present !== undefined && !recreates && !forced.includes(name) && !hasProjectRecord(present.object);
+    const annotations = { ...wanted.metadata.annotations, ...(!staysOld && projectRecord(project, name)) };
     services.set(name, { ...wanted, metadata: { ...wanted.metadata, annotations }, spec });
   }
   return services;

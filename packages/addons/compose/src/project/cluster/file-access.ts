@@ -2,10 +2,11 @@
  * The files of a replica that does not run. A temporary pod gets the replica's image, volumes and writable layer, and only waits.
  * A layer serves one pod at a time, so whatever starts the service must end that pod first.
  */
-import { type Pod, controllerReference, dockerAnnotations, isFinished, pods } from '@flotilla/api';
+import { type Pod, type StringMap, controllerReference, dockerAnnotations, isFinished, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, sleep, systemClock } from '@flotilla/base';
 import { buildPodTemplate } from '../../plan/pod-template.ts';
+import { sharesLayerKey } from '../../plan/retention.ts';
 import { isGlobal } from '../../plan/subject.ts';
 import { hasWorkloadPerReplica } from '../../plan/workloads.ts';
 import { slotLabel } from '../../stack-service/names.ts';
@@ -14,6 +15,8 @@ import type { ServiceState, Site } from './project-state.ts';
 
 /** On such a pod: the name of its StackService. */
 const filesOfLabel = 'compose.flotilla.dev/files-of';
+/** On a StackService that was stopped: the ID of the image that its replicas ran. */
+const lastImageAnnotation = 'compose.flotilla.dev/last-image-id';
 /** The pod of a command that was killed ends by itself after this long. */
 const lifetimeSeconds = 6 * 3600;
 const pollMs = 100;
@@ -23,20 +26,34 @@ const keptAnnotations: readonly string[] = [
   dockerAnnotations.user,
   dockerAnnotations.fillVolumes,
   dockerAnnotations.keepId,
+  dockerAnnotations.protectedClaims,
 ];
+
+/** Returns the ID of the image that a replica ran last, if that is known. Its tag may name another one by now. */
+export function findLastImageId({ object, pods: own }: ServiceState, index: number): string | undefined {
+  return own[index - 1]?.status?.containerStatuses?.[0]?.imageID || object.metadata.annotations?.[lastImageAnnotation];
+}
+
+/** Returns the annotation by which `findLastImageId` works once the service has no pods. */
+export function recordLastImage(service: ServiceState): StringMap {
+  const id = findLastImageId(service, 1);
+  return id === undefined ? {} : { [lastImageAnnotation]: id };
+}
 
 /**
  * Returns the pod that has the files of a replica.
  * @param index the replica, counted from 1
+ * @param imageId an image that the node must already have. Default: the one that the service's tag names
  * @throws OperatingError `COMPOSE_NOT_UP` if the cluster does not know where that replica's files are
  */
-export function buildFilesPod({ object, pods: ended }: ServiceState, index: number): Pod {
+export function buildFilesPod({ object, pods: ended }: ServiceState, index: number, imageId?: string): Pod {
   const { metadata, status } = object;
   const spec = status?.currentSpec;
   const last = ended[index - 1];
   const cluster = { nodes: [], hasManagers: false, hasVirtualIps: false };
   const subject = spec && { namespace: metadata.namespace, name: metadata.name, spec, cluster, volumes: status };
-  const isKnown = subject && !isGlobal(spec) && (hasWorkloadPerReplica(subject) || (spec.replicas ?? 1) === 1);
+  const hasLayerPerReplica = subject && hasWorkloadPerReplica(subject) && !sharesLayerKey(subject);
+  const isKnown = subject && !isGlobal(spec) && (hasLayerPerReplica || (spec.replicas ?? 1) === 1);
   if (!isKnown || index > (spec.replicas ?? 1))
     throw new OperatingError('COMPOSE_NOT_UP', `replica ${index} of ${metadata.name} must run for this: start it`);
   const slot = hasWorkloadPerReplica(subject) ? (last?.metadata.labels?.[slotLabel] ?? String(index)) : undefined;
@@ -57,16 +74,19 @@ export function buildFilesPod({ object, pods: ended }: ServiceState, index: numb
       name: '',
       generateName: `${metadata.name}-files-`,
       labels: { [filesOfLabel]: metadata.name },
-      annotations: { ...Object.fromEntries(annotations), [dockerAnnotations.stopTimeout]: '0' },
+      annotations: {
+        ...Object.fromEntries(annotations),
+        [dockerAnnotations.stopTimeout]: '0',
+        [dockerAnnotations.visitsLayer]: 'true',
+      },
       ownerReferences: [{ ...controllerReference(object), blockOwnerDeletion: undefined }],
     },
     spec: {
       containers: [
         {
           name: 'files',
-          // A writable layer fits only the image that it was made on, which the tag may no longer name.
-          image: last?.status?.containerStatuses?.[0]?.imageID || own?.image,
-          imagePullPolicy: 'IfNotPresent',
+          image: imageId ?? own?.image,
+          imagePullPolicy: imageId === undefined ? 'IfNotPresent' : 'Never',
           command: ['sh', '-c', 'read line'],
           stdin: true,
           // PUID and the like decide how the runtime maps the owners of files.

@@ -1,9 +1,9 @@
 /** Stops, restarts and removes the services of a project. None of this deletes a volume. */
-import { isFinished } from '@flotilla/api';
+import { type StringMap, isFinished } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { type StackService, type StackServiceSpec, stackServices } from '../../stack-service/stack-service.ts';
 import { writeService } from './apply.ts';
-import { isAtRest, releaseFiles } from './file-access.ts';
+import { isAtRest, recordLastImage, releaseFiles } from './file-access.ts';
 import type { FollowedState, ServiceState, Site } from './project-state.ts';
 import { checkDataOutlivesPods, restartedSpec, runningSpec, stoppedSpec } from './recreation.ts';
 import { withStopTimeout } from './stop-timeout.ts';
@@ -16,9 +16,15 @@ export interface EndOptions {
   readonly onProgress: (name: string, text: string) => void;
 }
 
-function writeSpec(site: Site, service: StackService, spec: StackServiceSpec): Promise<StackService> {
+function writeSpec(
+  site: Site,
+  service: StackService,
+  spec: StackServiceSpec,
+  added: StringMap = {},
+): Promise<StackService> {
   const { apiVersion, kind } = stackServices;
-  const { name, namespace, labels, annotations } = service.metadata;
+  const { name, namespace, labels } = service.metadata;
+  const annotations = { ...service.metadata.annotations, ...added };
   return writeService(site, { apiVersion, kind, metadata: { name, namespace, labels, annotations }, spec });
 }
 
@@ -59,7 +65,7 @@ export async function stopServices(site: Site, names: readonly string[], options
   await dependentsFirst(running, async (name, service) => {
     onProgress(name, 'Stopping');
     const { metadata } = await withStopTimeout(site, { service, seconds }, () =>
-      writeSpec(site, service.object, stoppedSpec(service)),
+      writeSpec(site, service.object, stoppedSpec(service), recordLastImage(service)),
     );
     await followed.until((state) => {
       const now = state.get(name);

@@ -9,12 +9,13 @@
  */
 import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { isFinished } from '@flotilla/api';
+import { dockerAnnotations, isFinished } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import { isJob } from '../../plan/subject.ts';
 import type { StackService, StackServiceSpec, Task } from '../../stack-service/stack-service.ts';
 import { isStuck } from './progress.ts';
 import type { ServiceState } from './project-state.ts';
+import { hasProjectRecord } from './stored-project.ts';
 
 export interface RecreationOptions {
   /** `changed` recreates a service whose definition or image has changed. */
@@ -41,19 +42,36 @@ export function specAfterUp(
   const { spec: old } = present.object;
   if (recreate === 'never') return old.stopped ? restartedSpec(old, present) : old;
   const { retention, forceUpdate = 0 } = old.task;
-  if (recreate === 'always' || !isDeepStrictEqual(containerSettings(wanted), containerSettings(old)))
+  const hasChanged = !isDeepStrictEqual(containerSettings(wanted), containerSettings(old));
+  if (recreate === 'always' || (hasChanged && hasUserChanged(wanted, present.object)))
     return recreated(
       forceUpdate + 1,
       renewsVolumes ? undefined : runningSpec(present.object).task.retention?.volumesId,
     );
   const same = { ...wanted, task: { ...wanted.task, forceUpdate, ...(retention && { retention }) } };
-  const restarts = followsDependency || old.stopped === true || needsAnotherRun(present.object) || isStuck(present);
+  const restarts =
+    hasChanged || followsDependency || old.stopped === true || needsAnotherRun(present.object) || isStuck(present);
   return restarts ? restartedSpec(same, present) : same;
 }
 
 /** Returns the settings whose change makes Docker Compose recreate a container. */
 function containerSettings({ task, ports }: StackServiceSpec): object {
   return { ...task, ports, pullPolicy: undefined, forceUpdate: undefined, retention: undefined };
+}
+
+/**
+ * Whether the user has changed a service whose settings differ from the stored ones. Any other difference only restarts it:
+ * - `withKeptIds` adds and removes its annotation because of the other services.
+ * - Earlier versions translated many keys differently or not at all, so only a new image is sure to be the user's change.
+ */
+function hasUserChanged(wanted: StackServiceSpec, present: StackService): boolean {
+  const { task } = present.spec;
+  if (task.retention && !hasProjectRecord(present)) return wanted.task.image !== task.image;
+  const [next, last] = [wanted, present.spec].map((spec) => ({
+    ...containerSettings(spec),
+    labels: { ...spec.task.labels, [dockerAnnotations.keepId]: undefined },
+  }));
+  return !isDeepStrictEqual(next, last);
 }
 
 function needsAnotherRun({ status = {}, spec }: StackService): boolean {

@@ -6,6 +6,7 @@ import {
   type Namespace,
   type ServiceCIDR,
   dockerNetworkLabels,
+  findNetworkMembers,
   isTerminating,
   listDockerNetworks,
   namespaces,
@@ -113,6 +114,32 @@ async function warnOfMissingIpv6({ api, warn }: Joining, networks: readonly Proj
   const cidrs = (ranges?.items ?? []).flatMap(({ spec }) => spec.cidrs ?? []);
   if (cidrs.some((cidr) => ipFamilyOf(cidr) === 'IPv6')) return;
   for (const name of names) warn(`network ${name} has IPv6 only in a cluster whose config sets dualStack`);
+}
+
+/**
+ * Takes the project off the networks that none of its services is on. An internal network keeps its labels while another project is on it,
+ * because that project's services would otherwise get egress.
+ */
+export async function leaveNetworks(site: Site): Promise<void> {
+  const { memberPrefix, internalPrefix } = dockerNetworkLabels;
+  const resource = site.api.resource(namespaces);
+  const all = (await unlessForbidden(resource.list()))?.items ?? [];
+  const home = all.find(({ metadata }) => metadata.name === site.namespace);
+  if (!home) return;
+  const { labels = {} } = home.metadata;
+  const used = [...(await readState(site)).values()]
+    .flatMap(({ object: { spec, status } }) => [spec, status?.currentSpec])
+    .flatMap((spec) => spec?.task.networks ?? [])
+    .map(({ name }) => name);
+  const restrictsOthers = (network: string): boolean =>
+    labels[internalPrefix + network] === 'true' && findNetworkMembers(home, network, () => all).length > 0;
+  const removals = Object.keys(labels)
+    .flatMap((key) => (key.startsWith(memberPrefix) ? key.slice(memberPrefix.length) : []))
+    .filter((network) => !used.includes(network) && !restrictsOthers(network))
+    .flatMap((network) => [memberPrefix, internalPrefix].map((prefix) => [prefix + network, null] as const));
+  if (removals.length === 0) return;
+  const body = { metadata: { labels: Object.fromEntries(removals) } };
+  await unlessForbidden(unlessNotFound(resource.patch(home.metadata, { type: 'application/merge-patch+json', body })));
 }
 
 /** Frees the project's subnets once it has no services. */

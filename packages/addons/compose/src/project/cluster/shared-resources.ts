@@ -4,7 +4,7 @@ import type { ResourceType } from '@flotilla/api-client';
 import { assert } from '@flotilla/base';
 import type { Translation } from '../translation/translate.ts';
 import type { Site } from './project-state.ts';
-import { joinNetworks, releaseSubnets } from './shared-networks.ts';
+import { joinNetworks, leaveNetworks, releaseSubnets } from './shared-networks.ts';
 import { removeUnusedLinks, shareVolume } from './shared-volumes.ts';
 
 interface Preparation {
@@ -37,5 +37,6 @@ export async function prepareSharedResources(
 /** Releases what no service of the project uses any more. It deletes no data. */
 export async function releaseSharedResources(site: Site): Promise<void> {
   await removeUnusedLinks(site);
+  await leaveNetworks(site);
   await releaseSubnets(site);
 }

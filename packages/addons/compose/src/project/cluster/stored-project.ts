@@ -2,7 +2,7 @@
 import { type KubeObject, type StringMap, pods } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { serviceLabel } from '../../stack-service/names.ts';
-import { stackServices } from '../../stack-service/stack-service.ts';
+import { type StackService, stackServices } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import type { Service } from '../loader/schema.ts';
 import { buildDictionary } from '../loader/shapes.ts';
@@ -26,6 +26,11 @@ export function projectRecord({ name, files, services }: Project, service: strin
     [filesAnnotation]: files.join(),
     ...(restartsWith.length > 0 && { [restartsWithAnnotation]: restartsWith.join() }),
   };
+}
+
+/** False for a service whose spec an earlier version has translated. */
+export function hasProjectRecord({ metadata }: StackService): boolean {
+  return metadata.annotations?.[projectAnnotation] !== undefined;
 }
 
 interface StoredProjectOptions {

@@ -147,8 +147,17 @@ export function toOneOff({ metadata, spec, ...type }: StackService, options: One
     ...type,
     metadata: { ...metadata, name: toObjectName(key), annotations: { ...metadata.annotations, [nameAnnotation]: key } },
     spec: {
-      // Nothing waits for its health, and its program may not be the one that the check is for.
-      task: { ...task, networks, tty, stdin: true, restart: { condition: 'none' }, healthcheck: { test: ['NONE'] } },
+      task: {
+        ...task,
+        networks,
+        tty,
+        stdin: true,
+        restart: { condition: 'none' },
+        // Nothing waits for its health, and its program may not be the one that the check is for.
+        healthcheck: { test: ['NONE'] },
+        // The kubelet would run the hook before the client lets the program start, and the hook may wait for the program. So the client runs it.
+        postStart: isDetached ? task.postStart : undefined,
+      },
       ports,
       dependsOn,
       endpointMode: 'dnsrr',

@@ -1,4 +1,5 @@
 /** One service of a project as a StackService. */
+import { buildRestartPolicy } from '../../plan/subject.ts';
 import { toObjectName } from '../../stack-service/names.ts';
 import {
   type RestartPolicy,
@@ -59,7 +60,7 @@ export function translateService(name: string, service: Service, context: Contex
     metadata: projectObjectMetadata(project, toObjectName(name), annotations),
     spec: {
       task,
-      mode: subject.choose('deploy.mode', deploy.mode, ['replicated', 'global', 'replicated-job', 'global-job']),
+      mode: modeOf(subject),
       replicas: service.scale ?? deploy.replicas,
       ports: translatePorts(subject),
       replicaName: service.container_name ? undefined : `${project.name}-${name}`,
@@ -70,6 +71,10 @@ export function translateService(name: string, service: Service, context: Contex
       rollback: policyOf('rollback_config', subject),
     },
   };
+}
+
+function modeOf({ service, choose }: Subject): StackService['spec']['mode'] {
+  return choose('deploy.mode', service.deploy?.mode, ['replicated', 'global', 'replicated-job', 'global-job']);
 }
 
 function taskOf(subject: Subject): Task {
@@ -132,11 +137,13 @@ function healthcheckOf({ healthcheck = {} }: Service): Task['healthcheck'] {
 }
 
 /** Compose's default is not to restart. A service that uses Swarm's modes or rolling updates gets Swarm's default. */
-function restartOf({ service: { restart, deploy = {} }, choose }: Subject): RestartPolicy | undefined {
+function restartOf(subject: Subject): RestartPolicy | undefined {
+  const { service, choose } = subject;
+  const { restart, deploy = {} } = service;
   const { restart_policy: policy, mode = 'replicated' } = deploy;
   if (policy) {
     const condition = choose('deploy.restart_policy.condition', policy.condition, ['any', 'on-failure', 'none']);
-    return unlessAllUndefined({ condition, maxAttempts: policy.max_attempts || undefined });
+    return unlessAllUndefined(buildRestartPolicy(modeOf(subject), condition, policy.max_attempts || undefined));
   }
   if (!restart && (mode !== 'replicated' || deploy.update_config || deploy.rollback_config)) return undefined;
   const [, attempts] = /^on-failure:(\d+)$/.exec(restart ?? '') ?? [];

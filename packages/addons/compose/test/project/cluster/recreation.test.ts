@@ -26,7 +26,8 @@ function stateOf(spec: StackServiceSpec, status: StackServiceStatus = {}, podPha
     spec: { containers: [], nodeName: 'n1' },
     status: { phase },
   });
-  return { object: { apiVersion: '', kind: '', metadata: { name: 'db' }, spec, status }, pods: podPhases.map(inPhase) };
+  const metadata = { name: 'db', annotations: { 'compose.flotilla.dev/project-name': 'shop' } };
+  return { object: { apiVersion: '', kind: '', metadata, spec, status }, pods: podPhases.map(inPhase) };
 }
 
 function outcomeOf({ task }: StackServiceSpec): string {
@@ -37,6 +38,9 @@ function outcomeOf({ task }: StackServiceSpec): string {
 
 const plain: RecreationOptions = { recreate: 'changed', renewsVolumes: false, followsDependency: false };
 const running = stateOf(stored);
+const ofEarlierVersion = { ...running, object: { ...running.object, metadata: { name: 'db' } } };
+const withTask = (task: Partial<StackServiceSpec['task']>): StackServiceSpec => ({ task: { ...file.task, ...task } });
+const keepId = { 'flotilla.dev/keep-id': 'true' };
 const update = (state: UpdateStatus['state']): UpdateStatus => ({ state, message: '', startedAt: '' });
 const rolledBackTo = (currentSpec: StackServiceSpec) => ({ update: update('rollback_completed'), currentSpec });
 const cases: readonly [string, StackServiceSpec, ServiceState, Partial<RecreationOptions>, string][] = [
@@ -45,6 +49,13 @@ const cases: readonly [string, StackServiceSpec, ServiceState, Partial<Recreatio
   ['another pull policy', { task: { ...file.task, pullPolicy: 'Always' } }, running, {}, 'unchanged'],
   ['another image', changed, running, {}, 'recreated'],
   ['another port', { ...file, ports: [{ target: 80 }] }, running, {}, 'recreated'],
+  ['another key', withTask({ init: true }), running, {}, 'recreated'],
+  ["the annotation that keeps the user's ids", withTask({ labels: keepId }), running, {}, 'restarted'],
+  ['that annotation and another label', withTask({ labels: { ...keepId, a: 'b' } }), running, {}, 'recreated'],
+  ['the same file after an upgrade', file, ofEarlierVersion, {}, 'unchanged'],
+  ['a key that an earlier version has ignored', withTask({ init: true }), ofEarlierVersion, {}, 'restarted'],
+  ['another image after an upgrade', changed, ofEarlierVersion, {}, 'recreated'],
+  ['--force-recreate after an upgrade', file, ofEarlierVersion, { recreate: 'always' }, 'recreated'],
   ['a stopped service', file, stateOf(stopped), {}, 'restarted'],
   ['a stopped service that has changed', changed, stateOf(stopped), {}, 'recreated'],
   ['a service that has exited', file, stateOf(stored, { phase: 'Completed' }), {}, 'restarted'],

@@ -152,3 +152,19 @@ networks: {default: {enable_ipv6: true, ipam: {config: [{subnet: 172.22.1.0/24}]
   await cluster.up('two', text);
   t.match((await cluster.api.resource(serviceCidrs).list()).items, [{ metadata: { name: /^network-two-/ } }]);
 });
+
+await t.test('down takes a project off its networks, except an internal one that another project is on', async (t) => {
+  const cluster = openCluster();
+  const labelsOf = async (name: string) =>
+    Object.keys((await cluster.api.resource(namespaces).get({ name })).metadata.labels ?? {}).filter((key) =>
+      key.includes('network.'),
+    );
+  await cluster.up('one', `${web('networks: [front, back]')}\nnetworks: {front: , back: {internal: true}}`);
+  await cluster.up('two', `${web('networks: [outer]')}\nnetworks: {outer: {external: true, name: one_back}}`);
+  await releaseSharedResources({ api: cluster.api, namespace: 'two' });
+  t.strictSame(await labelsOf('two'), ['network.flotilla.dev/outer'], 'a service is still on it');
+  await cluster.down('one');
+  t.strictSame((await labelsOf('one')).sort(), ['internal.network.flotilla.dev/back', 'network.flotilla.dev/back']);
+  await cluster.down('two');
+  t.strictSame(await labelsOf('two'), []);
+});

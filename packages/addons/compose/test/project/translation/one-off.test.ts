@@ -6,6 +6,7 @@ import {
   buildFilesPod,
   findNewerImageId,
   overrideService,
+  protectVolumesOfServices,
   toOneOff,
   translate,
 } from '@flotilla/compose/project';
@@ -40,6 +41,7 @@ const { project } = load(
     ports: ["8000:80"]
     volumes: ["data:/data"]
     cap_drop: [NET_RAW]
+    post_start: [{command: [hook]}]
 volumes: {data: }`,
   { env: { SHELL_ONLY: 'shell' }, tree: { vars: 'A=vars\nC=vars', 'sub/x': '' } },
 );
@@ -160,7 +162,10 @@ void t.test(
 void t.test("the pod for a stopped service's files keeps its ids, and gets no network that it lacks", async (t) => {
   const annotationsFor = (task: Partial<Task>) =>
     buildFilesPod({ object: stackService(spec(task), { currentSpec: spec(task) }), pods: [] }, 1).metadata.annotations;
-  const [usual, keepId] = [{ 'flotilla.dev/stop-timeout': '0' }, { 'flotilla.dev/keep-id': 'true' }];
+  const [usual, keepId] = [
+    { 'flotilla.dev/stop-timeout': '0', 'flotilla.dev/visits-layer': 'true' },
+    { 'flotilla.dev/keep-id': 'true' },
+  ];
   t.strictSame(annotationsFor({ labels: { ...keepId, other: 'x' }, init: true }), { ...usual, ...keepId });
   const offline = { ...usual, [dockerAnnotations.options]: '{"network":"loopback"}' };
   t.strictSame(annotationsFor({ networkMode: 'loopback' }), offline);
@@ -186,4 +191,52 @@ void t.test('a replica that waits for a volume says why, and has not failed', as
   const pods = [pod({ phase: 'Pending', ...container({ state: { waiting } }) }, { of })];
   const { status } = planStackService(observed(stackService(of, { currentSpec: of, acceptedGeneration: 2 }), { pods }));
   t.hasStrict(status, { phase: 'Starting', message: waiting.message });
+});
+
+void t.test(
+  'the kubelet runs post_start only for a detached container, whose program does not wait for a client',
+  async (t) => {
+    t.strictSame(
+      [oneOff({}).spec.task.postStart, oneOff({}, { isDetached: true }).spec.task.postStart],
+      [undefined, ['hook']],
+    );
+  },
+);
+
+void t.test("flags that may keep the user's ids protect the volumes of the services that do not", async (t) => {
+  const { project: original } = load(`
+services:
+  root: {image: i, volumes: [".:/app", "a:/a"]}
+  user: {image: i, user: "1000", volumes: ["a:/a", "b:/b"]}
+  named: {image: i, user: app, volumes: ["c:/c"]}
+  keeping: {image: i, user: "1000", volumes: [".:/app", "d:/d"]}
+  follower: {image: i, volumes: ["d:/d"]}
+volumes: {a: , b: , c: , d: }`);
+  const cases: readonly [
+    name: string,
+    flags: Partial<ServiceOverrides>,
+    claims: string | undefined,
+    warnings: number,
+  ][] = [
+    ['root', { env: ['A=b'] }, undefined, 0],
+    ['root', { user: '1000:1000' }, 'a', 1],
+    ['root', { env: ['PUID=1000'] }, 'a', 1],
+    ['root', { user: 'node' }, 'a', 0],
+    ['user', { volume: ['.:/out'] }, 'a', 1],
+    ['named', { volume: ['.:/out'] }, undefined, 0],
+    ['named', { user: '1000', volume: ['.:/out', 'foreign:/f'] }, 'c,foreign', 1],
+    ['follower', { user: '1000', volume: ['.:/out'] }, undefined, 0],
+  ];
+  for (const [name, flags, ...expected] of cases) {
+    const warnings: string[] = [];
+    const changed = overrideService(original, name, { command: [], ...flags }, shell);
+    const { services } = protectVolumesOfServices(changed, {
+      original,
+      name,
+      uid: 1000,
+      warn: (line) => warnings.push(line),
+    });
+    const claims = services[name]?.annotations?.['flotilla.dev/protected-claims'];
+    t.strictSame([claims, warnings.length], expected, `${name} ${JSON.stringify(flags)}`);
+  }
 });
