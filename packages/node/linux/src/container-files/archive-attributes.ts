@@ -13,7 +13,7 @@ const namespacedCapabilities = { bytes: 24, rootOffset: 20 };
 
 /** Yields an archive in the POSIX format with those ids changed. Every length stays the same. */
 export async function* restoreAttributeIds(archive: AsyncIterable<Buffer>, ids: ExchangedIds): AsyncGenerator<Buffer> {
-  /** What comes next. A file's data is passed on as it arrives; the other parts are collected first. */
+  /** The part that comes next. A file's data is passed on as it arrives; the other parts are collected first. */
   let part: { readonly type: 'header' | 'records' | 'data'; bytes: number } = { type: 'header', bytes: blockBytes };
   let collected: Buffer[] = [];
   /** The next file's size, if it is too large for its header. */
