@@ -160,8 +160,11 @@ const hiddenScenarios = {
         for (const names of [bySize, byProgram]) if (names.has(imported.name)) names.add(local.name);
       },
       VariableDeclarator({ id, init }) {
-        if (lastName(init) === 'env' && id.properties?.some((one) => lastName(one) === 'SIZE'))
-          report(id, 'Tests do not ask for the size.');
+        const variables = (lastName(init) === 'env' && id.properties) || [];
+        for (const variable of variables) {
+          if (lastName(variable) === 'SIZE') report(id, 'Tests do not ask for the size.');
+          if (lastName(variable) === 'CI') byCi.add((variable.value.left ?? variable.value).name);
+        }
         // The result of an awaited call, such as a cluster of a certain size, says nothing about the size.
         if (init?.type === 'AwaitExpression') return;
         const { name } = findSkip(id) ?? id;

@@ -33,6 +33,7 @@ const refused = {
   'a table that is filtered by the size':
     'for (const row of rows.filter((row) => row.isCheap || !fullSizeOnly.skip)) t.test(row.title, run);',
   'a scenario that runs only outside CI': "if (process.env['CI'] !== 'true') t.test('a', run);",
+  'a destructured variable CI': "const { CI = '' } = process.env; if (!CI) t.test('a', run);",
   'an early return in CI': "const isCi = process.env.CI === 'true'; function run() { if (isCi) return; more(); }",
   'a scenario that needs a program': "if (!missingTools('nft')) t.test('a', run);",
   'an early return without a program': "const skip = skipWithout('helm'); function run() { if (skip) return; more(); }",
