@@ -6,6 +6,8 @@ export interface Manifest {
   readonly kind: string;
   /** The name, or else the `generateName`. Empty if it has neither. */
   readonly name: string;
+  /** Whether the server chooses the name, so that each request creates another object. */
+  readonly generatesName: boolean;
   readonly namespace: string | undefined;
   /** The object alone. */
   readonly yaml: string;
@@ -49,6 +51,7 @@ function toManifest(node: unknown, source: string | undefined): Manifest | strin
     apiVersion,
     kind,
     name: textAt(node, 'metadata', 'name') ?? textAt(node, 'metadata', 'generateName') ?? '',
+    generatesName: textAt(node, 'metadata', 'name') === undefined,
     namespace: textAt(node, 'metadata', 'namespace'),
     yaml,
     defines: kind === 'CustomResourceDefinition' ? defines : undefined,

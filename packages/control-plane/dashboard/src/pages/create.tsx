@@ -11,6 +11,8 @@ import type { Scope } from '../server/use-objects.ts';
 
 /** The text survives a look at another page. */
 let draft = '';
+/** The outcomes of the attempts to create the draft, since it was last empty. */
+let earlier: readonly Outcome[] = [];
 addEventListener('beforeunload', (event) => draft.trim() !== '' && event.preventDefault());
 
 const columns: readonly Column<Outcome>[] = [
@@ -46,7 +48,7 @@ export function CreatePage({ namespace = 'default' }: Scope): VNode {
     if (manifests.length === 0) return undefined;
     const check = new AbortController();
     const show = (checked: readonly Outcome[]): unknown => check.signal.aborted || setOutcomes(checked);
-    const start = (): void => void checkManifests(manifests, { namespace, signal: check.signal }).then(show);
+    const start = (): void => void checkManifests(manifests, { namespace, earlier, signal: check.signal }).then(show);
     const timer = setTimeout(start, typingPauseMs);
     cancelCheck.current = () => {
       clearTimeout(timer);
@@ -57,13 +59,15 @@ export function CreatePage({ namespace = 'default' }: Scope): VNode {
 
   const edit = (changed: string): void => {
     setText((draft = changed));
+    if (changed.trim() === '') earlier = [];
     setOutcomes([]);
   };
   const create = async (): Promise<void> => {
     cancelCheck.current?.();
     setIsCreating(true);
     // Leaving the page does not stop a creation halfway.
-    const results = await createManifests(manifests, { namespace, signal: new AbortController().signal });
+    const results = await createManifests(manifests, { namespace, earlier, signal: new AbortController().signal });
+    earlier = draft.trim() === '' ? [] : [...earlier, ...results];
     if (summarizeOutcomes(results).tone === 'good' && draft === text) edit('');
     setOutcomes(results);
     setIsCreating(false);

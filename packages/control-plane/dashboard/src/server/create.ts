@@ -20,6 +20,8 @@ interface Target {
   /** The namespace of the objects that name none. */
   readonly namespace: string;
   readonly signal: AbortSignal;
+  /** The outcomes of earlier attempts to create this text. Default: there were none. */
+  readonly earlier?: readonly Outcome[];
 }
 
 interface ResourceList {
@@ -33,14 +35,29 @@ const maxDefinitionAttempts = 40;
 /** Changes nothing. Stops early if the signal aborts. */
 export async function checkManifests(manifests: readonly Manifest[], target: Target): Promise<readonly Outcome[]> {
   const outcomes: Outcome[] = [];
+  const generated = (target.earlier ?? []).filter(
+    ({ state, manifest }) => state === 'created' && manifest.generatesName,
+  );
   for (const manifest of manifests) {
     if (target.signal.aborted) break;
-    const outcome = await submit(manifest, { ...target, dryRun: true });
+    const outcome = takeGenerated(generated, manifest, target) ?? (await submit(manifest, { ...target, dryRun: true }));
     const needed = outcomes.find((earlier) => isNeededBy(earlier, outcome))?.manifest;
     const message = `It needs the ${needed?.kind} ${needed?.name}, so the server checks it only when it is created.`;
     outcomes.push(needed ? { ...outcome, state: 'deferred', message } : outcome);
   }
   return outcomes;
+}
+
+/** Removes from the list the object that an earlier attempt has created from this manifest. The server could not tell that it exists. */
+function takeGenerated(generated: Outcome[], manifest: Manifest, target: Target): Outcome | undefined {
+  const contentOf = ({ yaml }: Manifest): string => yaml.replace(/^---/, '').trim();
+  const index = generated.findIndex(
+    (one) =>
+      contentOf(one.manifest) === contentOf(manifest) &&
+      [undefined, manifest.namespace ?? target.namespace].includes(one.namespace),
+  );
+  const [found] = index < 0 ? [] : generated.splice(index, 1);
+  return found && { ...found, manifest, state: 'exists', message: 'An earlier attempt has created it from this text.' };
 }
 
 /** Creates nothing if the dry run rejects an object, and stops at the first failure. Objects that exist are left as they are. */
@@ -83,7 +100,11 @@ async function submit(manifest: Manifest, options: Target & { readonly dryRun: b
     // An object that is being deleted has the same code, and a message that begins with that fact.
     if (error instanceof Rejection && error.code === 409 && /^\S+ "[^"]*" already exists$/.test(message))
       return { manifest, namespace, state: 'exists', message: 'It is left as it is.' };
-    return { manifest, namespace, state: 'rejected', message };
+    const isUncertain = !dryRun && manifest.generatesName && !(error instanceof Rejection && error.code < 500);
+    const caution = isUncertain
+      ? ' The object may have been created nevertheless: look for it before you try again.'
+      : '';
+    return { manifest, namespace, state: 'rejected', message: message + caution };
   }
 }
 

@@ -1,7 +1,13 @@
 /** Creating objects from YAML: how a text is split, checked and sent. */
 import t, { type Test } from 'tap';
 import { type Manifest, parseManifests } from '../../dist/objects/manifests.js';
-import { checkManifests, createManifests, outcomeHealth, summarizeOutcomes } from '../../dist/server/create.js';
+import {
+  type Outcome,
+  checkManifests,
+  createManifests,
+  outcomeHealth,
+  summarizeOutcomes,
+} from '../../dist/server/create.js';
 import { openBrowser, refusal } from '../support/browser.ts';
 
 const yamlOf = (kind: string, name: string, more = '', apiVersion = 'v1'): string =>
@@ -59,17 +65,20 @@ function openServer(t: Test) {
     if (path.includes('/namespaces/new/') && !stored.includes('/api/v1/namespaces/new'))
       return refusal(404, 'namespaces "new" not found');
     if (name === 'invalid') return refusal(422, 'it is invalid');
+    if (name === 'lost-' && !path.includes('dryRun=All')) throw new TypeError('the connection was closed');
     if (name === 'old') return refusal(409, 'configmaps "old" already exists');
     if (name === 'leaving') return refusal(409, 'object is being deleted: configmaps "leaving" already exists');
     if (!path.includes('dryRun=All')) stored.push(`${path.split('?')[0]}/${name}`);
     const headers = name === 'odd' ? { warning: '299 - "odd"' } : {};
     return Response.json({ apiVersion: 'v1', kind, metadata: { name } }, { headers });
   });
+  const earlier: Outcome[] = [];
   const run = async (action: typeof checkManifests, namespace: string, ...documents: readonly string[]) => {
-    const outcomes = action(parse(...documents), { namespace, signal: new AbortController().signal });
+    const outcomes = action(parse(...documents), { namespace, earlier, signal: new AbortController().signal });
     let isDone = false;
     void outcomes.finally(() => (isDone = true));
     while (!isDone) await browser.advance(500);
+    earlier.push(...(await outcomes));
     const shown = (await outcomes).map(outcomeHealth).map(({ word, why }) => (why ? `${word}: ${why}` : word));
     return [...shown, summarizeOutcomes(await outcomes).text];
   };
@@ -126,4 +135,25 @@ void t.test('a creation stops at an object that could not be checked before, and
     'Not created',
     'Created 1 object, then stopped. Correct the text, and create the rest.',
   ]);
+});
+
+void t.test('an object with a generated name is not created again when the text is repeated', async (t) => {
+  const { stored, run } = openServer(t);
+  const generated = (prefix: string): string =>
+    `{ apiVersion: v1, kind: ConfigMap, metadata: { generateName: ${prefix} } }`;
+  t.match(await run(createManifests, 'shop', generated('a-'), generated('lost-')), [
+    'Created',
+    /^Rejected: .* may have been created nevertheless/,
+  ]);
+  t.strictSame(await run(createManifests, 'shop', generated('b-'), generated('a-'), generated('a-')), [
+    'Created',
+    'Already exists: An earlier attempt has created it from this text.',
+    'Created',
+    'Created 2 objects.',
+  ]);
+  await run(createManifests, 'blog', generated('a-'));
+  t.strictSame(
+    stored.map((path) => path.replace(/.*namespaces.(\w+).configmaps/, '$1')),
+    ['shop/a-', 'shop/b-', 'shop/a-', 'blog/a-'],
+  );
 });
