@@ -1,5 +1,5 @@
 /** Moving, replacing and resetting the data of a claim: one complete copy stays in use, whatever fails. */
-import { nodes, persistentVolumes, storageClasses } from '@flotilla/api';
+import { nodes, persistentVolumes, sharedVolumeLabel, storageClasses } from '@flotilla/api';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { type Replacement, moveClaim, replaceClaim, resetClaim } from '../../dist/volumes/index.js';
@@ -80,6 +80,28 @@ const answer =
   (operation: string, fields: object): Step =>
   (c) =>
     (c.kubelets.before[operation] = () => fields);
+/** Gives each project the link of a Compose project that shares a volume. Only that of `blog` is in use and leads to the claim's volume. */
+async function addLinks({ api }: VolumeCluster): Promise<void> {
+  for (const [name, target, phase] of [
+    ['blog', 'pv-data', 'Bound'],
+    ['down', 'pv-data', 'Released'],
+    ['other', 'pv-logs', 'Bound'],
+  ] as const) {
+    await api.resource(persistentVolumes).create({
+      apiVersion: 'v1',
+      kind: 'PersistentVolume',
+      metadata: { name, labels: { [sharedVolumeLabel]: target } },
+      spec: {
+        accessModes: ['ReadWriteOnce'],
+        capacity: { storage: '1Gi' },
+        hostPath: { path: '/volumes/link' },
+        claimRef: { namespace: name, name: 'data' },
+      },
+    });
+    await patchStatus(api, persistentVolumes, { name }, { phase });
+  }
+}
+const sharedWithBlog = `${unusable} is shared with the Compose projects blog: run \`compose down\` there first`;
 const refusals: readonly (readonly [
   title: string,
   place: Parameters<typeof createVolumeCluster>[0],
@@ -243,6 +265,8 @@ const refusals: readonly (readonly [
     replace,
     'VOLUME_HELD: the hold on claim default/data has expired, so pods may have used it: try again',
   ],
+  ['moving a claim that another project uses', 'a', addLinks, move, sharedWithBlog],
+  ['replacing a claim that another project uses', 'a', addLinks, replace, sharedWithBlog],
   [
     'resetting a claim with data',
     'a',
