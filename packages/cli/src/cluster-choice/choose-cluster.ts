@@ -181,7 +181,7 @@ export function localClusterOfKubeconfig(choice: KubeconfigChoice): RunningClust
 }
 
 /** That of `--kubeconfig`, or of `$KUBECONFIG` unless a flag names a cluster. */
-function namedKubeconfig(choice: KubeconfigChoice): string | undefined {
+export function namedKubeconfig(choice: KubeconfigChoice): string | undefined {
   const named = choice.cluster !== undefined || choice.config !== undefined || choice.stateDir !== nearestStateBase;
   return choice.kubeconfig ?? (named ? undefined : kubeconfigOfEnvironment(choice.env));
 }

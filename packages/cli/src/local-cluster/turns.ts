@@ -1,9 +1,10 @@
 /** Makes a command wait for another one that is starting, stopping or destroying the same local cluster. */
+import { basename, dirname } from 'node:path';
 import { sleep, systemClock } from '@flotilla/base';
 import { type StateDirectory, readRunning } from '@flotilla/cluster';
 import { describeHolder, findLockHolders, findProjectClusters, lockCluster } from '@flotilla/local-cluster';
 import type { Command } from 'commander';
-import type { KubeconfigChoice } from '../cluster-choice/choose-cluster.ts';
+import { type KubeconfigChoice, namedKubeconfig, stateOfKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { projectPath } from '../cluster-choice/project.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { explainsItself } from '../terminal/failure-text.ts';
@@ -49,7 +50,7 @@ export async function lockForStart(state: StateDirectory, context: Waiting): Ret
 }
 
 /** Makes every command that uses a local cluster wait until an `up` that is starting it has finished. */
-export function addWaitsForStart(parent: Command, context: Waiting): void {
+export function addWaitsForStart(parent: Command, context: ProgramContext): void {
   for (const command of parent.commands) {
     if (command.commands.length > 0) addWaitsForStart(command, context);
     else if (parent.parent || !withoutWait.includes(command.name()))
@@ -57,9 +58,8 @@ export function addWaitsForStart(parent: Command, context: Waiting): void {
   }
 }
 
-async function waitForStart(command: Command, context: Waiting): Promise<void> {
-  const { stateDir, cluster, kubeconfig } = command.optsWithGlobals<Partial<KubeconfigChoice>>();
-  const base = stateDir === undefined || kubeconfig !== undefined ? undefined : findBase(stateDir);
+async function waitForStart(command: Command, context: ProgramContext): Promise<void> {
+  const { base, cluster } = findAddressedClusters(command, context.env);
   if (base === undefined) return;
   const isDown = command.name() === 'down' && !command.parent?.parent;
   const deadlineMs = isDown ? systemClock.monotonicMs() + downTimeoutMs : Infinity;
@@ -69,16 +69,31 @@ async function waitForStart(command: Command, context: Waiting): Promise<void> {
   }, context);
 }
 
+/** Returns the parent of the state directories that a command may use, and the name of its cluster if that is known. */
+function findAddressedClusters(
+  command: Command,
+  env: ProgramContext['env'],
+): { readonly base?: string | undefined; readonly cluster?: string | undefined } {
+  const { stateDir, ...flags } = command.optsWithGlobals<Partial<KubeconfigChoice>>();
+  if (stateDir === undefined) return {};
+  const readsVariable = command.options.some(({ long }) => long === '--kubeconfig');
+  try {
+    const kubeconfig = namedKubeconfig({ ...flags, stateDir, env: readsVariable ? env : {} });
+    if (kubeconfig === undefined) return { base: findBase(stateDir), cluster: flags.cluster };
+    // For the kubeconfig of a remote cluster this is a directory that no `up` locks.
+    const { root } = stateOfKubeconfig(kubeconfig);
+    return { base: dirname(root), cluster: basename(root) };
+  } catch (error) {
+    // The command reports a damaged record or an unreadable file itself, if it needs that.
+    if (explainsItself(error)) return {};
+    throw error;
+  }
+}
+
 /** The parent of the state directories that a `--state-dir` stands for. */
 function findBase(stateDir: string): string | undefined {
   const path = projectPath(stateDir);
   if (path === undefined) return stateDir;
-  try {
-    const { match } = findProjectClusters(path);
-    return match.type === 'own' ? match.project.base : undefined;
-  } catch (error) {
-    // The command reports a damaged record or an unreadable directory itself, if it needs a local cluster.
-    if (explainsItself(error)) return undefined;
-    throw error;
-  }
+  const { match } = findProjectClusters(path);
+  return match.type === 'own' ? match.project.base : undefined;
 }

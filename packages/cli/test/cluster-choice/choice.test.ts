@@ -3,13 +3,19 @@ import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { systemClock } from '@flotilla/base';
+import { lockCluster } from '@flotilla/local-cluster';
+import { Command } from 'commander';
 import t from 'tap';
+import type { ProgramContext } from '../../dist/terminal/context.js';
 import { createFastClock } from '../support/clock.ts';
 import { addCluster, addMachine, markUp, recordProject, startProcess } from '../support/clusters.ts';
 import { emptyHome, home, project, write } from '../support/home.ts';
 
 const choice = await import('../../dist/cluster-choice/choose-cluster.js');
 const { pathWord, shellWord } = await import('../../dist/cluster-choice/hints.js');
+const { withChoice } = await import('../../dist/cluster-choice/cluster-flags.js');
+const { addWaitsForStart } = await import('../../dist/local-cluster/turns.js');
 const { runDown } = await import('../../dist/local-cluster/down.js');
 
 t.afterEach(emptyHome);
@@ -316,4 +322,36 @@ void t.test('a pointer alone is not enough to destroy the cluster of a project t
   );
   rmSync('.flotilla', { recursive: true });
   t.equal(await output(`destroy a -y --state-dir ${base}`), 'cluster a is destroyed\n');
+});
+
+void t.test('a command waits only for an `up` of the cluster that it addresses', async (t) => {
+  const state = addCluster('a');
+  const remote = write('remote/config', 'current-context: far');
+  const signal = new AbortController().signal;
+  const lock = await lockCluster(state, 'up', { clock: systemClock, signal });
+  t.teardown(lock.release);
+  /** The first wait that is shown ends the command. */
+  const waitsFor = async (line: string, env: Record<string, string>): Promise<boolean> => {
+    const program = new Command();
+    for (const command of [
+      withChoice(program.command('get')).option('--kubeconfig <file>'),
+      withChoice(program.command('destroy')),
+    ])
+      command.action(() => undefined);
+    const waiting = new AbortController();
+    const show = () => (waiting.abort(), () => undefined);
+    addWaitsForStart(program, { env, signal: waiting.signal, waits: { show } } as unknown as ProgramContext);
+    await Promise.allSettled([program.parseAsync(line.split(' '), { from: 'user' })]);
+    return waiting.signal.aborted;
+  };
+  const cases = [
+    ['get', {}, true],
+    ['get', { KUBECONFIG: remote }, false],
+    ['get', { KUBECONFIG: state.kubeconfig }, true],
+    ['get --cluster a', { KUBECONFIG: remote }, true],
+    [`get --kubeconfig ${remote}`, {}, false],
+    ['destroy', { KUBECONFIG: remote }, true],
+  ] as const;
+  for (const [line, env, expected] of cases)
+    t.equal(await waitsFor(line, env), expected, `${line} ${JSON.stringify(env)}`);
 });
