@@ -1,7 +1,7 @@
 /** Gives the usual umask to the commands that create files for pods, whose users are others than the one who types. */
+import { clusterUmask } from '@flotilla/local-cluster';
 import type { Command } from 'commander';
 
-const usualUmask = 0o022;
 /** These write into a cluster's state and into the image store, which only their owner can enter. */
 const forPods = /^(up|doctor|image|compose)\b/;
 /** These write the user's own files, and so honor the user's umask. */
@@ -11,6 +11,6 @@ export function useClusterUmask(program: Command): void {
   const pathOf = (command: Command): string[] => (command.parent ? [...pathOf(command.parent), command.name()] : []);
   program.hook('preAction', (_, command) => {
     const path = pathOf(command).join(' ');
-    if (forPods.test(path) && !forUser.test(path)) process.umask(usualUmask);
+    if (forPods.test(path) && !forUser.test(path)) process.umask(clusterUmask);
   });
 }

@@ -1,7 +1,7 @@
 /** `startCluster({ pods: 'real' })`: pods run their programs, and nothing is left afterwards. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,6 +19,14 @@ t.teardown(() => rmSync(temporary, { recursive: true, force: true }));
 const stateDirectories = (): readonly string[] =>
   readdirSync(temporary).filter((name) => /^flotilla-\w{6}$/.test(name));
 
+/** Returns /proc/PID/status of the process that runs the only cluster. */
+function readSupervisorStatus(): string {
+  const base = join(temporary, stateDirectories()[0] ?? '');
+  const name = readdirSync(base).find((entry) => entry.startsWith('test-')) ?? '';
+  const { pid } = JSON.parse(readFileSync(join(base, name, 'running.json'), 'utf8')) as { readonly pid: number };
+  return readFileSync(`/proc/${pid}/status`, 'utf8');
+}
+
 const container = (name: string, program: string): object => ({
   name,
   image: '127.0.0.1:1/node',
@@ -31,8 +39,10 @@ function job(name: string, program: string, initContainers: readonly object[] = 
 }
 
 t.test('real pods run their programs, and a failure comes with its log', async (t) => {
-  const cluster = await startCluster({ pods: 'real', imageFallback: true });
+  const umask = process.umask(0o077);
+  const cluster = await startCluster({ pods: 'real', imageFallback: true }).finally(() => process.umask(umask));
   t.teardown(() => cluster.close());
+  t.match(readSupervisorStatus(), /^Umask:\s+0022$/m, "the cluster does not have the test's umask");
   const place = await cluster.namespace();
   const patient = { timeoutMs: 300_000 };
   await place.apply(job('good', 'console.log(6 * 7)'), job('bad', 'console.log(6 * 9); process.exitCode = 1'));

@@ -7,7 +7,7 @@ export { checkLimitsAndFileSystems } from './machine/checks.ts';
 export { clusterEnvironment, isClusterEnvironment, settlePathVariables } from './machine/environment.ts';
 export { requireUsableFileSystem } from './machine/file-system.ts';
 export { watchInstallation } from './machine/installation.ts';
-export { raiseSoftLimits } from './machine/limits.ts';
+export { clusterUmask, raiseSoftLimits } from './machine/limits.ts';
 export { claimProject, releaseProject } from './project/claim-project.ts';
 export { type ProjectConflict, isConflict } from './project/match-project.ts';
 export { pointerFile, writePointer } from './project/pointer.ts';

@@ -7,7 +7,7 @@ import { stateDirectory } from '@flotilla/cluster';
 import { isRootOfMachine } from '@flotilla/linux';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
-import { clusterEnvironment, isClusterEnvironment } from '../dist/machine/environment.js';
+import { clusterEnvironment, isClusterEnvironment, settlePathVariables } from '../dist/machine/environment.js';
 import { checkFileSystem, requireUsableFileSystem } from '../dist/machine/file-system.js';
 import { checkLimits, planSoftLimits } from '../dist/machine/limits.js';
 import { findLockHolders, lockCluster } from '../dist/state/cluster-lock.js';
@@ -31,6 +31,16 @@ void t.test("a cluster keeps only those of the shell's Node.js options that it n
     t.equal(isClusterEnvironment(given), JSON.stringify(given) === JSON.stringify(wanted));
     t.ok(isClusterEnvironment(wanted), 'a restart is never repeated');
   }
+});
+
+void t.test('relative paths of certificates stay valid when the cluster changes its directory', async (t) => {
+  const given = { SSL_CERT_FILE: 'ca.pem', SSL_CERT_DIR: 'certs::/etc/ssl/certs' };
+  t.intercept(process, 'env', { value: { ...process.env, ...given } });
+  settlePathVariables();
+  t.hasStrict(process.env, {
+    SSL_CERT_FILE: join(process.cwd(), 'ca.pem'),
+    SSL_CERT_DIR: `${join(process.cwd(), 'certs')}::/etc/ssl/certs`,
+  });
 });
 
 void t.test('soft limits are raised, and those that stay tight are named', async (t) => {

@@ -10,7 +10,15 @@ import { join } from 'node:path';
 import { OperatingError, errorCodeOf, errorMessageOf, systemClock, systemRandomness } from '@flotilla/base';
 import { stateDirectory } from '@flotilla/cluster';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
-import { type LocalCluster, parseClusterConfig, withLocalCluster } from '@flotilla/local-cluster';
+import {
+  type LocalCluster,
+  clusterUmask,
+  parseClusterConfig,
+  raiseSoftLimits,
+  requireUsableFileSystem,
+  settlePathVariables,
+  withLocalCluster,
+} from '@flotilla/local-cluster';
 import { destroyState } from '@flotilla/local-cluster/destroy';
 import { untilAccountExists } from './default-account.ts';
 import { serveFailover } from './failover.ts';
@@ -51,10 +59,15 @@ async function answer(cluster: LocalCluster, request: ProcessRequest): Promise<v
 }
 
 async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<void> {
+  process.umask(clusterUmask);
+  raiseSoftLimits();
+  settlePathVariables();
   const stateBase = await mkdtemp(join(tmpdir(), 'flotilla-'));
   try {
     const configFile = 'the config of the test cluster';
     const config = parseClusterConfig(JSON.stringify(drawConfig(wanted)), configFile);
+    const remedy = 'set TMPDIR to another directory';
+    await requireUsableFileSystem(stateBase, { mayUseSandbox: wanted.pods === 'real', remedy });
     const system = { clock: systemClock, randomness: systemRandomness, env: process.env };
     // The cluster is thrown away with all its data, so a test does not wait for its pods.
     const killPods = AbortSignal.abort();

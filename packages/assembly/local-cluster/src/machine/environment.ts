@@ -42,6 +42,8 @@ const pathVariables = ['DOCKER_CONFIG', 'NODE_EXTRA_CA_CERTS', 'SSL_CERT_FILE'];
 /** Makes the paths in this process's environment absolute, and replaces a `TMPDIR` that is not usable. */
 export function settlePathVariables(): void {
   for (const name of pathVariables) if (process.env[name]) process.env[name] = resolve(process.env[name]);
+  const certificates = process.env['SSL_CERT_DIR']?.split(':').map((path) => path && resolve(path));
+  if (certificates) process.env['SSL_CERT_DIR'] = certificates.join(':');
   const directory = findTemporaryDirectory();
   if (directory !== tmpdir()) process.env['TMPDIR'] = directory;
 }

@@ -175,20 +175,22 @@ async function isMissing({ test }: Feature, { directory, file }: Readonly<Record
   }
 }
 
+interface StateUse {
+  readonly mayUseSandbox: boolean;
+  /** How the user chooses another place. Default: as for `flotilla up`. */
+  readonly remedy?: string;
+}
+
 /**
  * Makes sure that a cluster can keep its state in `root`. It leaves no new directory behind but that directory's parents.
  * @throws OperatingError `STATE_UNUSABLE`
  */
 export async function requireUsableFileSystem(
   root: string,
-  { mayUseSandbox }: { readonly mayUseSandbox: boolean },
+  { mayUseSandbox, remedy = 'set XDG_STATE_HOME to another directory, or give --state-dir' }: StateUse,
 ): Promise<void> {
   const refuse = (reason: string, cause?: unknown): OperatingError =>
-    new OperatingError(
-      'STATE_UNUSABLE',
-      `the state can't be kept in ${root} ${reason}: set XDG_STATE_HOME to another directory, or give --state-dir`,
-      { cause },
-    );
+    new OperatingError('STATE_UNUSABLE', `the state can't be kept in ${root} ${reason}: ${remedy}`, { cause });
   const isNew = !existsSync(root);
   try {
     // That user could replace the probe's files by links. The start refuses such a directory.

@@ -4,6 +4,9 @@ import { runProgramSync } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
 import { type Finding, findingOfLack } from './finding.ts';
 
+/** The users of pods are others than the one who starts the cluster, and must be able to read its files. */
+export const clusterUmask = 0o022;
+
 const usualStackBytes = 8 << 20;
 
 /** `name` is that of /proc/self/limits, `flag` that of `prlimit`, `letter` that of `ulimit`. A hard limit below `least` has the `cost`. */
