@@ -80,6 +80,15 @@ void t.test(
     const resolve = `const dns = require('dns'); dns.setServers(['10.243.0.1']); dns.resolve4('host.flotilla.internal', (_, found) => process.stdout.write(found.join()))`;
     t.equal(await run(namespaces.enterNode('node-1'), `'${process.execPath}' -e "${resolve}"`), '10.243.0.10');
     t.equal(await run(namespaces.enterNode('node-1'), 'cat < /dev/tcp/10.243.0.10/7001'), 'failed');
+    // The rules are loaded in the background. Port 7002 listens too, but the config does not list it.
+    await listen(t, 7_002);
+    const askLocalhost = `until nft list chain ip machine-localhost source >/dev/null 2>&1; do sleep 0.1; done
+      cat < /dev/tcp/127.0.0.1/7000; cat < /dev/tcp/127.0.0.1/7002 || echo refused`;
+    t.equal(
+      await run(namespaces.enterNode('node-1'), askLocalhost),
+      'hellorefused\n',
+      "a node's localhost has the listed ports",
+    );
     await network.routeServiceCidrs(['10.96.0.0/16', '10.55.0.0/16']);
     const late = { nodes: [{ name: 'late', address: '10.243.0.12', podCidr: '10.244.1.0/24' }] };
     for (let i = 0; i < 2; i++) await lateNetworks.start(late, componentContext(undefined, { shared }));
