@@ -157,6 +157,8 @@ export interface Mount {
   readonly fills_from_image?: boolean;
   /** Not in CRI: `host_path` is a device node that the container may open. The sandbox turns `devices` into such mounts. */
   readonly is_device?: boolean;
+  /** Not in CRI: further flags of the mount. */
+  readonly flags?: readonly ('noexec' | 'nosuid')[];
   /** Instead of `host_path`: an image that is present on the node, mounted read-only. */
   readonly image?: { readonly image: string };
   /** A directory of that image. Default: the whole image. */
@@ -256,6 +258,8 @@ export interface ContainerConfig {
   readonly has_init?: boolean;
   /** Not in CRI: resource limits, also for the commands that are executed in the container. Default: the runtime's own. */
   readonly rlimits?: readonly Rlimit[];
+  /** Not in CRI: the most processes and threads of the container. Default: only its pod has a limit. */
+  readonly max_pids?: number;
   /** Not in CRI: takes the place of the sandbox's network namespace. */
   readonly network?: ContainerNetwork;
 }

@@ -90,6 +90,14 @@ t.test("a container's resources become the control files of either version", asy
   t.strictSame([readFiles(pod), existsSync(join(pod, 'c2'))], [{ 'cpu.weight': '39' }, true]);
 });
 
+t.test("a container's limit on processes has room for those that wait for it, and outlasts a resize", async (t) => {
+  const pod = directoryWith(t, emptyFiles('c1/pids.max'));
+  const cgroup = containerCgroup(plainCgroup(pod), 'c1');
+  cgroup.limit({}, 9);
+  cgroup.limit({});
+  t.strictSame(readFiles(join(pod, 'c1')), { 'pids.max': '11' });
+});
+
 t.test("a program runs only once it has joined the container's cgroup", async (t) => {
   const pod = directoryWith(t, { 'c1/': '' });
   const run = (id: string): string => {

@@ -22,11 +22,18 @@ export interface Ulimit {
   readonly hard: number;
 }
 
+/** The flags that can be added to a mount. Each only takes a right away. */
+export const mountFlagNames = ['noexec', 'nosuid'] as const;
+export type MountFlag = (typeof mountFlagNames)[number];
+
 export interface HostEntry {
   readonly name: string;
   /** An IP address, or `hostGateway`. */
   readonly address: string;
 }
+
+/** Linux never has more processes than this (PID_MAX_LIMIT). */
+export const kernelMaxPids = 2 ** 22;
 
 export interface DockerOptions {
   /** The first container's program runs below an init process, which reaps orphans. */
@@ -35,6 +42,10 @@ export interface DockerOptions {
   readonly stopSignal?: string | undefined;
   /** For the first container. A limit that the node can't or may not grant is lowered, with an event. */
   readonly ulimits?: readonly Ulimit[] | undefined;
+  /** The most processes and threads of the first container. The node's limit for a pod holds too. */
+  readonly maxPids?: number | undefined;
+  /** A mount path of the first container → further flags of that mount. */
+  readonly mountFlags?: Readonly<Record<string, readonly MountFlag[]>> | undefined;
   /** The mount paths of the first container's hostPath volumes that are devices, which it may open. */
   readonly devices?: readonly string[] | undefined;
   /** The node sets any namespaced sysctl of the pod's spec. The Pod Security level `baseline` still admits only the safe ones. */
@@ -87,10 +98,14 @@ function isHostEntry(value: unknown): boolean {
   return isHostsName(name) && typeof address === 'string' && (address === hostGateway || isIP(address) !== 0);
 }
 
+const isMountFlagList = listOf((flag) => mountFlagNames.some((name) => name === flag), mountFlagNames.length);
+
 const rules: Readonly<Record<keyof DockerOptions, (value: unknown) => boolean>> = {
   init: isFlag,
   stopSignal: (value) => typeof value === 'string' && /^[A-Z0-9+]{1,12}$/.test(value),
   ulimits: listOf(isUlimit, ulimitNames.length),
+  maxPids: (value) => Number.isInteger(value) && Number(value) >= 1 && Number(value) <= kernelMaxPids,
+  mountFlags: (value) => isRecord(value) && Object.values(value).every(isMountFlagList),
   devices: listOf(isText, 256),
   anySysctl: isFlag,
   hostname: isKernelHostname,

@@ -3,7 +3,12 @@ import { type Pod, type PodSpec, dockerAnnotations, parseDockerOptions, restarts
 import type { ContainerConfig } from '@flotilla/cri';
 import { readHardLimits } from '@flotilla/linux';
 import t from 'tap';
-import { fitLimits, mayShareNetwork, withDevices } from '../../dist/container/config/docker-options.js';
+import {
+  fitLimits,
+  mayShareNetwork,
+  withDevices,
+  withProcessOptions,
+} from '../../dist/container/config/docker-options.js';
 import { podNames } from '../../dist/container/config/host-names.js';
 import { findForbiddenSysctl } from '../../dist/pod/sysctls.js';
 import { mayKeepIds } from '../../dist/volume/user-files.js';
@@ -30,6 +35,8 @@ await t.test('options that are malformed or unknown are refused', async (t) => {
     [{ hosts: [{ name: 'a\nb', address: '192.0.2.1' }] }, /"hosts"/],
     [{ hostname: 'a'.repeat(65) }, /"hostname"/],
     [{ network: {} }, /"network"/],
+    [{ maxPids: 0 }, /"maxPids"/],
+    [{ mountFlags: { '/a': ['dev'] } }, /"mountFlags"/],
   ] as const;
   for (const [options, problem] of cases)
     t.match(parseDockerOptions(podWith(options)), problem, JSON.stringify(options));
@@ -48,6 +55,47 @@ await t.test('a limit is lowered to its ceiling, and that is reported', async (t
     const { rlimits, lowered } = fitLimits([ulimit], ceilings);
     t.strictSame([rlimits.flatMap(({ resource, soft, hard }) => [resource, soft, hard]), lowered], [granted, reported]);
   }
+});
+
+/** Applies the options on a node that could raise its own hard limits from 64 to any height. */
+async function applyOptions(options: object, { isTenant }: { readonly isTenant: boolean }) {
+  const reasons: string[] = [];
+  const given = { mounts: [{ container_path: '/a' }, { container_path: '/b' }] } as unknown as ContainerConfig;
+  const request = { pod: podWith(options), container: { name: 'main' }, signal: new AbortController().signal };
+  const everyLimit = (ceiling: number) => () => Array.from({ length: 16 }, () => ceiling);
+  const config = await withProcessOptions(given, request, {
+    runtime: { listContainers: () => Promise.resolve({ containers: [] }) },
+    listPods: () => [],
+    isTenantPod: () => Promise.resolve(isTenant),
+    recordEvent: (_, { reason }) => void reasons.push(reason),
+    ulimitCeilings: { forTenants: everyLimit(64), forOthers: everyLimit(Infinity) },
+  });
+  return { config, reasons };
+}
+
+await t.test(
+  "a tenant's pod gets no higher ulimit than the kubelet has, although the node could grant it",
+  async (t) => {
+    const ulimits = [{ name: 'memlock', soft: -1, hard: -1 }];
+    for (const [isTenant, amount, events] of [
+      [true, 64, ['UlimitLowered']],
+      [false, -1, []],
+    ] as const) {
+      const { config, reasons } = await applyOptions({ ulimits }, { isTenant });
+      t.strictSame(
+        [config.rlimits, reasons],
+        [[{ type: 'RLIMIT_MEMLOCK', resource: 8, soft: amount, hard: amount }], events],
+      );
+    }
+  },
+);
+
+await t.test('the limit on processes and the flags of mounts reach the runtime', async (t) => {
+  const { config } = await applyOptions({ maxPids: 9, mountFlags: { '/b': ['noexec'] } }, { isTenant: true });
+  t.strictSame(config, {
+    max_pids: 9,
+    mounts: [{ container_path: '/a' }, { container_path: '/b', flags: ['noexec'] }],
+  });
 });
 
 await t.test(

@@ -249,8 +249,10 @@ t.test("a pod gets Docker's limits, init process, stop signal and networks", wit
   const bench = await openContainerdKubelet(test);
   const start = (name: string, options: DockerOptions, script: string, more: Partial<PodSpec> = {}) => {
     const metadata = { labels: { app: name }, annotations: { [dockerAnnotations.options]: JSON.stringify(options) } };
-    const containers = [container(testImage, { command: sh(`${script}; while :; do sleep 1000 & wait; done`) })];
-    return bench.createPod(name, { containers, terminationGracePeriodSeconds: 3600, ...more }, metadata);
+    const command = sh(`${script}; while :; do sleep 1000 & wait; done`);
+    const containers = [container(testImage, { command, volumeMounts: [{ name: 'scratch', mountPath: '/scratch' }] })];
+    const volumes = [{ name: 'scratch', emptyDir: {} }];
+    return bench.createPod(name, { containers, volumes, terminationGracePeriodSeconds: 3600, ...more }, metadata);
   };
   const logOf = (name: string): Promise<string> =>
     until(async () => /^seen (.*)\n/m.exec((await bench.get(`/containerLogs/default/${name}/main`)).text)?.[1]);
@@ -259,11 +261,17 @@ t.test("a pod gets Docker's limits, init process, stop signal and networks", wit
     { name: 'nofile', soft: 100, hard: 200 },
     { name: 'fsize', soft: -1, hard: -1 },
   ];
-  const settings = '$(ulimit -Sn) $(ulimit -Hn) $(ulimit -f) $(($$ > 1))';
+  const settings =
+    '$(ulimit -Sn) $(ulimit -Hn) $(ulimit -f) $(($$ > 1)) $(busybox grep -c "/scratch .*noexec" /proc/mounts)';
+  const mountFlags = { '/scratch': ['noexec'] } as const;
   const prepare = 'trap exit USR1; echo "# mine" >> /etc/resolv.conf';
-  await start('vpn', { init: true, stopSignal: 'SIGUSR1', ulimits }, `${prepare}; echo seen ${settings} / ${network}`);
+  await start(
+    'vpn',
+    { init: true, stopSignal: 'SIGUSR1', ulimits, mountFlags },
+    `${prepare}; echo seen ${settings} / ${network}`,
+  );
   const [own, shared] = (await logOf('vpn')).split(' / ');
-  test.equal(own, '100 200 unlimited 1');
+  test.equal(own, '100 200 unlimited 1 1');
 
   const atOnce = { terminationGracePeriodSeconds: 0 };
   await start('side', { network: { app: 'vpn' } }, `echo seen ${network}`, atOnce);

@@ -1,5 +1,5 @@
 /**
- * The settings of `ContainerConfig` that containerd's CRI lacks. Limits and networks are written into a container's OCI spec between its
+ * The settings of `ContainerConfig` that containerd's CRI lacks. Limits, mount flags and networks are written into a container's OCI spec between its
  * creation and its start. A stop signal is sent from here, because containerd before 2.1 knows only the image's.
  */
 import { constants } from 'node:os';
@@ -14,7 +14,11 @@ import { stopSignalAnnotation } from './to-wire.ts';
 interface OciSpec {
   process: { rlimits?: { type: string; soft: number; hard: number }[] };
   mounts: { destination: string; options?: string[] }[];
-  linux: { namespaces: { type: string; path?: string }[]; sysctl?: Record<string, string> };
+  linux: {
+    namespaces: { type: string; path?: string }[];
+    sysctl?: Record<string, string>;
+    resources?: { pids?: { limit: number } };
+  };
 }
 
 /** RLIM_INFINITY is 2^64 - 1, which JavaScript rounds to this. */
@@ -24,8 +28,8 @@ const exitPollMs = 100;
 
 /** @throws OperatingError `INVALID_CONTAINER` */
 export async function completeSpec({ native }: CriClient, id: string, config: ContainerConfig): Promise<void> {
-  const { rlimits = [], network } = config;
-  if (rlimits.length === 0 && !network) return;
+  const { rlimits = [], max_pids: maxPids, mounts, network } = config;
+  if (rlimits.length === 0 && maxPids === undefined && !mounts.some(({ flags }) => flags) && !network) return;
   const read = (containerId: string): Promise<string> =>
     withRuntimeErrors(native.readSpec(containerId), 'INVALID_CONTAINER');
   const ownerSpec = network?.type === 'container' ? await read(network.container_id) : undefined;
@@ -33,17 +37,24 @@ export async function completeSpec({ native }: CriClient, id: string, config: Co
 }
 
 /**
- * Returns the spec with the config's limits and network. All specs are JSON.
+ * Returns the spec with the config's limits, mount flags and network. All specs are JSON.
  * @param ownerText the spec of the container whose network is shared
  * @throws OperatingError `INVALID_CONTAINER`
  */
-export function editSpec(text: string, { rlimits = [], network }: ContainerConfig, ownerText?: string): string {
+export function editSpec(text: string, config: ContainerConfig, ownerText?: string): string {
+  const { rlimits = [], max_pids: maxPids, mounts, network } = config;
   const spec = JSON.parse(text) as OciSpec;
   const amount = (limit: number): number => (limit === -1 ? unlimited : limit);
   spec.process.rlimits = [
     ...(spec.process.rlimits ?? []).filter(({ type }) => rlimits.every((wanted) => wanted.type !== type)),
     ...rlimits.map(({ type, soft, hard }) => ({ type, soft: amount(soft), hard: amount(hard) })),
   ];
+  if (maxPids !== undefined) spec.linux.resources = { ...spec.linux.resources, pids: { limit: maxPids } };
+  const flagsByPath = new Map(mounts.map(({ container_path: path, flags }) => [path, flags]));
+  for (const mount of spec.mounts) {
+    const flags = flagsByPath.get(mount.destination);
+    if (flags) mount.options = [...(mount.options ?? []), ...flags];
+  }
   const others = spec.linux.namespaces.filter(({ type }) => type !== 'network');
   if (network?.type === 'loopback') {
     spec.linux.namespaces = [...others, { type: 'network' }];

@@ -21,8 +21,8 @@ import type { Program } from './isolation.ts';
 export interface ContainerCgroup {
   /** The controllers that the container has a cgroup for, e.g. `memory`, `cpu` and `pids`. */
   readonly controllers: readonly string[];
-  /** Creates the cgroup if needed, and sets its limits. */
-  limit(resources: LinuxContainerResources): void;
+  /** Creates the cgroup if needed, and sets its limits. @param maxPids Default: the limit on processes stays as it is. */
+  limit(resources: LinuxContainerResources, maxPids?: number): void;
   /** Wraps a program so that it joins the cgroup before it does anything else. */
   enter(program: Program): Program;
   /** True if the kernel has OOM-killed a process of the container. */
@@ -31,6 +31,11 @@ export interface ContainerCgroup {
   remove(): boolean;
 }
 
+/** The cgroup also holds the two processes that wait for the container's first one. */
+const helperPids = 2;
+/** The kernel refuses a higher `pids.max`. */
+const kernelMaxPids = 2 ** 22;
+
 /** Arguments: the files to write to, `--`, the program. */
 const joinScript = 'while [ "$1" != -- ]; do echo 0 > "$1" || exit; shift; done; shift; exec "$@"';
 
@@ -38,12 +43,13 @@ export function containerCgroup(pod: Cgroup, id: string, sandbox?: PodSandboxCon
   const own = childCgroup(pod, id);
   return {
     controllers: cgroupControllers(own),
-    limit(resources) {
+    limit(resources, maxPids) {
       createCgroup(own);
       for (const directory of own) {
         const settings = directory.version === 1 ? v1Settings(resources) : v2Settings(resources);
         for (const [file, value] of settings) writeCgroupFile([directory], file, value);
       }
+      if (maxPids !== undefined) writeCgroupFile(own, 'pids.max', Math.min(maxPids + helperPids, kernelMaxPids));
       writeLimits(pod, fittedLimits(pod, sandbox));
     },
     enter: (program) => ({

@@ -300,7 +300,7 @@ export class ContainerProcess {
   async #spawn(descriptors: ChildDescriptors, startedAtMs: number): Promise<void> {
     const { isolation, cgroup, directory } = this.#dependencies;
     const program = isolation.firstProgram({ ...this.#context, ...this.#target, ...this.#networkOwner }, cgroup);
-    cgroup?.limit(this.#record.config.linux?.resources ?? {});
+    cgroup?.limit(this.#record.config.linux?.resources ?? {}, this.#record.config.max_pids);
     const { child, started } = spawnWaiter(this.#place(program), descriptors, directory);
     const { pid } = child;
     const exited = new Promise<ContainerExit>((resolveExit) => {

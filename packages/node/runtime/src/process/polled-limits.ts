@@ -1,6 +1,6 @@
 /**
- * Enforces limits without a cgroup: once a second, a container that uses too much memory is killed, and so is the
- * largest container of a pod with too many processes. That stops a leak or a fork bomb, but only after the fact.
+ * Enforces limits without a cgroup: once a second, a container that uses too much memory or too many processes is killed,
+ * and so is the largest container of a pod with too many processes. That stops a leak or a fork bomb, but only after the fact.
  *
  * Only memory that the kernel could not reclaim counts, as in a cgroup, so a mapped file on a disk does not. That is the
  * processes' own memory, plus shared memory that no process needs to have mapped: memfds, files in /dev/shm and in
@@ -64,8 +64,9 @@ export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimit
   const poll = async (): Promise<void> => {
     watched = watched.filter(({ container }) => container.record.phase.state === 'running');
     const processesOf = processFinder(isolation);
+    const unlimited = watched.filter((one) => !isEnforced(one, 'pids'));
+    for (const one of unlimited) limitOwnPids(one, processesOf, isolation);
     if (machineTaskCount() > podMaxPids) {
-      const unlimited = watched.filter((one) => !isEnforced(one, 'pids'));
       const pods = new Map(unlimited.map((one) => [one.container.pod.id, one]));
       for (const one of pods.values()) limitPids(podOf(one), processesOf, podMaxPids);
     }
@@ -112,12 +113,24 @@ function memoryLimitOf({ container }: Watched): number {
   return container.record.config.linux?.resources?.memory_limit_in_bytes || Infinity;
 }
 
+function countTasks({ leader, container }: Watched, processesOf: FindProcesses): number {
+  // A zombie has no namespaces any more, but it still has its pid.
+  const pids = new Set(processesOf(leader, container.pod).flatMap((pid) => [pid, ...listChildProcesses(pid)]));
+  return sum([...pids], (pid) => processUsage(pid)?.threads ?? 1);
+}
+
+function limitOwnPids(one: Watched, processesOf: FindProcesses, { initOf }: Isolation): void {
+  const { max_pids: maxPids } = one.container.record.config;
+  if (maxPids === undefined) return;
+  // In a sandbox, the process that waits for the container's first one is in its mount namespace too.
+  const count = countTasks(one, processesOf) - (initOf ? 1 : 0);
+  if (count <= maxPids) return;
+  const message = `The container had ${count} processes and threads; its limit is ${maxPids}`;
+  one.container.kill({ exitCode: 137, reason: 'Error', message });
+}
+
 function limitPids(pod: readonly Watched[], processesOf: FindProcesses, maxPids: number): void {
-  const counts = pod.map(({ leader, container }) => {
-    // A zombie has no namespaces any more, but it still has its pid.
-    const pids = new Set(processesOf(leader, container.pod).flatMap((pid) => [pid, ...listChildProcesses(pid)]));
-    return sum([...pids], (pid) => processUsage(pid)?.threads ?? 1);
-  });
+  const counts = pod.map((one) => countTasks(one, processesOf));
   const total = sum(counts, (count) => count);
   if (total <= maxPids) return;
   const message = `The pod had ${total} processes and threads; its limit is ${maxPids} (--pod-max-pids)`;

@@ -182,6 +182,13 @@ t.test('limits and networks are written into the OCI spec, whose other settings 
     ),
     specOf('own', `${limit('RLIMIT_CPU', unlimited)},${limit('RLIMIT_NOFILE', unlimited)}`),
   );
+  const mounts = [
+    { container_path: '/etc/resolv.conf', host_path: 'own', readonly: false, flags: ['noexec'] },
+  ] as const;
+  t.hasStrict(JSON.parse(editSpec(specOf('own'), containerConfig([], { max_pids: 9, mounts }))), {
+    mounts: [{ options: ['noexec'] }],
+    linux: { resources: { pids: { limit: 9 } } },
+  });
   const joining = containerConfig([], { network: { type: 'container', container_id: 'c2' } });
   t.hasStrict(JSON.parse(editSpec(specOf('own'), joining, specOf('vpn'))), {
     mounts: [{ source: 'vpn', options: ['rbind', 'rprivate', 'ro'] }],

@@ -86,6 +86,19 @@ t.test(
   },
 );
 
+t.test(
+  'a container with more processes than its own limit is killed, unless the kernel keeps it',
+  onLinux,
+  async (t) => {
+    const { watch, poll, kills } = openLimits(t);
+    await watch('over', 'sleep 3600 &', { max_pids: 1 });
+    await watch('at the limit', 'sleep 3600 &', { max_pids: 2 });
+    await watch('in a cgroup', 'sleep 3600 &', { max_pids: 1, controllers: ['pids'] });
+    t.strictSame(await poll(), ['over']);
+    t.equal(kills['over']?.message, 'The container had 2 processes and threads; its limit is 1');
+  },
+);
+
 t.test('a container is killed for memory that it has mapped, or holds in a deleted file', onLinux, async (t) => {
   const { watch, poll, kills } = openLimits(t);
   const shared = mkdtempSync('/dev/shm/test-');

@@ -297,6 +297,7 @@ t.test(
     };
     const cases: readonly (readonly [Partial<Mount>, string, string?])[] = [
       [{}, 'V /data nodev 0'],
+      [{ flags: ['noexec', 'nosuid'] }, 'V /data nodev,noexec,nosuid 0'],
       [{ readonly: true, propagation: 'PROPAGATION_PRIVATE' }, 'V /data ro,nodev 0'],
       [{ propagation: 'PROPAGATION_HOST_TO_CONTAINER' }, 'V /data nodev 1', 'slave'],
       [{ host_path: join(volume, 'link') }, 'V/state /data nodev 0'],

@@ -1,6 +1,7 @@
 /** Applies a pod's `DockerOptions` to the config of a container. Those for names are applied in `host-names.ts`. */
 import {
   type Container,
+  type DockerOptions,
   type Pod,
   type StringMap,
   type Ulimit,
@@ -22,7 +23,17 @@ export interface DockerOptionsContext {
   listPods(): readonly Pod[];
   isTenantPod(pod: Pod, signal: AbortSignal): Promise<boolean>;
   readonly recordEvent: RecordPodEvent;
+  /** Default: those of this process. */
+  readonly ulimitCeilings?: UlimitCeilings;
 }
+
+/** Each function returns the hard limits by their numbers, with `Infinity` for none. */
+interface UlimitCeilings {
+  readonly forTenants: () => readonly number[];
+  readonly forOthers: () => readonly number[];
+}
+
+const ownCeilings: UlimitCeilings = { forTenants: readHardLimits, forOthers: readGrantableLimits };
 
 /** The network that a pod's containers have instead of the pod's own. */
 export interface OtherNetwork {
@@ -73,21 +84,31 @@ interface OptionsRequest {
   readonly signal: AbortSignal;
 }
 
-/** Adds the init process, the stop signal, the limits and the devices. @throws OperatingError `CONTAINER_CONFIG` */
+/** Adds the init process, the stop signal, the limits, the flags of mounts and the devices. @throws OperatingError `CONTAINER_CONFIG` */
 export async function withProcessOptions(
   config: ContainerConfig,
   { pod, container, signal }: OptionsRequest,
   context: DockerOptionsContext,
 ): Promise<ContainerConfig> {
   if (!isFirst(pod, container)) return config;
-  const { init, stopSignal, ulimits = [], devices = [] } = readDockerOptions(pod);
+  const { init, stopSignal, ulimits = [], maxPids, mountFlags, devices = [] } = readDockerOptions(pod);
   const rlimits = ulimits.length > 0 ? await grantLimits(ulimits, { pod, container, signal }, context) : undefined;
+  const flagged = mountFlags ? withMountFlags(config, mountFlags) : config;
   return {
-    ...(devices.length > 0 ? withDevices(config, { pod, container }, devices) : config),
+    ...(devices.length > 0 ? withDevices(flagged, { pod, container }, devices) : flagged),
     ...(init === true && { has_init: true }),
     ...(stopSignal !== undefined && { stop_signal: stopSignal }),
     ...(rlimits && { rlimits }),
+    ...(maxPids !== undefined && { max_pids: maxPids }),
   };
+}
+
+function withMountFlags(config: ContainerConfig, byPath: NonNullable<DockerOptions['mountFlags']>): ContainerConfig {
+  const mounts = config.mounts.map((mount) => {
+    const flags = Object.hasOwn(byPath, mount.container_path) ? byPath[mount.container_path] : undefined;
+    return flags ? { ...mount, flags } : mount;
+  });
+  return { ...config, mounts };
 }
 
 /** A higher limit would let a tenant lock the machine's memory or get real-time priority, so a tenant gets at most the kubelet's. */
@@ -96,7 +117,8 @@ async function grantLimits(
   { pod, signal }: OptionsRequest,
   context: DockerOptionsContext,
 ): Promise<readonly Rlimit[]> {
-  const ceilings = (await context.isTenantPod(pod, signal)) ? readHardLimits() : readGrantableLimits();
+  const { forTenants, forOthers } = context.ulimitCeilings ?? ownCeilings;
+  const ceilings = (await context.isTenantPod(pod, signal)) ? forTenants() : forOthers();
   const { rlimits, lowered } = fitLimits(ulimits, ceilings);
   if (lowered.length > 0) {
     const message = `These ulimits are lowered to the most that this node grants the pod: ${lowered.join(', ')}`;

@@ -45,9 +45,8 @@ export function fillVolume(mount: Mount, { pod }: RootContext): Step[] {
 export function mountVolume(mount: Mount, context: RootContext): Step[] {
   const { host_path: hostPath, container_path: path } = mount;
   const source = sourceOf(mount);
-  const options = [volumeOptions(source, mount, context), ...(isIdmapped(source, mount, context) ? ['idmap'] : [])]
-    .filter(Boolean)
-    .join();
+  const idmap = isIdmapped(source, mount, context) ? ['idmap'] : [];
+  const options = [volumeOptions(source, mount, context), ...(mount.flags ?? []), ...idmap].filter(Boolean).join();
   if (sharesWithMachine(mount)) {
     // A mask in this volume would propagate to the machine. Only a privileged container can have such a volume.
     if (findContainingMount(source)?.isShared === true) return [['mount_from_machine', source, path, options]];
