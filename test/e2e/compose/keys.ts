@@ -27,6 +27,8 @@ services:
     stop_grace_period: 10m
     hostname: mail.example.com
     ulimits: {nofile: {soft: 100, hard: 200}, core: 0}
+    pids_limit: 500
+    tmpfs: /scratch
     sysctls: {net.core.somaxconn: 1234}
     dns_search: ""
     extra_hosts: ["host.docker.internal:host-gateway", "odd_name:192.0.2.9"]
@@ -49,6 +51,7 @@ echo nameserver 192.0.2.53 >> /etc/resolv.conf
 echo logged > /proc/1/fd/1
 echo $(hostname) $(cat /proc/1/comm /proc/sys/net/core/somaxconn) $(ulimit -Sn) $(ulimit -Hn) $(ulimit -Hc) | report vpn
 report hosts < /etc/hosts
+grep ' /scratch ' /proc/mounts | report tmpfs
 while :; do sleep 1000 & wait; done`,
   'scripts/side': `${library}
 until grep -q 192.0.2.53 /etc/resolv.conf; do sleep 0.2; done
@@ -95,6 +98,7 @@ export async function testKeys(t: Test, cluster: Cluster): Promise<void> {
     'the process has its settings',
   );
   t.match(await readReport(one, 'hosts'), /^10\.[\d.]+\thost.docker.internal\n192.0.2.9\todd_name$/m);
+  t.match(await readReport(one, 'tmpfs'), 'nosuid,nodev,noexec', "a tmpfs has Docker's flags");
   t.equal(await readReport(one, 'side'), 'shared\n', "a service has the other's loopback and resolv.conf");
   t.equal(
     await readReport(one, 'resolver'),

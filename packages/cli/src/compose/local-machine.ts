@@ -34,6 +34,7 @@ export async function localPortOf(port: number): Promise<number> {
 /**
  * Returns the project with another number for each port that the user can't bind, and that the cluster would not move or would move onto
  * another port of the project.
+ * @throws OperatingError `COMPOSE_INVALID` for such a port of a service in the network mode `host`, where it can't have another number
  * @param toLocalPort Default: `localPortOf`
  */
 export async function withBindablePorts(
@@ -46,7 +47,15 @@ export async function withBindablePorts(
   const taken = new Set(ports.map(numberOf));
   const local = new Map<number, number>();
   for (const number of taken) local.set(number, number && (await toLocalPort(number)));
+  for (const [name, service] of Object.entries(project.services)) {
+    for (const { target } of service.network_mode === 'host' ? (service.ports ?? []) : []) {
+      if ((await toLocalPort(target)) === target) continue;
+      const message = `port ${target} of service ${name} needs root, and can't be moved in network mode host`;
+      throw new OperatingError('COMPOSE_INVALID', `${message}: remove network_mode, or let it listen at a higher port`);
+    }
+  }
   return withServices(project, (service, name) => {
+    if (service.network_mode === 'host') return service;
     const moved = service.ports?.map((port) => {
       const wanted = numberOf(port);
       const usual = local.get(wanted) ?? wanted;

@@ -305,3 +305,14 @@ void t.test('a port that needs root never takes the place of another port of the
     t.strictSame([numbers, warnings.length], [published, warningCount], ports.join());
   }
 });
+
+void t.test('a port that needs root is refused in the network mode host, where it has no substitute', async (t) => {
+  const fit = (port: string) => {
+    const services = { web: { image: 'i', network_mode: 'host', ports: [port] } };
+    const cwd = t.testdir({ 'compose.yaml': JSON.stringify({ services }) });
+    const project = loadProject({ cwd, env: {}, name: 'shop', warn: t.fail });
+    return withBindablePorts(project, t.fail, async (number) => (number < 1024 ? number + 8000 : number));
+  };
+  await t.rejects(fit('8080:80'), /port 80 of service web needs root, and can't be moved/);
+  await t.resolves(fit('80:8080'));
+});

@@ -60,6 +60,8 @@ function lossesOf(subject: Subject, unnamed: readonly string[]): readonly string
     init: options.init,
     stop_signal: options.stopSignal,
     ulimits: options.ulimits,
+    pids_limit: options.maxPids,
+    'tmpfs options': options.mountFlags,
     devices: options.devices,
     hostname: options.hostname,
     domainname: options.domainName,

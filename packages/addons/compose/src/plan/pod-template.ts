@@ -110,10 +110,13 @@ function networkOwnerSelector({ networkMode, networkService: name }: Task): Stri
 export function dockerOptionsOf(subject: Subject): DockerOptions {
   const { task } = subject.spec;
   const devices = (task.mounts ?? []).filter(({ type }) => type === 'device').map(({ target }) => target);
+  const flagged = (task.mounts ?? []).flatMap(({ target, flags }) => (flags ? [[target, flags] as const] : []));
   return {
     init: task.init || undefined,
     stopSignal: task.stopSignal,
     ulimits: task.ulimits,
+    maxPids: task.maxPids,
+    mountFlags: flagged.length > 0 ? Object.fromEntries(flagged) : undefined,
     devices: devices.length > 0 ? devices : undefined,
     anySysctl: task.sysctls && true,
     network: task.networkMode === 'loopback' ? 'loopback' : networkOwnerSelector(task),

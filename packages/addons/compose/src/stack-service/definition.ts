@@ -1,5 +1,5 @@
 /** The CustomResourceDefinition of StackService. The compiler checks that each schema has exactly the fields of its type. */
-import type { KubeObject } from '@flotilla/api';
+import { type KubeObject, kernelMaxPids, mountFlagNames } from '@flotilla/api';
 import { nameMaxLength } from './names.ts';
 import { type StackServiceSpec, type StackServiceStatus, stackServices } from './stack-service.ts';
 import type * as types from './stack-service.ts';
@@ -36,6 +36,7 @@ const mount = objectOf<types.Mount>(
     subPath: text,
     followsHost: flag,
     sizeBytes: bytes,
+    flags: { ...listOf(oneOf(...mountFlagNames)), maxItems: mountFlagNames.length },
   },
   'type',
   'target',
@@ -85,6 +86,7 @@ const task = objectOf<types.Task>(
     hostNamespaces: listOf(oneOf('pid', 'ipc')),
     init: flag,
     ulimits: listOf(objectOf({ name: text, soft: limit, hard: limit }, 'name', 'soft', 'hard')),
+    maxPids: { ...count, minimum: 1, maximum: kernelMaxPids },
     sysctls: textMap,
     postStart: listOf(text),
     preStop: listOf(text),

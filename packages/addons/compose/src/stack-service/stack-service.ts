@@ -4,7 +4,7 @@
  *
  * All names of objects mean objects in the StackService's own namespace.
  */
-import type { DockerHealthcheck, HostEntry, KubeObject, StringMap, Ulimit } from '@flotilla/api';
+import type { DockerHealthcheck, HostEntry, KubeObject, MountFlag, StringMap, Ulimit } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 
 export const stackServices: ResourceType<StackService> & { readonly apiVersion: string } = {
@@ -94,6 +94,8 @@ export interface Task {
   /** Whether the program runs below an init process. */
   readonly init?: boolean | undefined;
   readonly ulimits?: readonly Ulimit[] | undefined;
+  /** The most processes and threads. Default: only the node's limit for a pod. */
+  readonly maxPids?: number | undefined;
   /** Only those of the container's own network and IPC namespaces. */
   readonly sysctls?: StringMap | undefined;
   /** Commands that run in the container, after its start and before its stop signal. */
@@ -163,6 +165,8 @@ export interface Mount {
   readonly followsHost?: boolean | undefined;
   /** `tmpfs` only. */
   readonly sizeBytes?: number | undefined;
+  /** Default: programs on the mount can be executed, also with their setuid bits. */
+  readonly flags?: readonly MountFlag[] | undefined;
 }
 
 /**

@@ -116,3 +116,11 @@ await t.test(
     t.strictSame(describe({ condition: 'any', maxRestarts: 2 }), ['Job', ...layers]);
   },
 );
+
+await t.test('the limit on processes and the flags of mounts are options for the kubelet', async (t) => {
+  const mounts = [
+    { type: 'tmpfs', target: '/a', flags: ['noexec'] },
+    { type: 'tmpfs', target: '/b' },
+  ] as const;
+  t.strictSame(optionsOf({ maxPids: 9, mounts }), { maxPids: 9, mountFlags: { '/a': ['noexec'] } });
+});

@@ -34,6 +34,7 @@ const task: Required<Task> = {
   hostNamespaces: ['pid', 'ipc'],
   init: true,
   ulimits: [{ name: 'nofile', soft: 0, hard: -1 }],
+  maxPids: 1,
   sysctls: { 'net.a': '1' },
   postStart: ['a'],
   preStop: ['b'],
@@ -47,7 +48,7 @@ const task: Required<Task> = {
     { type: 'volume', source: 's', target: '/a', readOnly: true, noCopy: true, subPath: 'p' },
     { type: 'bind', target: '/b', followsHost: true },
     { type: 'device', target: '/f' },
-    { type: 'tmpfs', target: '/c', sizeBytes: 2 ** 40 },
+    { type: 'tmpfs', target: '/c', sizeBytes: 2 ** 40, flags: ['noexec', 'nosuid'] },
   ],
   files: [
     { kind: 'Secret', name: 'n', key: 'k', target: '/d', mode: 0o777 },

@@ -56,7 +56,9 @@ export function specAfterUp(
 
 /** Returns the settings whose change makes Docker Compose recreate a container. */
 function containerSettings({ task, ports }: StackServiceSpec): object {
-  return { ...task, ports, pullPolicy: undefined, forceUpdate: undefined, retention: undefined };
+  // Earlier versions wrote no flags for a tmpfs. Adding them takes only a restart, which keeps the writable layer.
+  const mounts = task.mounts?.map((mount) => ({ ...mount, flags: undefined }));
+  return { ...task, mounts, ports, pullPolicy: undefined, forceUpdate: undefined, retention: undefined };
 }
 
 /**

@@ -34,9 +34,12 @@ export interface Joining extends Site {
 /** @throws OperatingError `COMPOSE_NETWORK_UNAVAILABLE` */
 export async function joinNetworks(joining: Joining, networks: readonly ProjectNetwork[]): Promise<void> {
   await labelNamespace(joining, networks);
-  const subnets = networks.flatMap(({ name, subnet }) => (subnet === undefined ? [] : { name, subnet }));
   try {
-    for (const { name, subnet } of subnets) await reserveSubnet(joining, { name, subnet });
+    for (const { name, naming, subnet: given } of networks) {
+      if (given === undefined) continue;
+      const subnet = naming === 'external' ? await findExternalSubnet(joining, { name, address: given }) : given;
+      await reserveSubnet(joining, { name, subnet });
+    }
   } catch (error) {
     if (!isForbidden(error)) throw error;
     const message = 'fixed addresses need a ServiceCIDR, which you may not create: remove ipv4_address';
@@ -69,6 +72,28 @@ async function labelNamespace({ api, home, warn }: Joining, networks: readonly P
     for (const { name } of shared)
       warn(`network ${name} joins only this project's services: you may not label the namespace ${home.metadata.name}`);
   }
+}
+
+/**
+ * Returns the subnet that a project has reserved for the network. A guess would not do: an external network is often a macvlan in the
+ * user's LAN, and no pod reaches a host whose address lies in a ServiceCIDR.
+ * @param address as a /32
+ */
+async function findExternalSubnet({ api }: Joining, { name, address }: { name: string; address: string }) {
+  const number = parseIpRange(address)?.first ?? 0n;
+  const { items } = await api.resource(serviceCidrs).list({ labelSelector: `${subnetLabel}=${toObjectName(name)}` });
+  const subnet = items
+    .flatMap(({ spec }) => spec.cidrs ?? [])
+    .find((cidr) => {
+      const range = parseIpRange(cidr);
+      return range?.family === 'IPv4' && range.first < number && number < range.last;
+    });
+  if (subnet !== undefined) return subnet;
+  throw new OperatingError(
+    'COMPOSE_NETWORK_UNAVAILABLE',
+    `the address ${address.split('/')[0]} lies in no known subnet of the external network ${name}. If that network is your LAN, ` +
+      `remove ipv4_address and publish ports. Otherwise replace \`external: true\` with \`name: ${name}\` and the subnet in \`ipam\``,
+  );
 }
 
 async function reserveSubnet(joining: Joining, { name, subnet }: { name: string; subnet: string }): Promise<void> {

@@ -35,7 +35,7 @@ export interface ProjectNetwork {
   readonly naming: 'default' | 'named' | 'external';
   readonly isInternal: boolean;
   readonly wantsIpv6: boolean;
-  /** The CIDR of a service's fixed address. */
+  /** The CIDR of a service's fixed address. For an external network it is that address alone. */
   readonly subnet?: string | undefined;
 }
 

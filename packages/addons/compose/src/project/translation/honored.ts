@@ -9,12 +9,11 @@ interface Keys {
 
 const all = (names: string): Keys => Object.fromEntries(names.split(/\s+/).map((name) => [name, true]));
 
-const resources = all('cpus memory');
 const fileReference = all('source target mode');
 const service: Keys = {
-  ...all(`annotations attach cap_add cap_drop cgroup command container_name cpu_period cpu_quota cpus depends_on devices dns
+  ...all(`annotations attach cap_add cap_drop cgroup command container_name cpu_period cpu_quota cpu_shares cpus depends_on devices dns
     dns_opt dns_search domainname entrypoint environment expose extra_hosts group_add hostname image init ipc isolation label_file
-    labels links mem_limit mem_reservation network_mode pid platform ports post_start pre_start pre_stop privileged profiles
+    labels links mem_limit mem_reservation network_mode pid pids_limit platform ports post_start pre_start pre_stop privileged profiles
     pull_policy read_only restart runtime scale security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty
     ulimits user userns_mode uts volumes_from working_dir`),
   build: {
@@ -27,7 +26,7 @@ const service: Keys = {
   secrets: fileReference,
   deploy: {
     ...all('endpoint_mode labels mode placement replicas rollback_config update_config'),
-    resources: { limits: resources, reservations: resources },
+    resources: { limits: all('cpus memory pids'), reservations: all('cpus memory') },
     restart_policy: all('condition max_attempts'),
   },
   develop: {

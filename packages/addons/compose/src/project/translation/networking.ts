@@ -37,7 +37,7 @@ export function translateNetworking(subject: Subject): Partial<Task> {
   const { name, service } = subject;
   const [ownerName, owner] = findNetworkOwner(subject);
   const mode = owner.network_mode;
-  if (mode === 'host') return { ...namesOf(subject), ...hostNetworkOf(subject) };
+  if (mode === 'host') return { ...namesOf(subject), ...hostNetworkOf(subject, owner) };
   if (mode === 'none') return { ...namesOf(subject), networkMode: 'loopback' };
   if (ownerName !== name) {
     for (const key of ['hostname', 'domainname', 'extra_hosts', 'dns', 'dns_search', 'dns_opt'] as const) {
@@ -53,11 +53,20 @@ export function translateNetworking(subject: Subject): Partial<Task> {
   return { ...namesOf(subject), networks };
 }
 
-function hostNetworkOf({ service, context, warn }: Subject): Partial<Task> {
-  if (context.isLocal) {
-    const limits = "the service does not reach this machine's localhost, and only the ports in `ports` answer there";
-    warn('network_mode', `host is the network of the cluster's node, not of this machine: ${limits}`);
-  }
+/** Says how the node of a local cluster differs from the machine, and what to write. See docs/decisions/compose-host-network.md. */
+function describeNodeNetwork({ ports = [] }: Service): readonly string[] {
+  const served = [...new Set(ports.map(({ target }) => target))].join(', ');
+  return [
+    "host is the network of the cluster's node, not of this machine: the service does not see this machine's interfaces, firewall or LAN broadcasts",
+    served === ''
+      ? 'no port of the service answers on this machine: add `ports: ["PORT:PORT"]` for each, and let it listen at all addresses'
+      : `only the ports in \`ports\` (${served}) answer at this machine's 127.0.0.1, and only if the service listens at all addresses`,
+    "at 127.0.0.1 the service reaches only those TCP ports of this machine that the cluster's config lists, as in `network: { hostPorts: [5432] }`",
+  ];
+}
+
+function hostNetworkOf({ service, context, warn }: Subject, owner: Service): Partial<Task> {
+  for (const difference of context.isLocal ? describeNodeNetwork(owner) : []) warn('network_mode', difference);
   for (const key of ['hostname', 'domainname'] as const)
     if (service[key]) warn(key, "ignored: in network mode host, the service has its node's name");
   return { networkMode: 'host', hostname: undefined, domainName: undefined };
@@ -106,9 +115,8 @@ function attachmentOf(key: string, subject: Subject): NetworkAttachment {
   const { project } = context;
   const { name = key, internal = false, external, enable_ipv6: ipv6 = false } = project.networks[key] ?? {};
   const { aliases = [], ipv4_address: given } = service.networks?.[key] ?? {};
-  const isVirtual = checkNetwork(key, context);
-  if (given && !isVirtual) subject.warn('networks', `the address ${given} is ignored, like the driver of ${key}`);
-  const address = (isVirtual && given) || undefined;
+  checkNetwork(key, context);
+  const address = given || undefined;
   context.addNetwork({
     name,
     ownName: toObjectName(key),
@@ -145,8 +153,8 @@ const restrictingOptions: ReadonlyMap<string, RegExp> = new Map([
   ['encrypted', /^false$/],
 ]);
 
-/** Returns whether the network is one of Docker's own. Others, such as macvlan, put a service into the machine's LAN. */
-function checkNetwork(key: string, { project, warn }: Context): boolean {
+/** @throws OperatingError `COMPOSE_INVALID` if the services would be on another kind of network, or on a more open one */
+function checkNetwork(key: string, { project, warn }: Context): void {
   const { driver, driver_opts: options = {}, enable_ipv4: ipv4, ipam = {} } = project.networks[key] ?? {};
   const path = (...keys: string[]): string[] => ['networks', key, ...keys];
   for (const [option, value] of Object.entries(options)) {
@@ -163,26 +171,26 @@ function checkNetwork(key: string, { project, warn }: Context): boolean {
   if (ipv4 === false) warn(path('enable_ipv4'), 'ignored: not supported');
   if (ipam.driver && ipam.driver !== 'default') warn(path('ipam', 'driver'), 'ignored: not supported');
   if (driver && driver !== 'bridge' && driver !== 'overlay') {
-    if (driver !== 'macvlan' && driver !== 'ipvlan')
-      throw invalidFileError(
-        project.positionOf(path('driver')),
-        'not supported, and the traffic would take another way',
-      );
-    return warn(path('driver'), "ignored: the services get no addresses in this machine's network") ?? false;
+    const problem =
+      driver === 'macvlan' || driver === 'ipvlan'
+        ? "the services would have the machine's address in your LAN, past the rules for their own addresses or their VLAN: " +
+          'remove the driver, ipam and ipv4_address, and publish their ports with `ports`'
+        : 'the traffic would take another way';
+    throw invalidFileError(project.positionOf(path('driver')), `not supported, and ${problem}`);
   }
   if (ipam.config?.length) {
     const limit = "a service's connections come from its pod's address, which lies outside these subnets";
     warn(path('ipam', 'config'), `a service answers at its ipv4_address, but ${limit}`);
   }
-  return true;
 }
 
-/** An external network does not say what its subnet is. */
+/** An external network does not say what its subnet is, so the result is then the address alone, as a /32. */
 function findSubnet(key: string, address: string, { context, refuse }: Subject): string {
   const { external, ipam } = context.project.networks[key] ?? {};
   if (isIP(address) !== 4) refuse('networks', `"${address}" is not an IPv4 address`);
+  if (external) return `${address}/32`;
   const number = ipNumber(address) ?? 0n;
-  const subnets = external ? [address.replace(/\d+$/, '0/24')] : (ipam?.config ?? []).map(({ subnet = '' }) => subnet);
+  const subnets = (ipam?.config ?? []).map(({ subnet = '' }) => subnet);
   const contains = (subnet: string): boolean => {
     const range = parseIpRange(subnet);
     return range?.family === 'IPv4' && range.first < number && number < range.last;

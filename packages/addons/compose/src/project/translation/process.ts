@@ -1,12 +1,14 @@
 /** The keys of a service that shape its process: its init process, signals, limits, sysctls and hooks. */
 import { constants } from 'node:os';
-import type { StringMap, Ulimit } from '@flotilla/api';
+import { type StringMap, type Ulimit, kernelMaxPids } from '@flotilla/api';
 import type { Task } from '../../stack-service/stack-service.ts';
 import { type Subject, toWholeSeconds, unlessEmpty } from './subject.ts';
 
 const lastSignal = 64;
 /** SIGRTMIN as the C library defines it on Linux. */
 const firstRealTimeSignal = 34;
+/** The default of the kubelet's `--pod-max-pids`. */
+const usualPodMaxPids = 4096;
 
 export function translateProcess(subject: Subject): Partial<Task> {
   const { service, refuse } = subject;
@@ -22,6 +24,7 @@ export function translateProcess(subject: Subject): Partial<Task> {
     stdin: service.stdin_open,
     init: service.init || undefined,
     ulimits: unlessEmpty(ulimitsOf(subject)),
+    maxPids: maxPidsOf(subject),
     sysctls: unlessEmpty(sysctlsOf(subject)),
     postStart: hookCommand('post_start', subject),
     preStop: hookCommand('pre_stop', subject),
@@ -34,6 +37,16 @@ function ulimitsOf({ service }: Subject): readonly Ulimit[] {
   return Object.entries(service.ulimits ?? {}).map(([name, limit]) =>
     typeof limit === 'number' ? { name, soft: limit, hard: limit } : { name, ...limit },
   );
+}
+
+/** For Docker, a negative limit is none. */
+function maxPidsOf({ service, warn }: Subject): number | undefined {
+  const limit = service.pids_limit || service.deploy?.resources?.limits?.pids || 0;
+  if (limit < 0 || limit > usualPodMaxPids) {
+    const key = service.pids_limit ? 'pids_limit' : 'deploy.resources.limits.pids';
+    warn(key, `a service has at most ${usualPodMaxPids} processes and threads, unless its node sets --pod-max-pids`);
+  }
+  return limit > 0 ? Math.min(limit, kernelMaxPids) : undefined;
 }
 
 /** Like Docker, it allows the sysctls of the namespaces that the container has for itself. */

@@ -86,6 +86,8 @@ function taskOf(subject: Subject): Task {
   );
   const { cpu_quota: quota = 0, cpu_period: period } = service;
   const cpus = limits?.cpus || service.cpus || quota / (period || defaultCpuPeriod);
+  if (service.cpu_shares)
+    subject.warn('cpu_shares', 'ignored: services share the CPUs in proportion to deploy.resources.reservations.cpus');
   const memoryBytes = limits?.memory || service.mem_limit || 0;
   return {
     image: resolveServiceImage(context.project, name),

@@ -4,9 +4,11 @@ import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, posix } from 'node:path';
 import {
   type ConfigMap,
+  type MountFlag,
   type PersistentVolumeClaim,
   type Secret,
   type StringMap,
+  mountFlagNames,
   volumePerNodeAnnotation,
 } from '@flotilla/api';
 import { toObjectName, shortHash, volumeNameAnnotation } from '../../stack-service/names.ts';
@@ -17,7 +19,7 @@ import { parseBytes } from '../loader/scalars.ts';
 import type { Service, Mount as ServiceMount } from '../loader/schema.ts';
 import { type Context, labelsToAnnotations, projectObjectMetadata } from './context.ts';
 import { isGlobalService, namedVolumesOf } from './pinning.ts';
-import { type Subject, givenEntries } from './subject.ts';
+import { type Subject, givenEntries, unlessEmpty } from './subject.ts';
 
 /** The only key of each Secret and ConfigMap, also of an external one. */
 export const contentKey = 'content';
@@ -89,7 +91,7 @@ export function volumeClaimName(project: Project, key: string): string {
 function mountOf(mount: ServiceMount, path: readonly string[], context: Context): Mount | FileMount | undefined {
   const { type, source, target, volume: options } = mount;
   const common = { target: posix.resolve('/', target), readOnly: mount.read_only || undefined };
-  if (type === 'tmpfs') return { type, ...common, sizeBytes: mount.tmpfs?.size || undefined };
+  if (type === 'tmpfs') return { type, ...common, sizeBytes: mount.tmpfs?.size || undefined, flags: tmpfsFlags([]) };
   if (type === 'bind') return bindOf(mount, path, context);
   if (type !== 'volume') throw invalidFileError(context.project.positionOf(path), `the type ${type} is not supported`);
   const volume = { type, ...common, noCopy: options?.nocopy, subPath: options?.subpath };
@@ -176,7 +178,14 @@ function warnIfOutsideProject(file: string, path: readonly string[], { project, 
 }
 
 /** Every tmpfs is writable for all users, so it suits any `uid` and `gid`. */
-const usualTmpfsOption = /^(r[ow]|exec|nodev|mode=[01]?777|[ug]id=\d+|)$/;
+const usualTmpfsOption = /^(r[ow]|(no)?exec|(no)?suid|nodev|mode=[01]?777|[ug]id=\d+|)$/;
+
+/** As in Docker, a tmpfs is `noexec` and `nosuid`, unless `exec` or `suid` is the last option that speaks of it. */
+function tmpfsFlags(options: readonly string[]): readonly MountFlag[] | undefined {
+  const isLifted = (flag: MountFlag): boolean =>
+    options.lastIndexOf(flag.slice('no'.length)) > options.lastIndexOf(flag);
+  return unlessEmpty(mountFlagNames.filter((flag) => !isLifted(flag)));
+}
 
 function tmpfsOf(spec: string, { warn }: Subject): Mount {
   const [target = '', list = ''] = spec.split(':');
@@ -190,6 +199,7 @@ function tmpfsOf(spec: string, { warn }: Subject): Mount {
     target: posix.resolve('/', target),
     readOnly,
     sizeBytes: options.map(sizeOf).findLast(Boolean),
+    flags: tmpfsFlags(list.split(',')),
   };
 }
 

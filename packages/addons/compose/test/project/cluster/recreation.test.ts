@@ -138,3 +138,17 @@ await t.test("an earlier version's jobs, named volumes and tmpfs mounts hold not
     message: /^service db was started by an earlier version .* Named volumes and bind mounts are safe/,
   });
 });
+
+await t.test(
+  'a tmpfs that an earlier version wrote without flags gets them, and the writable layer stays',
+  async (t) => {
+    const tmpfs = { type: 'tmpfs', target: '/tmp' } as const;
+    const mounts = [{ ...tmpfs, flags: ['noexec'] }] as const;
+    const { task } = specAfterUp(
+      { task: { ...file.task, mounts } },
+      stateOf({ task: { ...stored.task, mounts: [tmpfs] } }),
+      plain,
+    );
+    t.strictSame([task.mounts, task.retention], [mounts, retention]);
+  },
+);

@@ -168,3 +168,19 @@ await t.test('down takes a project off its networks, except an internal one that
   await cluster.down('two');
   t.strictSame(await labelsOf('two'), []);
 });
+
+await t.test('a fixed address on an external network needs a subnet that a project has declared', async (t) => {
+  const cluster = openCluster();
+  const at = (address: string, network: string): string =>
+    `${web(`networks: {lan: {ipv4_address: ${address}}}`)}\nnetworks: {lan: {${network}}}`;
+  const listSubnets = async () =>
+    (await cluster.api.resource(serviceCidrs).list()).items.flatMap(({ spec }) => spec.cidrs);
+  const unknown = /192.168.1.50 lies in no known subnet of the external network lan/;
+  await t.rejects(cluster.up('one', at('192.168.1.50', 'external: true')), unknown);
+  t.strictSame(await listSubnets(), [], 'no address of the LAN is hidden');
+  await cluster.up('two', at('172.22.1.9', 'name: lan, ipam: {config: [{subnet: 172.22.0.0/16}]}'));
+  await t.rejects(cluster.up('one', at('192.168.1.50', 'external: true')), unknown);
+  await cluster.up('one', at('172.22.2.9', 'external: true'));
+  await cluster.down('two');
+  t.strictSame(await listSubnets(), ['172.22.0.0/16'], 'the subnet stays while a project has an address in it');
+});

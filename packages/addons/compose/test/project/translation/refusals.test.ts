@@ -87,6 +87,8 @@ await t.test('a key whose absence would be dangerous, or whose value Docker refu
     ['', /encrypted: .* more open/, network('driver_opts: {encrypted: ""}')],
     ['', /enable_icc: .* more open/, network('driver_opts: {com.docker.network.bridge.enable_icc: "false"}')],
     ['', /driver: .* another way/, network('driver: wireguard')],
+    ['', /driver: .* in your LAN.* with `ports`/, network('driver: macvlan')],
+    ['', /driver: .* in your LAN/, network('driver: ipvlan')],
   ];
   for (const [keys, problem, more] of cases)
     t.match(

@@ -16,8 +16,13 @@ type TaskCase = readonly [keys: string, fields: object, ...warnings: readonly st
 
 const aliased = (...aliases: readonly string[]) => ({ networks: [{ name: 'default', aliases }] });
 const notMissing = 'pull_policy: ignored: the image is fetched only if it is missing';
-const onNodeNetwork =
-  "network_mode: host is the network of the cluster's node, not of this machine: the service does not reach this machine's localhost, and only the ports in `ports` answer there";
+const onNodeNetwork = (aboutPorts: string): readonly string[] =>
+  [
+    "host is the network of the cluster's node, not of this machine: the service does not see this machine's interfaces, firewall or LAN broadcasts",
+    aboutPorts,
+    "at 127.0.0.1 the service reaches only those TCP ports of this machine that the cluster's config lists, as in `network: { hostPorts: [5432] }`",
+  ].map((text) => `network_mode: ${text}`);
+const podLimit = 'pids_limit: a service has at most 4096 processes and threads, unless its node sets --pod-max-pids';
 
 const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
   'the process': [
@@ -152,6 +157,13 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
       { limits: { cpus: 2, memoryBytes: 2048 }, reservations: { cpus: 1, memoryBytes: 1024 } },
     ],
   ],
+  'the number of processes': [
+    ['pids_limit: 9', { maxPids: 9 }],
+    ['deploy: {resources: {limits: {pids: 4096}}}', { maxPids: 4096 }],
+    ['pids_limit: 0', {}],
+    ['pids_limit: -1', {}, podLimit],
+    ['pids_limit: 99999999', { maxPids: 2 ** 22 }, podLimit],
+  ],
   placement: [
     [
       'deploy: {placement: {constraints: [node.role==worker], preferences: [{spread: node.labels.a}, {}], max_replicas_per_node: 1}}',
@@ -187,7 +199,16 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
     [
       'network_mode: host, dns_search: a',
       { networks: undefined, networkMode: 'host', dnsSearch: ['a'] },
-      onNodeNetwork,
+      ...onNodeNetwork(
+        'no port of the service answers on this machine: add `ports: ["PORT:PORT"]` for each, and let it listen at all addresses',
+      ),
+    ],
+    [
+      'network_mode: host, ports: ["1:8123", 9000]',
+      { networks: undefined, networkMode: 'host' },
+      ...onNodeNetwork(
+        "only the ports in `ports` (8123, 9000) answer at this machine's 127.0.0.1, and only if the service listens at all addresses",
+      ),
     ],
     ['network_mode: none', { networks: undefined, networkMode: 'loopback' }],
     [
@@ -207,7 +228,12 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
     ],
   ],
   'keys without effect': [
-    ['pids_limit: 9, storage_opt: {}, oom_kill_disable: false', {}, 'pids_limit: ignored: not supported'],
+    ['cpuset: "1", storage_opt: {}, oom_kill_disable: false', {}, 'cpuset: ignored: not supported'],
+    [
+      'cpu_shares: 512',
+      {},
+      'cpu_shares: ignored: services share the CPUs in proportion to deploy.resources.reservations.cpus',
+    ],
     ['mem_swappiness: 0', {}, 'mem_swappiness: ignored: not supported'],
     ['build: {target: t, cache_from: [a], cache_to: [a]}', {}, 'build.cache_to: ignored: not supported'],
     [
@@ -307,13 +333,13 @@ services:
   web: {image: i, networks: [my_net, b, c, d]}
   db: {image: i, links: [web]}
   debug: {image: i, profiles: [debug], links: ["web:site", "db:sql"]}
-networks: {my_net: {internal: true, driver: bridge}, b: {driver: overlay, internal: false}, c: {driver: macvlan}, d: {external: true}}`);
+networks: {my_net: {internal: true, driver: bridge}, b: {driver: overlay, internal: false}, c: {}, d: {external: true}}`);
   const aliases = ['site'];
   t.strictSame(task?.networks, [
     { name: 'my-net-01e69', aliases, internal: true },
     ...['b', 'c', 'd'].map((name) => ({ name, aliases })),
   ]);
-  t.strictSame(warnings, ["networks.c.driver: ignored: the services get no addresses in this machine's network"]);
+  t.strictSame(warnings, []);
 });
 
 await t.test('a port is published at the address that the kind of cluster can serve', async (t) => {

@@ -37,6 +37,7 @@ function storage(text: string, setup: TranslationSetup = {}): unknown {
 }
 
 await t.test('anonymous volumes and tmpfs mounts need no object', async (t) => {
+  const flags = ['noexec', 'nosuid'];
   const cases: readonly (readonly [string, readonly object[], ...string[]])[] = [
     ['volumes: [data]', [{ type: 'volume', target: '/data' }]],
     [
@@ -46,23 +47,25 @@ await t.test('anonymous volumes and tmpfs mounts need no object', async (t) => {
     [
       'volumes: [{type: tmpfs, target: /a, tmpfs: {size: 1k}}, {type: tmpfs, target: /b}]',
       [
-        { type: 'tmpfs', target: '/a', sizeBytes: 1024 },
-        { type: 'tmpfs', target: '/b' },
+        { type: 'tmpfs', target: '/a', sizeBytes: 1024, flags },
+        { type: 'tmpfs', target: '/b', flags },
       ],
     ],
     [
       'shm_size: 1k, tmpfs: /a',
       [
-        { type: 'tmpfs', target: '/a' },
+        { type: 'tmpfs', target: '/a', flags },
         { type: 'tmpfs', target: '/dev/shm', sizeBytes: 1024 },
       ],
     ],
     [
-      'tmpfs: "/a:ro,size=1k,size=2k,exec,mode=1777,uid=5,noexec"',
-      [{ type: 'tmpfs', target: '/a', readOnly: true, sizeBytes: 2048 }],
-      'tmpfs: option noexec is ignored',
+      'tmpfs: "/a:ro,size=1k,size=2k,exec,mode=1777,uid=5,noexec,noatime"',
+      [{ type: 'tmpfs', target: '/a', readOnly: true, sizeBytes: 2048, flags }],
+      'tmpfs: option noatime is ignored',
     ],
-    ['shm_size: 1k, tmpfs: /dev/shm', [{ type: 'tmpfs', target: '/dev/shm' }]],
+    ['tmpfs: "/a:noexec,exec"', [{ type: 'tmpfs', target: '/a', flags: ['nosuid'] }]],
+    ['tmpfs: "/a:exec,suid"', [{ type: 'tmpfs', target: '/a' }]],
+    ['shm_size: 1k, tmpfs: /dev/shm', [{ type: 'tmpfs', target: '/dev/shm', flags }]],
     ['volumes: ["/etc:/a:Z,rslave"]', [{ type: 'bind', source: '/etc', target: '/a', followsHost: true }]],
     [
       'volumes: [/a, "/run/docker.sock:/c"]',

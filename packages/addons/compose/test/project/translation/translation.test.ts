@@ -88,7 +88,7 @@ await t.test('each key that is not honored is named with its line', async (t) =>
     cpuset: "1"
     networks: {outer: {priority: 1}}
     volumes: ["/var/run/docker.sock:/var/run/docker.sock", "nfs:/nfs"]
-    deploy: {resources: {limits: {pids: 3}}}
+    deploy: {resources: {reservations: {generic_resources: [{discrete_resource_spec: {kind: a, value: 1}}]}}}
     labels: {"a[0]": x, b: y}
 networks: {outer: {external: true}, unused: {attachable: true}}
 volumes: {nfs: }`,
@@ -97,7 +97,7 @@ volumes: {nfs: }`,
     '5: services.web.cpuset:',
     '6: services.web.networks.outer.priority:',
     '7: services.web.volumes:',
-    '8: services.web.deploy.resources.limits.pids:',
+    '8: services.web.deploy.resources.reservations.generic_resources:',
     '9: services.web.labels.a[0]:',
   ]);
   const onHost = web('network_mode: host, ports: ["127.0.0.1:1:80"]');
