@@ -39,7 +39,11 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
     process.stderr.write(`flotilla: ${failureText(error)}\n`);
     process.exit(1);
   });
-  const code = await runCommand(argv.slice(2), { screen: ownScreen(isStoppingPods), env: process.env, ...interrupts });
+  // These commands pass the user's variables on to services and builds, so they keep the one that is removed next.
+  const env = ['compose', 'image'].includes(argv[2] ?? '') ? { ...process.env } : process.env;
+  // It is meant for the user's own programs. Here it would switch off the check of the API server's certificate.
+  delete process.env['NODE_TLS_REJECT_UNAUTHORIZED'];
+  const code = await runCommand(argv.slice(2), { screen: ownScreen(isStoppingPods), env, ...interrupts });
   if (interrupts.signal.aborted) return code;
   // The process exits next, which would drop the output that a slow reader has not taken yet, such as the end of an archive.
   const flushed = Promise.all([process.stdout, process.stderr].map(untilFlushed)).then(() => code);
