@@ -10,7 +10,7 @@ import { addAddonsCommands } from './addons/commands.ts';
 import { addBackupCommands } from './backup/commands.ts';
 import { addCertsCommand } from './certs/commands.ts';
 import { addChaosCommand } from './chaos/commands.ts';
-import { useClusterUmask } from './cluster-umask.ts';
+import { useClusterProcessSettings } from './process-settings.ts';
 import { addClustersCommands } from './clusters/commands.ts';
 import { addCompletionCommands } from './completion/commands.ts';
 import { addComposeCommands } from './compose/commands.ts';
@@ -88,7 +88,7 @@ export function createProgram(context: ProgramContext, startTimeout = context.wa
     .action(() => say(version));
   addTimeoutFlags(program, startTimeout);
   refuseConflictingFlags(program);
-  useClusterUmask(program);
+  useClusterProcessSettings(program);
   addWaitsForStart(program, context);
   return program;
 }

@@ -1,14 +1,12 @@
 /** `flotilla doctor`: prints what this machine allows, what each lack costs, and what to type. */
 import { OperatingError } from '@flotilla/base';
 import { projectsDirectory } from '@flotilla/cluster';
-import { checkLimitsAndFileSystems, raiseSoftLimits } from '@flotilla/local-cluster';
+import { checkLimitsAndFileSystems } from '@flotilla/local-cluster';
 import { diagnoseMachine } from '@flotilla/local-cluster/doctor';
 import type { ProgramContext } from '../terminal/context.ts';
 
 /** @throws OperatingError `SANDBOX_UNAVAILABLE` after the report, if images will not run */
 export async function runDoctor({ screen, env }: ProgramContext): Promise<void> {
-  // `up` does the same.
-  raiseSoftLimits();
   const { runsImages, findings } = await diagnoseMachine(env);
   const ofState = await checkLimitsAndFileSystems(projectsDirectory());
   screen.write(`${formatFindings({ ...findings, ...ofState })}\n\n`);

@@ -5,7 +5,6 @@ import { readRunning, resolveConfigFile } from '@flotilla/cluster';
 import {
   type ClusterLock,
   maxNodes,
-  raiseSoftLimits,
   readLastStart,
   requireUsableFileSystem,
   settlePathVariables,
@@ -57,7 +56,6 @@ async function up(flags: UpFlags, context: ProgramContext): Promise<void> {
   if (context.env[detachedVariable] === '1')
     return start(toStartRequest(flags, settledBase(flags.stateDir)), flags, { ...context, release: () => undefined });
   requireWorkingDirectory(flags.stateDir);
-  raiseSoftLimits();
   settlePathVariables();
   const { request, hasWaited, release } = await settleAndLock(flags, context);
   try {

@@ -147,7 +147,8 @@ async function runToEnd({ file, args, launch }: Program, pipes: PipePool, log: R
     { pipes, hasStdin: false },
   ).finally(() => closeSync(discard));
   for (const input of [stdout, stderr]) logLines(input, log);
-  await allEnded([programStarted(child.stdio[3]), exited, drained]);
+  // A child that could not be spawned, as for lack of descriptors, has no streams, and `exited` says why.
+  await allEnded([child.pid !== undefined && programStarted(child.stdio[3]), exited, drained]);
   return exited;
 }
 
