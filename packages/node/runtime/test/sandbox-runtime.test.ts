@@ -335,6 +335,11 @@ await t.test(
   },
 );
 
+await t.test("an init process writes nothing of its own to the container's terminal", whereAllowed, async (test) => {
+  const bench = await openFor(test);
+  test.same(await outputOf(bench, 'true', { tty: true, has_init: true }), []);
+});
+
 await t.test('the name of a capability is never run as a command', whereAllowed, async (test) => {
   const bench = await openFor(test);
   const capabilities = { add_capabilities: [], drop_capabilities: ['$(echo kill)'] };

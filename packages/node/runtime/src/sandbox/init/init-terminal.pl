@@ -25,6 +25,8 @@ sub continue_on_terminal {
   # TIOCSCTTY
   ioctl($slave, 0x540E, 0) or die "failed to set the controlling terminal: $!\n";
   call('dup3', fileno $slave, $_, 0) for 0 .. 2;
+  # If `close_descriptors` closed them, Perl would warn on the terminal when an init process exits.
+  close $_ for $master, $slave;
 }
 
 # As under containerd, the end of the input does not reach the program.
