@@ -56,14 +56,13 @@ export function specAfterUp(
 
 /** Returns the settings whose change makes Docker Compose recreate a container. */
 function containerSettings({ task, ports }: StackServiceSpec): object {
-  // Earlier versions wrote no flags for a tmpfs. Adding them takes only a restart, which keeps the writable layer.
-  const mounts = task.mounts?.map((mount) => ({ ...mount, flags: undefined }));
-  return { ...task, mounts, ports, pullPolicy: undefined, forceUpdate: undefined, retention: undefined };
+  return { ...task, ports, pullPolicy: undefined, forceUpdate: undefined, retention: undefined };
 }
 
 /**
  * Whether the user has changed a service whose settings differ from the stored ones. Any other difference only restarts it:
  * - `withKeptIds` adds and removes its annotation because of the other services.
+ * - Earlier versions wrote no flags for a tmpfs.
  * - Earlier versions translated many keys differently or not at all, so only a new image is sure to be the user's change.
  */
 function hasUserChanged(wanted: StackServiceSpec, present: StackService): boolean {
@@ -71,6 +70,7 @@ function hasUserChanged(wanted: StackServiceSpec, present: StackService): boolea
   if (task.retention && !hasProjectRecord(present)) return wanted.task.image !== task.image;
   const [next, last] = [wanted, present.spec].map((spec) => ({
     ...containerSettings(spec),
+    mounts: spec.task.mounts?.map((mount) => ({ ...mount, flags: undefined })),
     labels: { ...spec.task.labels, [dockerAnnotations.keepId]: undefined },
   }));
   return !isDeepStrictEqual(next, last);

@@ -140,7 +140,7 @@ await t.test("an earlier version's jobs, named volumes and tmpfs mounts hold not
 });
 
 await t.test(
-  'a tmpfs that an earlier version wrote without flags gets them, and the writable layer stays',
+  'a tmpfs that an earlier version wrote without flags gets them on the node that has the writable layer',
   async (t) => {
     const tmpfs = { type: 'tmpfs', target: '/tmp' } as const;
     const mounts = [{ ...tmpfs, flags: ['noexec'] }] as const;
@@ -149,6 +149,6 @@ await t.test(
       stateOf({ task: { ...stored.task, mounts: [tmpfs] } }),
       plain,
     );
-    t.strictSame([task.mounts, task.retention], [mounts, retention]);
+    t.strictSame([task.mounts, task.retention], [mounts, { ...retention, nodes: ['n1'] }]);
   },
 );
