@@ -85,15 +85,17 @@ interface OneOffChange {
 }
 
 /**
- * The flags of `run` can make a container keep the user's ids although its service does not. The node would then convert the owners in its
- * volumes for good, even under a running service. Returns the changed project with the annotation that forbids that for the volumes of others.
+ * The flags of `run` can make a container keep the user's ids although its service does not, or give one that keeps them another service's
+ * volume. The node would then convert the owners in its volumes for good, even under a running service. Returns the changed project with the
+ * annotation that forbids that for the volumes of others.
  */
 export function protectVolumesOfServices(changed: Project, { original, name, uid, warn }: OneOffChange): Project {
   const [oneOff, service] = [changed.services[name], original.services[name]];
   if (uid === undefined || uid === 0 || !oneOff || !service) return changed;
   const { hasBind, volumesOf, keepsIds } = inspectMounts(changed, uid);
   const hasOtherUser = oneOff.user !== service.user || runsAs(oneOff, uid) !== runsAs(service, uid);
-  if (!hasOtherUser && hasBind(oneOff) === hasBind(service)) return changed;
+  const hasOtherVolume = volumesOf(oneOff).some((volume) => !volumesOf(service).includes(volume));
+  if (!hasOtherUser && !hasOtherVolume && hasBind(oneOff) === hasBind(service)) return changed;
   const { all } = inspectMounts(withKeptIds(original, uid), uid);
   const isProtected = (volume: string): boolean => {
     const users = Object.entries(all).filter(([, other]) => volumesOf(other).includes(volume));

@@ -225,6 +225,7 @@ volumes: {a: , b: , c: , d: }`);
     ['user', { volume: ['.:/out'] }, 'a', 1],
     ['named', { volume: ['.:/out'] }, undefined, 0],
     ['named', { user: '1000', volume: ['.:/out', 'foreign:/f'] }, 'c,foreign', 1],
+    ['keeping', { volume: ['a:/a', 'foreign:/f'] }, 'a,foreign', 1],
     ['follower', { user: '1000', volume: ['.:/out'] }, undefined, 0],
   ];
   for (const [name, flags, ...expected] of cases) {
