@@ -5,6 +5,7 @@ import { type Client, bytes, connect, number, openStream, text } from './support
 import {
   type Listed,
   addLearner,
+  awaitLastChange,
   initialClusterFor,
   listed,
   listMembers,
@@ -88,6 +89,7 @@ conformance('Cluster', ({ rule }) => {
     const [first] = await listMembers(client);
     const peerURLs = [elsewhere, first?.peerUrls[0] ?? ''];
     t.equal(await whenHealthy(() => client.cluster.MemberAdd({ peerURLs })), '9 etcdserver: Peer URLs already exists');
+    await awaitLastChange(client);
     t.equal(
       await refusal(client.cluster.MemberAdd({ peerURLs, isLearner: true })),
       '9 etcdserver: Peer URLs already exists',
@@ -122,6 +124,7 @@ conformance('Cluster', ({ rule }) => {
     t.strictSame(await listMembers(client), [...before, expected].toSorted(byId));
     t.strictSame([number(answer?.header?.revision), number(answer?.header?.raft_term) > 0], [0, true]);
 
+    await awaitLastChange(client);
     const second = client.cluster.MemberAdd({ peerURLs: [elsewhere], isLearner: true });
     t.equal(await refusal(second), '9 etcdserver: too many learner members in cluster');
     t.equal(
@@ -130,16 +133,19 @@ conformance('Cluster', ({ rule }) => {
     );
 
     const moved = { ID: fromUnsignedId(expected.id), peerURLs: [elsewhere] };
+    await awaitLastChange(client);
     const { members } = await client.cluster.MemberUpdate(moved);
     // etcd 3.4 forgets then that it is a learner.
     const isLearner = server.level >= '3.5';
     t.strictSame(listed(members), [...before, { ...expected, peerUrls: [elsewhere], isLearner }].toSorted(byId));
     const taken = before[0]?.peerUrls[0] ?? '';
+    await awaitLastChange(client);
     t.equal(
       await refusal(client.cluster.MemberUpdate({ ...moved, peerURLs: [taken] })),
       '9 etcdserver: Peer URLs already exists',
     );
 
+    await awaitLastChange(client);
     t.strictSame(listed((await client.cluster.MemberRemove({ ID: moved.ID })).members), before);
     t.equal(await whenHealthy(() => remove(client, expected.id)), '5 etcdserver: member not found');
   });

@@ -1,6 +1,7 @@
 /** A dead cluster whose first member is started again with `--force-new-cluster`. */
 import { fromUnsignedId } from '@flotilla/wire';
 import { bytes, kvText, number, text } from './support/client.ts';
+import { awaitLastChange } from './support/members.ts';
 import { conformance } from './support/rules.ts';
 import { keyBeforeDeath, survivorKinds, writesBeforeDeath } from './support/servers.ts';
 
@@ -32,6 +33,7 @@ conformance(
       const { peerUrl } = await server.place('new');
       const { member, members } = await client.cluster.MemberAdd({ peerURLs: [peerUrl], isLearner: true });
       t.equal(members.length, 2);
+      await awaitLastChange(client);
       await client.cluster.MemberRemove({ ID: member?.ID ?? fromUnsignedId(0n) });
     });
   },

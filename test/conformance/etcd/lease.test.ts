@@ -2,7 +2,7 @@
 import t from 'tap';
 import { type etcdserverpb, fromId, toId } from '@flotilla/wire';
 import { type Client, type Stream, bytes, number, openStream, text } from './support/client.ts';
-import { type Setting, conformance, refusal, until } from './support/rules.ts';
+import { type Setting, conformance, refusal, unlessExpired, until } from './support/rules.ts';
 
 type KeepAlive = Stream<etcdserverpb.LeaseKeepAliveRequest.$Properties, etcdserverpb.LeaseKeepAliveResponse>;
 
@@ -53,9 +53,10 @@ conformance('Lease', ({ rule }) => {
 
   rule('a TTL below the minimum is raised, and the answer tells it', async ({ t, client }) => {
     for (const asked of [1, 0, -5, 2]) {
+      const askedMs = performance.now();
       const { ID, TTL } = await client.lease.LeaseGrant({ TTL: asked });
       t.equal(number(TTL), 2);
-      await client.lease.LeaseRevoke({ ID });
+      await unlessExpired(askedMs, client.lease.LeaseRevoke({ ID }));
     }
   });
 
@@ -183,8 +184,8 @@ conformance('Lease', ({ rule }) => {
     const { t, client, key, end } = setting;
     const askedMs = performance.now();
     const { ID } = await client.lease.LeaseGrant({ TTL: 1 });
-    await client.kv.Put({ key: key('a'), value: bytes('1'), lease: ID });
-    await client.kv.Put({ key: key('b'), lease: ID });
+    await unlessExpired(askedMs, client.kv.Put({ key: key('a'), value: bytes('1'), lease: ID }));
+    await unlessExpired(askedMs, client.kv.Put({ key: key('b'), lease: ID }));
     await until(async () => number((await client.kv.Range({ key: key(), range_end: end })).count) === 0);
     t.ok(performance.now() - askedMs >= 1999, 'not before its time');
     await until(async () => number((await client.lease.LeaseTimeToLive({ ID })).TTL) === -1);

@@ -2,7 +2,7 @@
 import { clampInteger, connectService, etcdserverpb, openChannel, reflectionServices } from '@flotilla/wire';
 import { READ, READWRITE, WRITE, authRules, denied, noUser, ok, withToken } from './support/auth-rules.ts';
 import { bytes, openStream, text } from './support/client.ts';
-import { refusal, until } from './support/rules.ts';
+import { refusal, unlessExpired, until } from './support/rules.ts';
 
 const notFound = '5 etcdserver: member not found';
 const badToken = '16 etcdserver: invalid auth token';
@@ -144,8 +144,9 @@ authRules((rule) => {
 
   rule('an expired lease is revoked without a caller', async ({ t, client: { kv, lease }, enable }) => {
     const asRoot = await enable();
+    const askedMs = performance.now();
     const { ID } = await lease.LeaseGrant({ TTL: 1 }, asRoot);
-    await kv.Put({ key: bytes('a'), lease: ID }, asRoot);
+    await unlessExpired(askedMs, kv.Put({ key: bytes('a'), lease: ID }, asRoot));
     const count = async (): Promise<number> =>
       clampInteger((await kv.Range({ key: bytes('a'), count_only: true }, asRoot)).count);
     await t.resolves(

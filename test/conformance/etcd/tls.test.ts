@@ -166,7 +166,7 @@ const etcdctl = process.env['ETCDCTL_PATH'] ?? '/usr/bin/etcdctl';
 /** Returns the output of etcdctl, or its error, without its own log. */
 async function ctl({ client: { target } }: Setting, pair: PairFiles | undefined, ...args: string[]): Promise<string> {
   const own = pair ? [`--cert=${pair.cert}`, `--key=${pair.key}`] : [];
-  const argv = [`--endpoints=https://${target}`, `--cacert=${files.ca}`, ...own, ...args];
+  const argv = [`--endpoints=https://${target}`, `--cacert=${files.ca}`, '--command-timeout=60s', ...own, ...args];
   const run = promisify(execFile);
   try {
     return (await run(etcdctl, argv, { env: { ...process.env, ETCDCTL_API: '3' } })).stdout.trim();

@@ -2,7 +2,7 @@
 import t from 'tap';
 import { etcdserverpb } from '@flotilla/wire';
 import { type Client, bytes, connect, openStream } from '../support/client.ts';
-import { refusal } from '../support/rules.ts';
+import { refusal, until } from '../support/rules.ts';
 import { type Server, hasEtcd, serverKinds } from '../support/servers.ts';
 
 /** Metrics that a load must have counted, by name and labels. */
@@ -18,6 +18,9 @@ const countedNames = [
   /^etcd_server_client_requests_total/,
   /^etcd_server_(read_indexes_failed|slow_apply|slow_read_indexes|snapshot_apply_in_progress)_total /,
 ];
+
+/** These count steps that took 100 ms or more. A busy machine makes any step slow, so only a count that the time can't explain is compared. */
+const slowSteps = { names: /^etcd_server_slow_(apply|read_indexes)_total /, minMs: 100 };
 
 /** Names that etcd 3.4 used. Later versions dropped them, and they count as messages what is none (docs/divergence.md). */
 const oldNames = [
@@ -71,14 +74,18 @@ async function countsOfLoad(
   const target = server.targets[0] ?? '';
   const client = connect(target);
   try {
+    const startedMs = performance.now();
     const before = await linesOf(target);
     await runLoad(client, options);
-    let after = await linesOf(target);
     // A server hears some time later that a stream was closed.
-    while ((after.get('etcd_debugging_mvcc_watch_stream_total ') ?? 0) > 0) after = await linesOf(target);
+    await until(async () => ((await linesOf(target)).get('etcd_debugging_mvcc_watch_stream_total ') ?? 0) === 0);
+    // etcd collects its metrics one by one, so the page that first lacks the stream may still count its watcher.
+    const after = await linesOf(target);
+    const tookMs = performance.now() - startedMs;
     return [...after]
       .flatMap(([line, value]) => {
         const moved = value - (before.get(line) ?? 0);
+        if (slowSteps.names.test(line) && moved * slowSteps.minMs <= tookMs) return [];
         return moved !== 0 && names.some((name) => name.test(`${line} `)) ? [`${line} ${moved}`] : [];
       })
       .sort();

@@ -1,5 +1,6 @@
 /** The JSON gateway and the other HTTP paths of the client port. */
 import http, { type IncomingMessage } from 'node:http';
+import { awaitLastChange } from '../support/members.ts';
 import { type Setting, conformance, until } from '../support/rules.ts';
 
 interface Reply {
@@ -117,7 +118,7 @@ conformance('Gateway', ({ rule }) => {
   });
 
   rule('members', async (setting) => {
-    const { t } = setting;
+    const { t, client } = setting;
     const add = { peerURLs: ['http://127.0.0.1:1'], isLearner: true };
     let added = await post(setting, '/v3/cluster/member/add', add);
     // Three members are unhealthy to etcd until they have been connected for five seconds.
@@ -135,11 +136,14 @@ conformance('Gateway', ({ rule }) => {
     const promoted = await post(setting, '/v3/cluster/member/promote', { ID });
     t.match(errorOf(promoted).slice(1), [9, /in sync with leader/]);
     const peerURLs = ['http://127.0.0.1:2'];
+    await awaitLastChange(client);
     const updated = await post(setting, '/v3/cluster/member/update', { ID, peerURLs });
     t.equal(updated.status, 200, updated.json['message'] as string);
     t.strictSame((updated.json['members'] as Json[]).find((one) => one['ID'] === ID)?.['peerURLs'], peerURLs);
+    await awaitLastChange(client);
     const removed = await post(setting, '/v3/cluster/member/remove', { ID });
     t.equal((removed.json['members'] as Json[]).length, (list.json['members'] as Json[]).length - 1);
+    await awaitLastChange(client);
     const again = await post(setting, '/v3/cluster/member/update', { ID, peerURLs });
     t.strictSame(errorOf(again), [404, 5, 'etcdserver: member not found']);
   });

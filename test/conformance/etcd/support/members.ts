@@ -1,7 +1,7 @@
 /** The members of a cluster, as rules list, add and remove them. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
-import type { Client } from './client.ts';
+import { type Client, bytes } from './client.ts';
 import { refusal, until } from './rules.ts';
 import type { Place } from './servers.ts';
 
@@ -23,6 +23,14 @@ export async function whenHealthy(call: () => Promise<unknown>): Promise<string>
     return answer !== '14 etcdserver: unhealthy cluster' && answer !== unanswered;
   });
   return answer;
+}
+
+/**
+ * Resolves when the member takes another change of the members. etcd answers a change before its Raft loop has marked it as applied,
+ * and drops the next one until then. A linearizable read needs a later turn of that loop.
+ */
+export async function awaitLastChange({ kv }: Client): Promise<void> {
+  await kv.Range({ key: bytes('any') });
 }
 
 export interface Listed {

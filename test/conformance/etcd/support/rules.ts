@@ -116,6 +116,20 @@ export async function refusal(call: Promise<unknown> | AsyncIterable<unknown>): 
   return 'answered';
 }
 
+/** The shortest TTL that a server grants, in milliseconds. */
+const minLeaseTtlMs = 2000;
+
+/**
+ * Awaits a call that uses a lease with the shortest TTL. On a busy machine that lease may have expired already.
+ * @param askedMs when the lease was requested, by `performance.now()`
+ * @throws the call's error, unless it says that the lease is gone and the whole TTL has passed
+ */
+export async function unlessExpired(askedMs: number, call: Promise<unknown>): Promise<void> {
+  const answer = await refusal(call);
+  const mayHaveExpired = performance.now() - askedMs >= minLeaseTtlMs;
+  if (!(mayHaveExpired && answer === '5 etcdserver: requested lease not found')) await call;
+}
+
 /** Resolves once `condition` holds; looks at it again and again. */
 export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 20));

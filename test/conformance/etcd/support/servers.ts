@@ -238,7 +238,9 @@ async function startFlotilla(size: number, flags: Flags): Promise<RunningServer>
 }
 
 function startEtcdAt(place: Place, initialCluster: string, more: Partial<BrainOptionValues>): RunningMember {
-  const given = { ...flagsOf(place, initialCluster), logger: 'zap', 'log-outputs': '/dev/null', ...more };
+  // etcd gives the write behind `/health` one second, which a sync on a busy disk can exceed. No rule cuts the power.
+  const own = { logger: 'zap', 'log-outputs': '/dev/null', 'unsafe-no-fsync': true };
+  const given = { ...flagsOf(place, initialCluster), ...own, ...more };
   const argv = Object.entries(given).map(([flag, value]) => `--${flag}=${String(value)}`);
   const child = spawn(etcdBinary, argv, { stdio: 'ignore' });
   let isStopped = false;
