@@ -5,7 +5,14 @@
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { errorCodeOf, type DialTarget } from '@flotilla/base';
-import type { ContainerConfig, ContainerState, NodeRuntime, PodSandboxConfig, RuntimeService } from '@flotilla/cri';
+import type {
+  ConnectedProgram,
+  ContainerConfig,
+  ContainerState,
+  NodeRuntime,
+  PodSandboxConfig,
+  RuntimeService,
+} from '@flotilla/cri';
 
 export interface ComplianceOptions {
   register(sentence: string, run: () => Promise<void>): void;
@@ -25,6 +32,8 @@ export interface ComplianceOptions {
    * Maximum size of a log file. Default: 10 MiB. A runtime that does not write the logs itself may exceed it briefly.
    */
   readonly logFileMaxBytes?: number;
+  /** True if a container's reason may become `OOMKilled` only after its exit. Default: false. */
+  readonly reportsOomLate?: boolean;
 }
 
 export interface OpenedRuntime {
@@ -133,5 +142,22 @@ export async function until<T>(probe: () => Promise<T | undefined | false>): Pro
     const result = await probe();
     if (result !== undefined && result !== false) return result;
     await new Promise((resolve) => setTimeout(resolve, 10));
+  }
+}
+
+/** A script that calls out until it has read a line, and then repeats that line. */
+export const echoScript =
+  '(while :; do echo waiting; sleep 0.1; done) & read -r line; kill -9 $!; wait; echo "heard $line"';
+
+/**
+ * Sends a line to `echoScript`, and yields all output so far without its calls. containerd connects a visitor's input before its
+ * output and would lose an early answer, so the line is sent when the first call has arrived.
+ */
+export async function* echoesOf(visitor: ConnectedProgram, line: string): AsyncGenerator<string, void> {
+  let output = '';
+  for await (const chunk of visitor.stdout) {
+    if (output === '') visitor.stdin?.write(line);
+    output += String(chunk);
+    yield output.replace(/^(waiting\n)+/, '');
   }
 }

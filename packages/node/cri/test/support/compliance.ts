@@ -14,6 +14,8 @@ import {
   type ComplianceOptions,
   containerConfig,
   createBench,
+  echoesOf,
+  echoScript,
   greeting,
   logHolds,
   until,
@@ -179,16 +181,14 @@ export function runtimeCompliance(options: ComplianceOptions): void {
 
   test('visitors of a container hear what it writes, and it hears them', async (bench) => {
     const { streaming } = bench.opened.node;
-    const id = await bench.create(await bench.runPod(), 'while read line; do echo "heard $line"; done', {
+    const id = await bench.create(await bench.runPod(), `${echoScript}; while read line; do :; done`, {
       stdin: true,
     });
     await bench.runtime.startContainer({ container_id: id });
     const visitor = await streaming.attach({ container_id: id, stdin: true });
-    visitor.stdin?.write('one\n');
-    for await (const chunk of visitor.stdout) {
-      equal(String(chunk), 'heard one\n');
-      break;
-    }
+    let answer = '';
+    for await (answer of echoesOf(visitor, 'one\n')) if (answer.endsWith('\n')) break;
+    equal(answer, 'heard one\n');
     visitor.leave();
     equal(await bench.stateOf(id), 'CONTAINER_RUNNING');
   });
@@ -311,16 +311,17 @@ export function runtimeCompliance(options: ComplianceOptions): void {
   });
 
   test('an adopted container can be attached to, and runs commands', async (bench) => {
-    const id = await bench.create(await bench.runPod(), 'read -r line; echo "heard $line"; exit 5', { stdin: true });
+    const id = await bench.create(await bench.runPod(), `${echoScript}; exit 5`, { stdin: true });
     await bench.runtime.startContainer({ container_id: id });
     await bench.opened.node.close();
     const node = await bench.opened.reopen();
     const { stdout } = await node.containers.execSync({ container_id: id, cmd: options.shell('echo in'), timeout: 0 });
     equal(Buffer.from(stdout).toString(), 'in\n');
     const visitor = await node.streaming.attach({ container_id: id, stdin: true });
-    visitor.stdin?.write('one\n');
     visitor.stderr?.resume();
-    equal(await text(visitor.stdout), 'heard one\n');
+    let answer = '';
+    for await (const soFar of echoesOf(visitor, 'one\n')) answer = soFar;
+    equal(answer, 'heard one\n');
     visitor.leave();
     await createBench(options, { ...bench.opened, node }).ended(id);
     equal((await node.containers.containerStatus({ container_id: id })).status.exit_code, 5);
@@ -374,7 +375,9 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await bench.runtime.startContainer({ container_id: modest });
     await bench.runtime.startContainer({ container_id: greedy });
     await bench.ended(greedy);
-    const { status } = await bench.runtime.containerStatus({ container_id: greedy });
+    const readStatus = async () => (await bench.runtime.containerStatus({ container_id: greedy })).status;
+    await until(async () => options.reportsOomLate !== true || (await readStatus()).reason === 'OOMKilled');
+    const status = await readStatus();
     deepEqual([status.reason, status.exit_code], ['OOMKilled', 137]);
     equal(await bench.stateOf(modest), 'CONTAINER_RUNNING');
   });

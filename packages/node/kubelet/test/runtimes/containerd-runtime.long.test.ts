@@ -66,6 +66,8 @@ const compliance: ComplianceOptions = {
   isolates: true,
   // containerd writes the logs, and they are shortened afterwards.
   logFileMaxBytes: 200 << 20,
+  // containerd may see the exit before the kernel's notification.
+  reportsOomLate: true,
 };
 await openInheritableFiles(t);
 runtimeCompliance(compliance);
