@@ -100,7 +100,7 @@ for (const [transport, sample] of sampledTests(['rest', 'grpc'] as const, 2)) {
           client: server.client(transport, 'system:kube-controller-manager'),
           identity,
           // All of it runs in this process, and a start of the controllers may hold it up for seconds.
-          leaderElection: { ttlSeconds: 10 },
+          leaderElection: { ttlSeconds: 60 },
         });
       const first = await start('first');
       const second = await start('second');

@@ -28,8 +28,16 @@ t.teardown(() => {
 const isPaused = (pid: number): boolean => /\) T /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'));
 const hasNamespace = async (): Promise<boolean> =>
   (await api.resource(namespaces).list()).items.some(({ metadata }) => metadata.name === 'flotilla-chaos');
-const untilStatusShows = (pattern: RegExp): Promise<void> =>
-  until(`status shows ${pattern}`, async () => pattern.test((await cluster.flotilla('status')).stdout));
+
+/** Returns the first output that matches. `status` shows no elections while the API server takes more than 3 s to answer. */
+async function untilStatusShows(pattern: RegExp, ...flags: string[]): Promise<string> {
+  let stdout = '';
+  await until(`status shows ${pattern}`, async () => {
+    ({ stdout } = await cluster.flotilla('status', ...flags));
+    return pattern.test(stdout);
+  });
+  return stdout;
+}
 
 /** Starts the command with a `$KUBECONFIG` that leads nowhere. */
 function spawnChaos(args: readonly string[]) {
@@ -87,11 +95,11 @@ await t.test('without flags, each leader is killed once, nothing is lost, and no
 
 await t.test('the live view has told of the dead leader, and status lists the changes', async (t) => {
   t.match(cluster.printed(), /kube-scheduler is led by nobody \(scheduler-\d is disconnected\)/);
-  const { stdout } = await cluster.flotilla('status');
+  const stdout = await untilStatusShows(/^(?=[^]*\nkube-scheduler +scheduler-)(?=[^]*\nstore \(Raft\) +brain-)/);
   t.match(stdout, /\nkube-scheduler +(scheduler-\d) +[\d:]+ \1, [\d:]+ scheduler-\d/);
   t.match(stdout, /\nstore \(Raft\) +(brain-\d) +[\d:]+ \1, .*brain-\d/);
-  const remote = await cluster.flotilla('status', '--kubeconfig', cluster.kubeconfig);
-  t.match(remote.stdout, /\nkube-controller-manager +(controllers-\d) +[\d:]+ \1, /, 'as on a cluster of machines');
+  const remote = await untilStatusShows(/\nkube-controller-manager +controllers-/, '--kubeconfig', cluster.kubeconfig);
+  t.match(remote, /\nkube-controller-manager +(controllers-\d) +[\d:]+ \1, /, 'as on a cluster of machines');
 });
 
 await t.test("status shows users' elections, and notices a leader's death long before its lease expires", async (t) => {

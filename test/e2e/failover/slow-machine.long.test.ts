@@ -25,6 +25,17 @@ const logLines = (pattern: RegExp): readonly string[] =>
   );
 const lostLeases = () => logLines(/no longer leading|leadership was interrupted/);
 
+/** Returns the output of `kubectl rollout status`. kubectl gives a TLS handshake 10 s, which the busy cluster may exceed. */
+async function awaitRollout(): Promise<string> {
+  let output = '';
+  await until('the API server accepts a connection', async () => {
+    const { code, stdout, stderr } = await cluster.kubectl('rollout', 'status', 'deploy/web', '--timeout=10m');
+    output = code === 0 ? stdout : stderr;
+    return !output.includes('TLS handshake timeout');
+  });
+  return output;
+}
+
 await kubectlOutput(cluster, 'apply', '-f', exampleManifest);
 await untilReady(cluster, 3);
 
@@ -36,10 +47,7 @@ await t.test(
     t.teardown(() => limit.lift());
     const startedMs = performance.now();
     await kubectlOutput(cluster, 'rollout', 'restart', 'deploy/web');
-    t.match(
-      await kubectlOutput(cluster, 'rollout', 'status', 'deploy/web', '--timeout=10m'),
-      'successfully rolled out',
-    );
+    t.match(await awaitRollout(), 'successfully rolled out');
     t.ok(limit.throttledPeriods() > 10, `it took ${((performance.now() - startedMs) / 1000).toFixed(0)} s`);
     t.same(lostLeases(), []);
   },

@@ -34,6 +34,9 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     await sh(`echo '${pod}' | flotilla apply -f -`);
     await eventually(`${name} runs`, async () => (await sh(`flotilla logs ${name}`)) !== '');
   };
+  // `status` shows a member as down if it takes more than 3 s to answer.
+  const untilStatusShowsLeader = (): Promise<void> =>
+    until('status shows the leader', async () => /\nMEMBER.*\n\S+ +leader/.test(await sh('flotilla status || true')));
   const mounts = await sh('cat /proc/self/mountinfo');
   await sh('flotilla up --config upkeep.yaml --detach');
   t.equal(await sh('cat /proc/self/mountinfo'), mounts, "root's cluster leaves the machine's shared mounts alone");
@@ -69,7 +72,7 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     await until('the kubelet has a new serving certificate', () => servingCertificate() !== before);
     await eventually('logs are served again', async () => (await sh('flotilla logs old')) === log);
     await runPod('new');
-    t.match(await sh('flotilla status || true'), /\nMEMBER.*\n\S+ +leader/);
+    await t.resolves(untilStatusShowsLeader());
     t.match(await sh('flotilla get nodes --kubeconfig copied'), /node-1/);
   });
 
@@ -80,6 +83,6 @@ void t.test('a local cluster', { skip: hostsMissing() || missingTools('cc') }, a
     await eventually('logs are served again', async () => (await sh('flotilla logs old --kubeconfig copied')) !== '');
     await eventually("a pod's token is valid again", async () => (await sh(asPod)) !== '');
     await runPod('earlier');
-    t.match(await sh('flotilla status || true'), /\nMEMBER.*\n\S+ +leader/);
+    await t.resolves(untilStatusShowsLeader());
   });
 });

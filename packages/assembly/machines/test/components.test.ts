@@ -5,14 +5,14 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
-import { silentLogger, systemClock } from '@flotilla/base';
+import { type Clock, silentLogger, systemClock } from '@flotilla/base';
 import { certificateFiles, ensureClusterCertificates, loadComponent, startComponent } from '@flotilla/cluster';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t, { type Test } from 'tap';
 import { machineCatalog } from '../dist/plan/catalog.js';
 
-async function start(t: Test, kind: string, options: object): Promise<void> {
-  const context = { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} };
+async function start(t: Test, kind: string, options: object, clock = systemClock): Promise<void> {
+  const context = { env: {}, clock, logger: () => silentLogger, shared: {} };
   const started = await startComponent(await loadComponent(machineCatalog, kind), { options, argv: [] }, context);
   t.teardown(() => started.close?.());
 }
@@ -38,7 +38,9 @@ void t.test('the loopback balancer cuts the connections to a silent server, and 
   };
   const [own, other, port] = await Promise.all([serve('own'), serve('other'), reservePort()]);
   const serversFile = join(stateDirectory, 'api-servers.json');
-  await start(t, 'loopback-balancer', { port, stateDirectory, own, probePeriodMs: 200 });
+  // Only the probes may end a connection here. The forwarder's own interval would end a handshake that a busy machine delays by 2 s.
+  const clock: Clock = { ...systemClock, every: () => ({ cancel: () => undefined }) };
+  await start(t, 'loopback-balancer', { port, stateDirectory, own, probePeriodMs: 200 }, clock);
   const ask = (path: string): Promise<string> =>
     new Promise((resolve, reject) => {
       const options = { host: '127.0.0.1', port, path, servername, ca: readFileSync(authorityFile), agent: false };

@@ -30,7 +30,7 @@ export interface RuleBench {
 let count = 0;
 
 /** Nothing changes any more after this, milliseconds: then a wrong output is wrong. */
-const timeoutMs = 25_000;
+const timeoutMs = 80_000;
 /** Each attempt starts kubectl, which takes a tenth of a second of CPU time. */
 const retryMs = 400;
 

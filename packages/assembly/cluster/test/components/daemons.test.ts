@@ -98,7 +98,7 @@ async function checkControlPlane(t: Test, { admin, state }: Cluster): Promise<vo
   await eventually(() => createPod(admin.api, 'web', {}).catch(() => undefined));
   const view = await eventually(() =>
     observeCluster({ ...admin, endpoints: [...admin.endpoints, 'https://127.0.0.1:1'] }, signal).then(
-      (one) => one.pods[0]?.ready && one,
+      (one) => one.members[0]?.status === 'leader' && one.pods[0]?.ready && one,
     ),
   );
   t.match(view, {

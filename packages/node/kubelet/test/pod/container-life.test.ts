@@ -237,7 +237,8 @@ t.test('a container that failed its liveness probe is stopped as any other: hook
           exec: { command: sh(`test ! -e ${ran}-trapped`) },
           periodSeconds: 1,
           failureThreshold: 1,
-          terminationGracePeriodSeconds: 1,
+          // The hook must start its shell within this time.
+          terminationGracePeriodSeconds: 6,
         },
       }),
     ],

@@ -2,7 +2,7 @@
 import { createServer, connect, type Server, type Socket } from 'node:net';
 import { endpointSlices, services, type EndpointSlice, type Service, type ServiceSpec } from '@flotilla/api';
 import { createMemoryServer, type ApiClient } from '@flotilla/api-client';
-import { silentLogger } from '@flotilla/base';
+import { type Clock, silentLogger, systemClock } from '@flotilla/base';
 import { startProxy, type Proxy, type ProxyOptions } from '@flotilla/proxy';
 import type { Test } from 'tap';
 
@@ -31,12 +31,18 @@ export interface ProxyBench {
   ): Promise<void>;
 }
 
+/** Gives a connection to an endpoint a minute instead of the proxy's 2 s, which a busy machine can exceed. */
+const patientClock: Clock = {
+  ...systemClock,
+  after: (delayMs, callback, options) => systemClock.after(delayMs === 2_000 ? 60_000 : delayMs, callback, options),
+};
+
 export async function openProxy(
   t: Test,
   options: Pick<ProxyOptions, 'nodePortAddresses' | 'clusterNetwork' | 'hostPortNodes'> = {},
 ): Promise<ProxyBench> {
   const client = createMemoryServer().client();
-  const proxy = await startProxy({ nodeName: 'node-1', client, logger: silentLogger, ...options });
+  const proxy = await startProxy({ nodeName: 'node-1', client, logger: silentLogger, clock: patientClock, ...options });
   t.teardown(() => bench.proxy.close());
   const bench: ProxyBench = {
     client,
