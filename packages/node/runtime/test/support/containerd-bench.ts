@@ -79,6 +79,12 @@ while :; do sh -c 'echo $$ >"$1/pid"; exec containerd --config "$1/config.toml"'
 cat
 exit`;
 
+/**
+ * Executes its arguments without ignoring any real-time signal, as systemd starts containerd. `make` ignores one, and containerd would
+ * pass that on to its containers. Only the system call rt_sigaction itself can reset it.
+ */
+const resetSignals = `my $default = "\\0" x 32; syscall(${process.arch === 'arm64' ? 134 : 13}, $_, $default, 0, 8) for 32 .. 64; exec @ARGV`;
+
 /** runc passes process IDs to systemd, so both need the same PID namespace. */
 const besideSystemd = 'containerd --config "$1/config.toml" 2>>"$1/log" & cat; kill $!; wait';
 
@@ -114,7 +120,7 @@ export async function startContainerd({ systemdCgroup = false, sharesNamespaces 
     sharesNamespaces || (systemdCgroup && hasSystemd())
       ? ['sh', '-c', besideSystemd]
       : [...namespaces, 'sh', '-c', firstProcess];
-  const child = spawn('unshare', [...command, 'sh', directory], {
+  const child = spawn('perl', ['-e', resetSignals, 'unshare', ...command, 'sh', directory], {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
   });
