@@ -162,7 +162,7 @@ other-nodes: $(OLDEST_NODE) $(foreach release,22 24 26,$(call node,$(release)))
 
 # The main line first, then the store beside etcd: a pass with Node 24, and one with the Node at hand.
 bench: build $(NODE24) ## measure a whole cluster, and the store beside etcd
-	node dist-test/tools/build.js etcd
+	node dist-test/tools/build.js etcd add-ons
 	node bench/dist/main.js
 	node bench/dist/store/main.js --node $(NODE24) --node node
 

@@ -17,11 +17,14 @@ export interface Row {
     | 'containerd'
     | 'buildah'
     | 'kube-apiserver'
+    | 'nginx'
+    | 'traefik'
+    | 'at rest'
     | 'direct'
     | 'grpc-js'
     | '10 services'
     | 'without the flag';
-  readonly unit: 'µs' | 'ms' | 'times' | 's' | 'MiB' | '%' | '% of a core' | '/s';
+  readonly unit: 'µs' | 'ms' | 'times' | 's' | 'MiB' | '%' | '% of a core' | '/s' | 'MB/s';
   /** The goal of the row. Default: nothing. */
   readonly goal?: Goal;
   /** A figure that others have published for the same, with its source. */

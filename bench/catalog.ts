@@ -18,6 +18,7 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   services: () => import('./services.ts'),
   rollout: () => import('./rollout.ts'),
   dns: () => import('./dns.ts'),
+  'data-path': () => import('./data-path/index.ts'),
   machines: () => import('./machines.ts'),
   backup: () => import('./backup.ts'),
   multicluster: () => import('./multicluster.ts'),

@@ -80,7 +80,7 @@ export function table(measured: readonly Measured[]): string {
 }
 
 function cellsOf({ side, samples, median, min, max, unit, ratio }: ReportedRow): readonly string[] {
-  const digits = { µs: 1, ms: 1, s: 2, MiB: 1, '%': 1, '% of a core': 1, '/s': 0, times: 0 }[unit];
+  const digits = { µs: 1, ms: 1, s: 2, MiB: 1, '%': 1, '% of a core': 1, '/s': 0, 'MB/s': 0, times: 0 }[unit];
   const numbers = [median, min, max].map((value) => value.toFixed(digits));
   const ratioText = ratio && `${ratio.median.toFixed(3)} (${ratio.min.toFixed(3)} to ${ratio.max.toFixed(3)})`;
   return [side, String(samples.length), ...numbers, unit, ratioText ?? ''];

@@ -1,0 +1,135 @@
+/**
+ * The clusters whose data path is measured: the default `flotilla up`, and a server with a worker. Both run on test hosts, and in both
+ * one nginx pod stands behind a LoadBalancer and an Ingress.
+ */
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { RunningCluster } from '@flotilla/cluster';
+import { makeCertificate } from '@flotilla/base/certificate';
+import { printedJoinString, startMachine, stateDirectory } from '#e2e/machines/machines.js';
+import { type Kubectl, kubectlOn } from '#e2e/machines/web-workload.js';
+import type { Commands } from '#hosts/commands.js';
+import type { Host } from '#hosts/host.js';
+import type { Hosts } from '#hosts/hosts.js';
+import { nginxConfig } from './nginx.ts';
+
+export const ingressHost = 'shop.localhost';
+export const podPort = 8080;
+const largeFileBytes = 256 * 2 ** 20;
+
+/** A network in which commands run: those of a host, with `enter` before each argv. */
+export interface Network {
+  readonly commands: Commands;
+  readonly enter: readonly string[];
+}
+
+export interface Site {
+  /** Begins the name of each row. */
+  readonly name: 'laptop' | 'machines';
+  /** The host that runs the API server and the ingress controller. */
+  readonly host: Host;
+  /** The path of the administrator's kubeconfig on `host`. */
+  readonly kubeconfig: string;
+  readonly kubectl: Kubectl;
+  /** A directory that all hosts see. It has `tls.crt`, `tls.key`, and the pod's files `small` (1 KiB) and `large`. */
+  readonly directory: string;
+  /** The network from which users reach the cluster. */
+  readonly users: Network;
+  /** The peers run in the network from which our proxies dial the pod. Their `clients` reach them at `address`. */
+  readonly peers: { readonly network: Network; readonly clients: Network; readonly address: string };
+  readonly podAddress: string;
+  readonly ingressAddress: string;
+  readonly loadBalancerAddress: string;
+}
+
+export async function openLaptop(hosts: Hosts): Promise<Site> {
+  const host = await hosts.add('laptop');
+  await host.sh('mkdir -p "$HOME/project"; cd "$HOME/project"; flotilla up --detach');
+  const runningFile = await host.sh('find "$HOME" -name running.json');
+  const { kubeconfig, processes } = JSON.parse(readFileSync(host.path(runningFile), 'utf8')) as RunningCluster;
+  // The machine has no route to pods. The DNS server runs in the network between the nodes, which has one.
+  const dnsPid = processes.find(({ component }) => component === 'dns')?.pid;
+  const gateway = { commands: host, enter: ['nsenter', `--net=/proc/${dnsPid}/ns/net`] };
+  const kubectl = kubectlOn(host, 'default', `--kubeconfig=${kubeconfig}`);
+  return {
+    name: 'laptop',
+    host,
+    kubeconfig,
+    kubectl,
+    users: { commands: host, enter: [] },
+    peers: { network: gateway, clients: gateway, address: '127.0.0.1' },
+    ...(await deployPod(kubectl, { directory: join(hosts.directory, 'data-path'), nodeName: 'node-1' })),
+  };
+}
+
+/** Users connect to the server, and the pod runs on the worker. */
+export async function openMachines(hosts: Hosts): Promise<Site> {
+  const [host, workerHost] = await Promise.all([hosts.add('server'), hosts.add('worker')]);
+  const server = startMachine(host, 'init');
+  await startMachine(workerHost, 'join', await printedJoinString(server)).ready();
+  const kubectl = kubectlOn(host, 'default');
+  const users = { commands: hosts.outside, enter: [] };
+  return {
+    name: 'machines',
+    host,
+    kubeconfig: `${stateDirectory}/kubeconfig`,
+    kubectl,
+    users,
+    peers: { network: { commands: host, enter: [] }, clients: users, address: host.address },
+    ...(await deployPod(kubectl, { directory: join(hosts.directory, 'data-path'), nodeName: 'worker' })),
+    ingressAddress: host.address,
+    loadBalancerAddress: host.address,
+  };
+}
+
+/** Creates the pod, its LoadBalancer and its Ingress, and returns their addresses. */
+async function deployPod(
+  kubectl: Kubectl,
+  { directory, nodeName }: Readonly<Record<'directory' | 'nodeName', string>>,
+) {
+  await writeFiles(directory);
+  const container = {
+    name: 'nginx',
+    image: 'none',
+    command: ['/usr/sbin/nginx', '-e', 'stderr', '-c', '/www/pod.conf'],
+    volumeMounts: [{ name: 'www', mountPath: '/www' }],
+  };
+  await kubectl.apply({
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'web', labels: { app: 'web' } },
+    spec: { nodeName, containers: [container], volumes: [{ name: 'www', hostPath: { path: directory } }] },
+  });
+  await kubectl('expose', 'pod', 'web', '--type=LoadBalancer', `--port=${podPort}`);
+  await kubectl('create', 'secret', 'tls', 'web', `--cert=${directory}/tls.crt`, `--key=${directory}/tls.key`);
+  await kubectl('create', 'ingress', 'web', `--rule=${ingressHost}/*=web:${podPort},tls=web`);
+  const awaitField = async (object: string, path: string): Promise<string> => {
+    await kubectl('wait', object, `--for=jsonpath={${path}}`, '--timeout=180s');
+    return kubectl('get', object, `--output=jsonpath={${path}}`);
+  };
+  const address = '.status.loadBalancer.ingress[0].ip';
+  return {
+    directory,
+    podAddress: await awaitField('pod/web', '.status.podIP'),
+    loadBalancerAddress: await awaitField('service/web', address),
+    ingressAddress: await awaitField('ingress/web', address),
+  };
+}
+
+async function writeFiles(directory: string): Promise<void> {
+  const { certificate, key } = await makeCertificate({
+    subject: { commonName: ingressHost },
+    purpose: { type: 'self-signed-server', hosts: [ingressHost] },
+    notBefore: new Date(0),
+    notAfter: new Date(Date.now() + 86_400_000),
+  });
+  const files = {
+    small: Buffer.alloc(1024),
+    large: Buffer.alloc(largeFileBytes),
+    'tls.crt': certificate,
+    'tls.key': key,
+    'pod.conf': nginxConfig('/tmp', `server { listen ${podPort}; root /www; }`),
+  };
+  mkdirSync(directory);
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(directory, name), content);
+}
