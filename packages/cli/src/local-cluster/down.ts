@@ -32,6 +32,8 @@ export async function runDown(choice: ClusterChoice, podWait: PodWait): Promise<
     throw new OperatingError('NOT_UP', text);
   }
   const running = chooseRunning(choice);
+  if (running.config !== undefined && running.honorsGracePeriods !== true)
+    await (await import('@flotilla/local-cluster/older-cluster')).stopOlderCluster(running, podWait);
   // The supervisor stops the pods. This command connects to the kubelets first, so that it misses nothing of that.
   const shutdown = await openPodShutdown(nodeDirectories(stateDirectoryAt(dirname(running.kubeconfig))), podWait);
   askToStop(running.pid);

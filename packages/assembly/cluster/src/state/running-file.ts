@@ -42,6 +42,8 @@ export interface RunningCluster {
   readonly ready: boolean;
   /** True once a local cluster has begun to stop. */
   readonly stopping?: boolean;
+  /** True if the supervisor gives each pod its grace period when it stops. Absent in the files of earlier versions. */
+  readonly honorsGracePeriods?: boolean;
   /** A sentence for each thing that is stuck. */
   readonly problems?: readonly string[];
   /** A sentence that describes pod isolation on this machine; empty until it is known. */

@@ -158,7 +158,7 @@ async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): 
   let layout: Layout = { config, nodeChanges, runtime: { type: config.runtime === 'process' ? 'process' : 'sandbox' } };
   const currentSpec = (): LocalSpec => localSpec(layout.config, { ...fixed, ...layout });
 
-  const first = runningRecord({ spec: currentSpec(), state, outputs: {} }, configFile);
+  const first = { ...runningRecord({ spec: currentSpec(), state, outputs: {} }, configFile), honorsGracePeriods: true };
   const current = () => ({ config: startConfig, processes: assembly.processes });
   const status = createStatusFile({ file: state.running, first, current, onProgress, ended });
   replaceFile(state.etcdctl, etcdctlEnvironment(first.brainEndpoints, first.storeCredential));

@@ -4,7 +4,15 @@ import { isAbsolute, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import { lookUpProgram } from '@flotilla/base/child-process';
 import type { ContainerConfig } from '@flotilla/cri';
-import { adjustOomScore, listDescendants, isRunning, readBootId, sendSignal, signalGroup } from '@flotilla/linux';
+import {
+  type ProcessIdentity,
+  adjustOomScore,
+  listDescendants,
+  isRunning,
+  readBootId,
+  sendSignal,
+  signalGroup,
+} from '@flotilla/linux';
 import type { AddressPool } from './address-pool.ts';
 import { prepareRoot, prepareWorkingDirectory } from './container-directory.ts';
 import { markerVariable, processEnvironment } from './environment.ts';
@@ -62,13 +70,16 @@ export function openMachine({ addresses, hostAddress }: MachineOptions): Isolati
       if (command.user === undefined) return spawned(command, launchOf(context));
       throw new OperatingError('INVALID_CONTAINER', "the process runtime can't run a command as another user");
     },
-    signal(leader, signal) {
-      // Programs such as `timeout` and `tini` start a process group of their own.
-      const [program] = isRunning(leader) ? listDescendants(leader.pid) : [];
-      if (program !== undefined) sendSignal(-program, signal);
-      signalGroup(leader, signal);
-    },
+    signal: signalUnsandboxed,
   };
+}
+
+/** Sends a signal to the processes of a container of the process runtime. */
+export function signalUnsandboxed(leader: ProcessIdentity, signal: NodeJS.Signals | number): void {
+  // Programs such as `timeout` and `tini` start a process group of their own.
+  const [program] = isRunning(leader) ? listDescendants(leader.pid) : [];
+  if (program !== undefined) sendSignal(-program, signal);
+  signalGroup(leader, signal);
 }
 
 /**

@@ -240,14 +240,17 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
         ? containerCgroup(childCgroup(namespaces.cgroup, sandboxId), id, pod?.config)
         : undefined,
     initOf,
-    signal(leader, signal, pod) {
-      // As in containerd, only the init process gets the signal. When it exits, the kernel kills the container's other
-      // processes. Only then do the wrappers exit that wait for its exit code.
-      const first = initOf(leader, pod);
-      if (first !== undefined) sendSignal(first, signal);
-      else if (signal === 'SIGKILL') signalGroup(leader, signal);
-    },
+    signal: signalSandboxed,
   };
+}
+
+/** Sends a signal to the main process of a container in the sandbox. */
+export function signalSandboxed(leader: ProcessIdentity, signal: NodeJS.Signals | number, pod: SandboxRecord): void {
+  // As in containerd, only the init process gets the signal. When it exits, the kernel kills the container's other
+  // processes. Only then do the wrappers exit that wait for its exit code.
+  const first = initOf(leader, pod);
+  if (first !== undefined) sendSignal(first, signal);
+  else if (signal === 'SIGKILL') signalGroup(leader, signal);
 }
 
 /** With `hostPID` no PID namespace tells the container's processes apart, but the first is the waiter's only child. */
