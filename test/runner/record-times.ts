@@ -1,5 +1,11 @@
 /** `make test-times`: copies the times that were measured in this clone into the committed tables. */
+import { splitIntoParts } from './parts.ts';
 import { allTestFiles } from './suites.ts';
 import { refreshTable } from './times.ts';
 
-for (const size of ['small', 'full']) refreshTable(size, allTestFiles());
+const files = allTestFiles();
+refreshTable('small', files);
+refreshTable(
+  'full',
+  files.flatMap(splitIntoParts).map(({ name }) => name),
+);

@@ -13,6 +13,9 @@ export type Suite = (typeof suites)[number];
 
 export const isLong = (file: string): boolean => file.endsWith('.long.test.ts');
 
+/** Splits the value of `ONLY` or `RERUN` at spaces and commas. */
+export const splitWords = (text: string): readonly string[] => text.split(/[\s,]+/).filter((word) => word !== '');
+
 /** Returns the path of every test file in the repository, sorted. */
 export function allTestFiles(): readonly string[] {
   const folders = ['test', ...[...workspaces.values()].map((directory) => `${directory}/test`)];
@@ -40,7 +43,7 @@ export function selectFiles(
   { suite, only = '' }: { readonly suite: Suite; readonly only?: string | undefined },
 ): readonly string[] {
   const inSuite = suite === 'short' ? files.filter(isShort) : files;
-  const parts = only.split(/[\s,]+/).filter((part) => part !== '');
+  const parts = splitWords(only);
   const unmatched = parts.find((part) => !inSuite.some((file) => file.includes(part)));
   if (unmatched !== undefined) throw new Error(`ONLY: no test file of this run has "${unmatched}" in its path`);
   return parts.length === 0 ? inSuite : inSuite.filter((file) => parts.some((part) => file.includes(part)));

@@ -1,6 +1,6 @@
 /** The swap matrix: clusters of our parts and Kubernetes' run a workload. `TAP_GREP=/real-kubelet/` chooses cells. */
-import { fullSizeOnly, fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
-import t from 'tap';
+import { fullSizeOnly, fullSizeOnlyUnless, inThisPart } from '@flotilla/base/test/support/test-run';
+import t, { type Test } from 'tap';
 import { controlPlaneMissing } from '../control-plane/control-plane.ts';
 import { skipWithout } from '../tools/programs.ts';
 import { cells, ciCells } from './cells.ts';
@@ -17,7 +17,7 @@ import { addServiceCidr, checkRevisions, checkTraffic, deploy, listWorkloadPods,
 const skip = controlPlaneMissing();
 const skipVariant = fullSizeOnly.skip || skip;
 
-for (const [name, cell] of Object.entries(cells)) {
+for (const [name, cell] of inThisPart(Object.entries(cells))) {
   const needsAddOns = cell.dns === 'real' || cell.ingress === 'real';
   void t.test(
     name,
@@ -42,10 +42,15 @@ for (const [name, cell] of Object.entries(cells)) {
   );
 }
 
-void t.test('leases-on-real', { skip: skipVariant }, (t) => takeTurns(t, 'real'));
-void t.test('leases-on-ours', { skip: skipVariant }, (t) => takeTurns(t, 'flotilla'));
-void t.test('converted', { skip: skipVariant || skipWithout('add-ons') }, runConverted);
-void t.test('odd-objects', { skip: skipVariant }, storeOddObjects);
-void t.test('device-plugins', { skip: skipVariant }, compareDevicePlugins);
-void t.test('move-in', { skip: skipVariant }, (t) => move(t, 'in'));
-void t.test('move-out', { skip: skipVariant }, (t) => move(t, 'out'));
+const variants: Readonly<Record<string, (t: Test) => Promise<unknown>>> = {
+  'leases-on-real': (t) => takeTurns(t, 'real'),
+  'leases-on-ours': (t) => takeTurns(t, 'flotilla'),
+  converted: runConverted,
+  'odd-objects': storeOddObjects,
+  'device-plugins': compareDevicePlugins,
+  'move-in': (t) => move(t, 'in'),
+  'move-out': (t) => move(t, 'out'),
+};
+
+for (const [name, run] of inThisPart(Object.entries(variants)))
+  void t.test(name, { skip: skipVariant || (name === 'converted' && skipWithout('add-ons')) }, run);

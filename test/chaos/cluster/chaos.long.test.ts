@@ -1,5 +1,5 @@
 /** `make chaos-cluster` as a test. The small size has one round with the default runtime. */
-import { fullSizeOnlyUnless, seed, sized } from '@flotilla/base/test/support/test-run';
+import { fullSizeOnlyUnless, inThisPart, seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { lostRows } from './database.ts';
 import { runtimes } from './fleet.ts';
@@ -77,12 +77,16 @@ void t.test('a status that does not name the sickness is found, after 30 s of fa
   t.end();
 });
 
-for (const [index, runtime] of runtimes.entries()) {
-  const seeds = sized({
-    small: [seed],
-    full: Array.from({ length: 50 }, (_, round) => seed + 50 * index + round),
-  });
-  const skip = fullSizeOnlyUnless(index === 0).skip || chaosMissing();
+const roundsPerRuntime = sized({ small: 1, full: 50 });
+const rounds = inThisPart(
+  runtimes.flatMap((runtime, index) =>
+    Array.from({ length: roundsPerRuntime }, (_, round) => ({ runtime, seed: seed + 50 * index + round })),
+  ),
+);
+
+for (const runtime of new Set(rounds.map((round) => round.runtime))) {
+  const seeds = rounds.filter((round) => round.runtime === runtime).map((round) => round.seed);
+  const skip = fullSizeOnlyUnless(runtime === runtimes[0]).skip || chaosMissing();
   void t.test(`all rounds hold with the ${runtime} runtime`, { skip }, async (t) => {
     await runRounds({ seeds, runtime, onRound: (summary, failure) => void t.same(failure, [], summary) });
   });

@@ -49,3 +49,14 @@ export function sampled<T>(inputs: readonly T[], step: number): readonly T[] {
 export function sampledTests<T>(cases: readonly T[], step: number): readonly (readonly [T, SkipOption])[] {
   return cases.map((one, index) => [one, { skip: !isInSample(index, step) && 'not in the sample: make test-long' }]);
 }
+
+/**
+ * Returns this process's share of the cases of a file that `make test-long` runs in parts, or all cases if the file runs whole.
+ * `test/runner/parts.ts` lists such files.
+ * @param part such as `2/4`, for the second of four parts. Default: the variable `PART`.
+ */
+export function inThisPart<T>(cases: readonly T[], part = process.env['PART']): readonly T[] {
+  const [number = 1, count = 1] = part ? part.split('/').map(Number) : [];
+  const boundary = (parts: number): number => Math.floor((cases.length * parts) / count);
+  return cases.slice(boundary(number - 1), boundary(number));
+}
