@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down runnable build bundle command generated check chosen-tests test watch coverage mutation test-long test-times other-nodes tools docs bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down runnable build bundle command generated check chosen-tests test watch coverage mutation test-long release test-times other-nodes tools docs bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list; the values in parentheses are examples, and not always the defaults
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -110,7 +110,7 @@ mutation: build ## plant random bugs in a package, and count those that its test
 	@node dist-test/mutation/main.js
 
 # The runner first builds the Go and Java programs that the chosen files need.
-test-long: build other-nodes ## run all tests at full size with a fresh seed; takes hours (ONLY=test/chaos SEED=42)
+test-long: build other-nodes ## run all tests at full size with a fresh seed; takes hours, and resumes (BUDGET=2h, or ONLY=test/chaos SEED=42)
 	@$(RUN) full
 
 test-times: build ## record the times of the latest test runs, which order the queue and set the timeouts
@@ -151,7 +151,12 @@ node = .node/$(1)/bin/node
 NODE24 := $(call node,24)
 # The oldest one that README.md names: what differs there has a test.
 OLDEST_NODE := $(call node,$(shell sed -nE 's/.*Node ([0-9.]+) or newer.*/\1.0/p' README.md))
-other-nodes: $(OLDEST_NODE) $(foreach release,22 24 26,$(call node,$(release)))
+NEWEST_NODE := $(call node,26)
+other-nodes: $(OLDEST_NODE) $(call node,22) $(NODE24) $(NEWEST_NODE)
+
+# docs/releasing.md describes the steps.
+release: tools $(OLDEST_NODE) $(NEWEST_NODE) ## build the package twice, run the README's examples on it, and write release/; publishes nothing
+	@node dist-test/release/main.js $(OLDEST_NODE) $(NEWEST_NODE)
 
 # `npm install` would take a minute to write the thousands of headers beside the binary.
 .node/%/bin/node:
@@ -205,4 +210,4 @@ turns: build $(NODE24) ## find the longest turn of the event loop under large re
 	node bench/dist/store/long-turns.js --node $(NODE24)
 
 clean: ## remove what was built
-	rm -rf reference coverage $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test bench/dist .node node_modules/.installed*
+	rm -rf reference release coverage $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test bench/dist .node node_modules/.installed*

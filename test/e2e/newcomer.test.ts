@@ -8,7 +8,7 @@ import t from 'tap';
 import { exampleManifest, startCluster } from './support/cluster.ts';
 import { fetchText, serviceUrl, untilReady } from './support/objects.ts';
 import { isAlive } from './support/processes.ts';
-import { commandsUnder, readme, root } from './support/readme.ts';
+import { commandsUnder, project, readme } from './support/readme.ts';
 import { missingTools } from './support/tools.ts';
 import { until } from './support/until.ts';
 
@@ -34,7 +34,7 @@ t.test("the newcomer's walk", { skip: missingTools('kubectl', 'etcdctl') }, asyn
   });
 
   await t.test("the README's commands kill a leader, and run its gRPC client and its controller", async (t) => {
-    for (const name of ['examples', 'node_modules']) symlinkSync(join(root, name), join(cluster.directory, name));
+    for (const name of ['examples', 'node_modules']) symlinkSync(join(project, name), join(cluster.directory, name));
     const type = async (commands: readonly string[]): Promise<string> => {
       const script = ['set -e', 'unset KUBECONFIG', ...commandsUnder('The `flotilla` command'), ...commands];
       const { code, stdout, stderr } = await cluster.shell(script.join('\n'));

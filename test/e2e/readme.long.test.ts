@@ -7,7 +7,7 @@ import t from 'tap';
 import { sourceFile } from '../hosts/commands.ts';
 import { hostsMissing, openHosts } from '../hosts/hosts.ts';
 import { flotillaCommand, runCommand } from './support/cluster.ts';
-import { commandsUnder, readme, root } from './support/readme.ts';
+import { commandsUnder, project, readme, root } from './support/readme.ts';
 import { give, unprivilegedUser } from './support/unprivileged.ts';
 import { missingTools } from './support/tools.ts';
 import { until } from './support/until.ts';
@@ -37,7 +37,7 @@ t.test('an ordinary user follows the README on a laptop', { skip: missingTools('
   give(home, user);
   const type = (command: string) => {
     const script = [...commandsUnder('The `flotilla` command'), 'cd', command].join('\n');
-    return runCommand('sh', ['-ec', script], { ...user, cwd: root, env: { PATH: process.env['PATH'], HOME: home } });
+    return runCommand('sh', ['-ec', script], { ...user, cwd: project, env: { PATH: process.env['PATH'], HOME: home } });
   };
   t.teardown(async () => {
     await type('flotilla destroy --yes');
@@ -61,7 +61,7 @@ t.test('`make up` starts three nodes and a web server', { skip }, async (t) => {
   // The links keep the project's pointer out of this clone, which other tests use: it must not be rebuilt.
   const script =
     'mkdir /var/lib/clone; cd /var/lib/clone; ln -s "$0"/* .; HOME=$PWD exec make --assume-old=runnable up';
-  const [, url = ''] = await host.start(['sh', '-ec', script, root]).printed(/^Service web: (\S+)/m);
+  const [, url = ''] = await host.start(['sh', '-ec', script, project]).printed(/^Service web: (\S+)/m);
   t.match(await host.sh('curl -sSf --retry 60 --retry-delay 1 --retry-all-errors "$1"', url), /^hello from web-/);
   t.match(await host.sh('cd /var/lib/clone; flotilla get nodes; flotilla down'), /node-3 +Ready/);
 });

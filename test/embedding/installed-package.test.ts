@@ -59,6 +59,28 @@ t.test('the packed package', async (t) => {
     for (const system of ['linux-x64', 'linux-arm64', 'darwin-x64+arm64', 'win32-x64']) t.match(binaries, system);
   });
 
+  await t.test(
+    'has a bill of materials and a license text for each bundled library, and lists no build tool',
+    async (t) => {
+      const read = (name: string) =>
+        readFile(join(directory, 'node_modules/flotilla/packages/cli/dist/bundle', name), 'utf8');
+      const { components } = JSON.parse(await read('sbom.cdx.json')) as {
+        components: { name: string; version?: string }[];
+      };
+      const names = components.map(({ name }) => name);
+      const ofEachKind = ['yaml', '@grpc/grpc-js', 'preact', 'ts-algebra', 'classic-level', 'leveldb'];
+      t.strictSame(
+        [...ofEachKind, 'esbuild', 'tap'].filter((name) => names.includes(name)),
+        ofEachKind,
+      );
+      const sections = (await read('LICENSES.txt')).split(`\n\n${'-'.repeat(80)}\n\n`);
+      t.strictSame(
+        sections.map((section) => section.split(' ', 1)[0]),
+        names,
+      );
+    },
+  );
+
   const program = `
     import { startBrain } from 'flotilla/brain';
     import { type Pod, createApiClient, pods } from 'flotilla/client';

@@ -7,7 +7,7 @@
  * import from it (`flotilla/brain`, …) is one CommonJS file each, which every module system of Node loads.
  *
  * `--for-up` leaves out what a cluster runs without: the daemons' own scripts, in whose place `start.cjs` runs `program.cjs`, the
- * type declarations, and LICENSES.txt. The Makefile knows a complete bundle by that last file. `--into DIRECTORY` writes the bundle elsewhere.
+ * type declarations, sbom.cdx.json and LICENSES.txt. The Makefile knows a complete bundle by that last file. `--into DIRECTORY` writes the bundle elsewhere.
  */
 import { createHash } from 'node:crypto';
 import { copyFileSync, cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -19,8 +19,8 @@ import { readScript } from '@flotilla/base/child-process';
 import { daemons } from '@flotilla/cluster/daemon';
 import { machineCatalog } from '@flotilla/machines';
 import { build } from 'esbuild';
+import { formatBillOfMaterials, formatLicenses, listBundledLibraries } from './bundled-libraries.js';
 import { typeLibraries, writeEntryTypes } from './entry-types.js';
-import { collectLicenses } from './licenses.js';
 import { root, workspaces } from './workspaces.js';
 import * as x509 from './x509.js';
 
@@ -308,13 +308,10 @@ copyFileSync(`${root}packages/node/runtime/dist/process/bind-pod-address.cjs`, `
 copyFileSync(`${root}packages/node/runtime/dist/stdio/log-process.cjs`, `${outdir}.new/log-process.cjs`);
 if (isComplete) {
   writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
-  writeFileSync(
-    `${outdir}.new/LICENSES.txt`,
-    collectLicenses(
-      [...built.flatMap(({ metafile }) => Object.keys(metafile.inputs)), ...Object.values(typeLibraries)],
-      root,
-    ),
-  );
+  const metafiles = built.map(({ metafile }) => metafile);
+  const bundled = listBundledLibraries({ metafiles, copiedPaths: Object.values(typeLibraries), root });
+  writeFileSync(`${outdir}.new/sbom.cdx.json`, formatBillOfMaterials(bundled, root));
+  writeFileSync(`${outdir}.new/LICENSES.txt`, formatLicenses(bundled, root));
 }
 rmSync(outdir, { recursive: true, force: true });
 renameSync(`${outdir}.new`, outdir);

@@ -9,10 +9,14 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
 import { stateBaseOfProject } from './project-state.ts';
+import { project, root } from './readme.ts';
 import { give, unprivilegedUser } from './unprivileged.ts';
 import { until } from './until.ts';
 
-export const flotillaCommand = fileURLToPath(new URL('../../../packages/cli/bin/flotilla.js', import.meta.url));
+export const flotillaCommand = join(
+  project === root ? root : join(project, 'node_modules/flotilla'),
+  'packages/cli/bin/flotilla.js',
+);
 export const exampleManifest = fileURLToPath(new URL('../../../examples/web.yaml', import.meta.url));
 
 /** As much of a test as a fixture needs. */

@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 export const root = fileURLToPath(new URL('../../../', import.meta.url));
+/** The directory in which the README's commands run: this clone, or the project in which `make release` has installed the package. */
+export const project = process.env['INSTALLED_PROJECT'] ?? root;
 export const readme = readFileSync(join(root, 'README.md'), 'utf8');
 
 /** Returns the lines of the first shell block under a heading. */
