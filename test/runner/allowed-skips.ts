@@ -237,6 +237,13 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'guests/nfs.long.test.ts': ['NFS volumes in a guest'],
       'interop/helm.test.ts': ['a chart as `helm create` makes it is taken'],
       'interop/kubectl.long.test.ts': ['the releases of kubectl on this machine'],
+      'upgrade/local-cluster.long.test.ts': [
+        'a local cluster of the previous release is upgraded with its database',
+        'a local cluster that keeps its pods is upgraded without a restart of any pod',
+      ],
+      'upgrade/machines.long.test.ts': [
+        'three machines of the previous release are upgraded one at a time, under load',
+      ],
       'swap/swap.long.test.ts': [
         'a ServiceCIDR is added, and the workload is removed',
         'all-real',

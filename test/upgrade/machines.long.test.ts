@@ -1,0 +1,152 @@
+/**
+ * Three servers under systemd, which the previous release has set up, are upgraded and taken back as docs/upgrading.md describes. Clients
+ * write to every API server and send requests to every machine's LoadBalancer port meanwhile. `LOGS=DIRECTORY` keeps the machines' logs.
+ */
+import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { configMaps } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import { timeoutSignal } from '@flotilla/base';
+import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import type { RunningCluster } from '@flotilla/cluster';
+import t, { type Test } from 'tap';
+import { startHttpLoad } from '../e2e/machines/http-load.ts';
+import { adminClient, describeMembers, eventually, stateDirectory } from '../e2e/machines/machines.ts';
+import { kubectlOn, webPort } from '../e2e/machines/web-workload.ts';
+import { missingTools } from '../e2e/support/tools.ts';
+import { extendWaits, until } from '../e2e/support/until.ts';
+import { postgresMissing, writePostgresArchive } from '../e2e/workloads/postgres.ts';
+import { sourceFile } from '../hosts/commands.ts';
+import type { Host } from '../hosts/host.ts';
+import { type Hosts, hostsMissing, openHosts } from '../hosts/hosts.ts';
+import { skipWithout } from '../tools/programs.ts';
+import { installBuild, installedCommand, prepareBuilds } from './builds.ts';
+import { startWorkload } from './workload.ts';
+
+const skip =
+  fullSizeOnly.skip ||
+  hostsMissing() ||
+  postgresMissing ||
+  missingTools('systemd-analyze', 'curl', 'etcdctl') ||
+  skipWithout('previous-release');
+
+// The first start of a build finds no compiled code in the cache.
+extendWaits(300_000);
+
+/** Boots a host with systemd and with `build` as its `flotilla` command. The host's `sh` runs in the namespaces of systemd. */
+async function bootServer(hosts: Hosts, name: string, build: string): Promise<Host> {
+  const host = await hosts.add(name);
+  await installBuild(host, build);
+  await host.sh('ln -sfn "$1" "$(command -v flotilla)"', installedCommand);
+  const [, pid = ''] = await host.start(['sh', sourceFile('systemd.sh')]).printed(/^systemd is process (\d+)$/m);
+  return {
+    ...host,
+    sh: (...args) => host.sh('pid=$1 script=$2; shift 2; nsenter -t $pid -a sh -ec "$script" sh "$@"', pid, ...args),
+  };
+}
+
+/** Installs a build on a server, restarts Flotilla, and waits until all of its processes are ready. */
+async function switchBuild(server: Host, build: string): Promise<void> {
+  const readRunning = (): RunningCluster =>
+    JSON.parse(readFileSync(server.path(`${stateDirectory}/running.json`), 'utf8')) as RunningCluster;
+  const before = readRunning().identity;
+  await installBuild(server, build);
+  await server.sh('systemctl restart flotilla');
+  await eventually(`Flotilla is ready again on ${server.name}`, async () => {
+    const { identity, ready, processes } = readRunning();
+    return identity !== before && ready && processes.every(({ state }) => state === 'ready');
+  });
+}
+
+/** Creates ConfigMaps through each client until it is stopped. A write may fail while its server restarts, and is then not counted. */
+function startWriters(clients: readonly ApiClient[]) {
+  const acknowledged = clients.map((): string[] => []);
+  let isStopped = false;
+  const writers = clients.map(async (client, index) => {
+    for (let count = 0; !isStopped; count++) {
+      const metadata = { namespace: 'default', name: `write-${index}-${count}` };
+      const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata } as const;
+      const [write] = await Promise.allSettled([
+        client.resource(configMaps).create(object, { signal: timeoutSignal(30_000) }),
+      ]);
+      if (write.status === 'fulfilled') acknowledged[index]?.push(metadata.name);
+      await sleep(300);
+    }
+  });
+  return {
+    acknowledged: () => acknowledged.flat(),
+    async untilEachHasWritten(): Promise<void> {
+      const before = acknowledged.map(({ length }) => length);
+      await until('each API server acknowledges a write', () =>
+        acknowledged.every(({ length }, i) => length > (before[i] ?? 0)),
+      );
+    },
+    async stop(): Promise<void> {
+      isStopped = true;
+      await Promise.all(writers);
+    },
+  };
+}
+
+void t.test('three machines of the previous release are upgraded one at a time, under load', { skip }, async (t) => {
+  const builds = await prepareBuilds(t);
+  const hosts = await openHosts(t);
+  const boot = (name: string): Promise<Host> => bootServer(hosts, name, builds.previous);
+  const servers = await Promise.all([boot('a'), boot('b'), boot('c')]);
+  const [first, ...others] = servers;
+  const saveLogs = `[ -z "$1" ] || { mkdir -p "$1"; cp -R ${stateDirectory}/logs "$1/$(hostname)"; }`;
+  t.teardown(async () => void (await Promise.all(servers.map((one) => one.sh(saveLogs, process.env['LOGS'] ?? '')))));
+  await first.sh('flotilla init');
+  for (const server of others)
+    await server.sh('flotilla join "$1"', await first.sh('flotilla token create --role server'));
+  await first.sh('flotilla image load "$1"', await writePostgresArchive(hosts.directory));
+  const kubectl = kubectlOn(first, 'default');
+  const ledger = `${hosts.directory}/ledger`;
+  const workload = await startWorkload(kubectl, { path: ledger, pathOnNodes: ledger });
+  const addresses = servers.map(({ address }) => address);
+  for (const address of addresses) {
+    const request = () => hosts.outside.sh(`curl -sSf --max-time 5 http://${address}:${webPort}`);
+    await eventually(`the LoadBalancer answers at ${address}`, async () => (await request()).startsWith('web-'));
+  }
+  const writers = startWriters(await Promise.all(servers.map((host) => adminClient(hosts, { host }))));
+  t.teardown(writers.stop);
+
+  const switchAll = async (t: Test, build: string): Promise<void> => {
+    const load = startHttpLoad(hosts, { addresses, intervalMs: 250, timeoutMs: 60_000 });
+    try {
+      for (const server of servers) {
+        await switchBuild(server, build);
+        // The cluster must work while its machines run different builds.
+        await writers.untilEachHasWritten();
+        await workload.exercise();
+      }
+    } finally {
+      await load.stop();
+    }
+    t.strictSame(load.failures, [], `all ${load.requests()} requests to the LoadBalancer were answered`);
+    await workload.check(t, { restarts: 0 });
+    const acknowledged = writers.acknowledged();
+    const stored = new Set((await kubectl('get', 'configmaps', '-o', 'name')).split('\n'));
+    const lost = acknowledged.filter((name) => !stored.has(`configmap/${name}`));
+    t.strictSame(lost, [], `the cluster has all ${acknowledged.length} acknowledged writes`);
+    t.strictSame(await describeMembers({ host: first }), ['a voter', 'b voter', 'c voter']);
+  };
+
+  await t.test('the upgrade to this build loses no data and restarts no pod', async (t) => {
+    await switchAll(t, builds.current);
+    let status = '';
+    await until(
+      'flotilla status finds no problem',
+      async () => {
+        const { code, stdout, stderr } = await first.run([installedCommand, 'status']);
+        if (status !== stdout + stderr && code !== 0) t.comment((status = stdout + stderr));
+        return code === 0;
+      },
+      5_000,
+    );
+  });
+  await t.test('the upgrade to another build of this release restarts no pod', (t) => switchAll(t, builds.other));
+  await t.test('going back to the previous release loses no data and restarts no pod', (t) =>
+    switchAll(t, builds.previous),
+  );
+});
