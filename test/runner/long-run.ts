@@ -4,19 +4,15 @@
  * A run has one seed. Each result names its commit, and results of an earlier commit count only after the user has carried them over. A
  * file that has failed is run again only on a new commit or if the user names it, and the summary keeps its failure in either case.
  */
-import type { Skip } from './run-file.ts';
+import type { Outcome } from './run-file.ts';
 import { splitWords } from './suites.ts';
-import type { Times } from './times.ts';
 
-export interface RecordedResult extends Times {
+export interface RecordedResult extends Omit<Outcome, 'stdout' | 'stderr'> {
   readonly type: 'result';
   /** The name of the file or of its part. */
   readonly name: string;
   readonly commit: string;
   readonly seed: string;
-  readonly passed: number;
-  readonly failures: string[];
-  readonly skips: readonly Skip[];
 }
 
 export type JournalEntry =
