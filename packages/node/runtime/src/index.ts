@@ -8,7 +8,7 @@ export {
 export { checkRunc } from './containerd/runc-version.ts';
 export { findIgnoredFields, findRejectedFields } from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';
-export { type RecordedContainer, listRecordedContainers } from './recorded-containers.ts';
+export { type RecordedContainer, listRecordedContainers } from './sandbox/recorded-containers.ts';
 export {
   endKeptNamespaces,
   findKeptNamespaces,

@@ -94,7 +94,7 @@ async function runPreStopHooks(pod: Pod, access: KubeconfigOptions, { clock, kil
   const run = async ({ name: container, lifecycle }: Container): Promise<void> => {
     const hook = lifecycle?.preStop;
     if (hook === undefined) return;
-    if (hook.sleep) return void (await sleep(clock, Number(hook.sleep.seconds) * 1000, signal));
+    if (hook.sleep) return sleep(clock, Number(hook.sleep.seconds) * 1000, signal);
     if (!hook.exec) throw new Error('only exec and sleep hooks can be run in a cluster of an earlier version');
     const { namespace = '', name } = pod.metadata;
     const execution = { namespace, pod: name, container, command: hook.exec.command ?? [], signal };

@@ -3,9 +3,9 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { isRecord } from '@flotilla/base';
 import { isRunning, parseSignal, readJson } from '@flotilla/linux';
-import type { ContainerRecord, SandboxRecord } from './process/container-record.ts';
-import { signalUnsandboxed } from './process/machine.ts';
-import { signalSandboxed } from './sandbox/isolation.ts';
+import type { ContainerRecord, SandboxRecord } from '../process/container-record.ts';
+import { signalUnsandboxed } from '../process/machine.ts';
+import { signalSandboxed } from './isolation.ts';
 
 export interface RecordedContainer {
   readonly podUid: string;
