@@ -6,6 +6,7 @@ import { describeOptions } from '@flotilla/base';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { type DaemonCommand, daemons, runDaemon } from '@flotilla/cluster/daemon';
 import { preventExitDeadlock } from './exit-deadlock.ts';
+import { withHelpFlagLast } from './help-requests.ts';
 import { explainsItself } from './terminal/failure-text.ts';
 
 const envtest: DaemonCommand = {
@@ -15,11 +16,14 @@ const envtest: DaemonCommand = {
 };
 
 async function main(): Promise<number> {
-  const [word, ...rest] = process.argv.slice(2);
+  const args = withHelpFlagLast(process.argv.slice(2));
+  const [word, ...rest] = args;
   const wantsHelp = rest.includes('--help') || rest.includes('-h');
   if (word === 'brain' && (rest[0] === 'restore' || rest[0] === 'snapshot')) {
     const commands = await import('./brain/brain.ts');
-    process.stdout.write(`${wantsHelp ? commands.help[rest[0]] : await commands[rest[0]](rest.slice(1))}\n`);
+    process.stdout.write(
+      `${wantsHelp ? commands.describeSubcommand(rest[0]) : await commands[rest[0]](rest.slice(1))}\n`,
+    );
     return 0;
   }
   // With flags, `envtest` is the kube-apiserver that envtest starts.
@@ -38,7 +42,7 @@ async function main(): Promise<number> {
   // `flotilla chaos` passes this word to a child of its own.
   if (word === 'chaos-guard' && process.send) return (await import('./chaos/guard.ts')).runGuard();
   const { runProgram } = await import('./run-program.ts');
-  const code = await runProgram(process.argv);
+  const code = await runProgram([...process.argv.slice(0, 2), ...args]);
   // `up` saves its code cache when the cluster is ready. With `--detach` another process does, and this one has run little.
   if (code === 0 && word !== 'up') saveCodeCache();
   return code;

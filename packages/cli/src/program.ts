@@ -17,6 +17,7 @@ import { addComposeCommands } from './compose/commands.ts';
 import { addDashboardCommand } from './dashboard/commands.ts';
 import { addEndpointsCommand } from './endpoints/commands.ts';
 import { addFilesCommands } from './files/commands.ts';
+import { refuseHelpForUnknownCommands } from './help-requests.ts';
 import { addImageCommands } from './image/commands.ts';
 import { addLocalCommands } from './local-cluster/commands.ts';
 import { addWaitsForStart } from './local-cluster/turns.ts';
@@ -88,6 +89,7 @@ export function createProgram(context: ProgramContext, startTimeout = context.wa
     .action(() => say(version));
   addTimeoutFlags(program, startTimeout);
   refuseConflictingFlags(program);
+  refuseHelpForUnknownCommands(program);
   useClusterProcessSettings(program);
   addWaitsForStart(program, context);
   return program;

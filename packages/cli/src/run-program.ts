@@ -24,6 +24,7 @@ const counterparts = new Map([
   ['tunnel', '`flotilla url NAME`: load balancers answer without a tunnel'],
   ['profile', '`flotilla list`'],
   ['load', '`flotilla image load`'],
+  ['build', '`flotilla image build` or `flotilla compose build`'],
 ]);
 
 /** Runs the command with this process's streams, environment and signals. @returns the exit code */

@@ -60,6 +60,11 @@ void t.test('components and their tools are reached without the other commands',
   t.end();
 });
 
+void t.test('`flotilla help brain` prints the flags of that daemon', (t) => {
+  t.match(bash('flotilla help brain'), /^flotilla brain: .*--data-dir/s);
+  t.end();
+});
+
 void t.test('a slow reader gets all of the output', (t) => {
   // The pipe is full before the command writes, and its reader begins two seconds later.
   const script = `{ head -c 65536 /dev/zero; flotilla version; } | { sleep 2; tail -c +65537; }`;

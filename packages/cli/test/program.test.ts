@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { daemons } from '@flotilla/cluster/daemon';
 import { type Command, CommanderError } from 'commander';
 import t from 'tap';
+import { withHelpFlagLast } from '../dist/help-requests.js';
 import { addCluster, addMachine } from './support/clusters.ts';
 import { emptyHome, write } from './support/home.ts';
 
@@ -94,6 +95,32 @@ void t.test('every command, argument and flag that the help shows is explained',
     'compose exec': /^(?![^]*--interactive)/,
   };
   for (const [name, part] of Object.entries(parts)) t.match(await output(`${name} --help`), part, name);
+});
+
+void t.test('asking for the help of an unknown command is an error, and does not print the general help', async (t) => {
+  const cases = {
+    'build --help': 'there is no command build; use `flotilla image build` or `flotilla compose build`',
+    'what --help': "error: unknown command 'what'",
+    'image what -h': "error: unknown command 'what'",
+    'image help what': "error: unknown command 'what'",
+    'compose -p shop pause --help': "does not support the command 'pause'",
+  };
+  for (const [line, message] of Object.entries(cases)) t.match(await failure(line), message, line);
+  t.match(await output('image help build'), /^Usage: flotilla image build /);
+  t.match(await output('backup out.bin --help'), /^Usage: flotilla backup /);
+});
+
+void t.test('withHelpFlagLast turns `help COMMAND` into `COMMAND --help`, and drops all other arguments', async (t) => {
+  const cases = {
+    help: 'help',
+    'help help': 'help help',
+    'help image build': 'image build --help',
+    '--help up': 'up --help',
+    'help up --name': 'up --help',
+    'help compose exec web ls': 'compose exec --help',
+    'logs help': 'logs help',
+  };
+  for (const [line, expected] of Object.entries(cases)) t.equal(withHelpFlagLast(line.split(' ')).join(' '), expected);
 });
 
 void t.test('flags have their documented choices and defaults', async (t) => {

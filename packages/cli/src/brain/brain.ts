@@ -62,10 +62,27 @@ const statusForms: Readonly<Record<string, (status: SnapshotFileStatus) => strin
     JSON.stringify({ hash, revision, totalKey: keyCount, totalSize: sizeBytes }),
 };
 
-export const help = {
-  restore: `flotilla brain restore FILE: restore a snapshot into --data-dir\n\n${describeOptions(restoreOptionTable, environment.envPrefix)}`,
-  snapshot: `flotilla brain snapshot status FILE: verify a snapshot and print its status\n\n${describeOptions(snapshotOptionTable)}`,
+/** The subcommands of `flotilla brain`, for the help and for the command reference. */
+export const subcommands = {
+  restore: {
+    usage: 'flotilla brain restore FILE',
+    summary: 'restore a snapshot into --data-dir',
+    flags: restoreOptionTable,
+    envPrefix: environment.envPrefix,
+  },
+  snapshot: {
+    usage: 'flotilla brain snapshot status FILE',
+    summary: 'verify a snapshot and print its status',
+    flags: snapshotOptionTable,
+    envPrefix: undefined,
+  },
 };
+
+/** Returns the help text of a subcommand. */
+export function describeSubcommand(name: keyof typeof subcommands): string {
+  const { usage, summary, flags, envPrefix } = subcommands[name];
+  return `${usage}: ${summary}\n\n${describeOptions(flags, envPrefix)}`;
+}
 
 /** `snapshot status FILE`. */
 export async function snapshot(argv: readonly string[]): Promise<string> {

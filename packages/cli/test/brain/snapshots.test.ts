@@ -3,7 +3,7 @@ import { home, write } from '../support/home.ts';
 import { existsSync } from 'node:fs';
 import t from 'tap';
 
-const { help, restore, snapshot } = await import('../../dist/brain/brain.js');
+const { describeSubcommand, restore, snapshot } = await import('../../dist/brain/brain.js');
 
 void t.test('the snapshot comes first, and the flags are checked before it is read', async (t) => {
   const code = 'INVALID_OPTIONS';
@@ -23,8 +23,8 @@ void t.test('the snapshot comes first, and the flags are checked before it is re
 
 void t.test('the help explains each flag', async (t) => {
   t.match(
-    help.restore,
+    describeSubcommand('restore'),
     /^flotilla brain restore FILE: [^]*ETCD_[^]*--bump-revision[^]*increase the revision[^]*--mark-compacted[^]*requires --bump-revision/,
   );
-  t.match(help.snapshot, /^flotilla brain snapshot status FILE: [^]*--write-out[^]*simple or json/);
+  t.match(describeSubcommand('snapshot'), /^flotilla brain snapshot status FILE: [^]*--write-out[^]*simple or json/);
 });
