@@ -183,6 +183,11 @@ export const allowedSkips: readonly AllowedSkips[] = [
         '`make up` starts three nodes and a web server',
         'root follows the README on machines with systemd',
       ],
+      'tutorials/tutorials.long.test.ts': [
+        'an ordinary user follows the tutorial on the replicated core',
+        'an ordinary user follows the laptop tutorial',
+        'root follows the production tutorial on three machines',
+      ],
       'e2e/sandbox-cluster.long.test.ts': [
         'three replicas listen on port 80: busybox, Python, and a server in Go',
         '`images.registries` names a mirror',
