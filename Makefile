@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down runnable build bundle command generated check chosen-tests test watch coverage mutation test-long release test-times other-nodes tools docs bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down runnable build bundle command generated check chosen-tests test watch coverage mutation test-long release test-times other-nodes tools docs references bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
 
 help: ## print this list; the values in parentheses are examples, and not always the defaults
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -122,6 +122,9 @@ tools: build ## install kubectl, helm, docker-compose, the real Kubernetes (with
 docs: build ## generate the reference of flotilla/client, flotilla/cluster and flotilla/brain, in reference/
 	node dist-test/tools/build.js package-tools
 	node dist-test/tools/reference.js reference
+
+references: build ## generate docs/reference/, which lists every command, flag and config key
+	node dist-test/reference/main.js
 
 # Runs seeds of simulated clusters; a failing one prints its trace and how to replay it.
 sim: build ## simulate clusters of the store from seeds (SEEDS=100 FROM=1)

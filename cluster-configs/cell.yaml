@@ -1,5 +1,5 @@
 # A Borg cell on one machine: five members, of which any two may die; priority bands with quota; a scheduler that packs.
-# docs/borg.md explains it, and packages/assembly/local-cluster/README.md says what each field means.
+# docs/borg.md explains it, and docs/reference/cluster-config.md says what each field means.
 name: cell
 processes: separate
 ports: auto

@@ -1,5 +1,5 @@
 # A cluster on one machine whose every part may die: each component is a process of its own.
-# packages/assembly/local-cluster/README.md says what each field means.
+# docs/reference/cluster-config.md says what each field means.
 name: local
 processes: separate
 

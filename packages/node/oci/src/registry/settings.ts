@@ -127,8 +127,8 @@ function baseOf(url: string): string {
   return `${origin}${pathname === '/' ? '/v2' : pathname.replace(/\/$/, '')}`;
 }
 
-const authFields = ['username', 'password', 'auth', 'identity_token'] as const;
-const tlsFields = ['ca_file', 'cert_file', 'key_file'] as const;
+export const authFields = ['username', 'password', 'auth', 'identity_token'] as const;
+export const tlsFields = ['ca_file', 'cert_file', 'key_file'] as const;
 
 function entriesOf(value: unknown, path: string, problems: string[]): [string, unknown][] {
   if (isRecord(value)) return Object.entries(value);

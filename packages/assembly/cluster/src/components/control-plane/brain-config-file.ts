@@ -101,3 +101,6 @@ function toFlagValue(value: unknown, { isDuration }: { readonly isDuration: bool
     ? String(value)
     : undefined;
 }
+
+/** The tables from which docs/reference/ is generated. */
+export const brainConfigKeys = { sections, retired };

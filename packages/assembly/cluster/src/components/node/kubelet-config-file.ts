@@ -124,3 +124,6 @@ function fieldsIn(file: string): Readonly<Record<string, unknown>> {
     `--config ${file} is not a KubeletConfiguration of kubelet.config.k8s.io/v1beta1`,
   );
 }
+
+/** The tables from which docs/reference/ is generated. */
+export const kubeletConfigKeys = { flagsOfFields, defaultFlags };
