@@ -14,7 +14,8 @@ import {
 } from '@flotilla/api-client';
 import type { Clock } from '@flotilla/base';
 import type { Caches } from './caches/caches.ts';
-import type { Change, ControllerContext, ControllerDefinition } from './framework/controller.ts';
+import { createChangeFeed } from './framework/change-feed.ts';
+import type { ControllerContext, ControllerDefinition } from './framework/controller.ts';
 import type { HealthBoard } from './health/board.ts';
 
 /** Opens a client that acts as the ServiceAccount. `issuer` is the term's own client, whose fence the new one must carry. */
@@ -100,40 +101,24 @@ async function runController(
   // Some roles do not allow events.
   const recorder = createEventRecorder({ client: manager, component: eventSource, clock, randomness, logger });
   const undos: (() => void)[] = [];
-  // A pod that came and went while its watch was lost concerns its owner, but no event says so. So everything is looked at again.
-  const replays: (() => void)[] = [];
-  const relisted = (): void => replays.forEach((replay) => replay());
-  const enqueueOn: ControllerContext['enqueueOn'] = (type, concerns, { matters, isNewWork, delayMsOf } = {}) => {
-    const enqueue = (object: Parameters<typeof concerns>[0], change: Change): void => {
-      for (const key of concerns(object, change)) {
-        if (isNewWork?.(object)) queue.addToBacklog(key);
-        else queue.addAfter(key, delayMsOf?.(key) ?? 0);
-      }
-    };
-    replays.push(() => {
-      for (const object of caches.of(type).list()) enqueue(object, 'updated');
-    });
-    undos.push(
-      caches.of(type).onChange({
-        added: (object) => enqueue(object, 'added'),
-        updated(old, object) {
-          if (matters?.(old, object) === false) return;
-          enqueue(old, 'outdated');
-          enqueue(object, 'updated');
-        },
-        deleted: (object) => enqueue(object, 'deleted'),
-        relisted,
-      }),
-    );
-  };
+  const feed = createChangeFeed(caches, queue);
+  const { enqueueOn } = feed;
   const atEnd = (undo: () => void): void => void undos.push(undo);
   const reconcile = register({ ...context, client, manager, recorder, logger, queue, enqueueOn, atEnd });
   const watched = context.health.watch(name, queue, reconcile);
   atEnd(watched.forget);
   atEnd(metrics.queues.watch(name, queue));
+  const resyncErrors: unknown[] = [];
+  feed.start((error) => {
+    resyncErrors.push(error);
+    // Closing the queue stops the workers.
+    queue.close();
+  });
   try {
     await runWorkers(queue, { workers, reconcile: watched.reconcile, signal: term.signal, logger });
+    if (resyncErrors.length > 0) throw resyncErrors[0];
   } finally {
+    feed.close();
     for (const undo of undos) undo();
     queue.close();
     recorder.close();

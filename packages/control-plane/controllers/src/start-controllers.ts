@@ -13,7 +13,8 @@ import {
 } from '@flotilla/base';
 import { type CheckResult, Metrics } from '@flotilla/base/metrics';
 import { chosenControllers, unknownControllers } from './all-controllers.ts';
-import { startStandbyCaches } from './standby-caches.ts';
+import { createCaches, qualifiedResourceName } from './caches/caches.ts';
+import { createEveryResource } from './caches/every-resource.ts';
 import { type ControllerHealth, createHealthBoard } from './health/board.ts';
 import { healthMetrics, controllerReadinessChecks } from './health/reports.ts';
 import { defaults } from './options.ts';
@@ -39,8 +40,6 @@ export interface ControllersOptions extends Partial<ControllerSettings> {
     /** The election's name, and that of its Lease in kube-system. Default: `kube-controller-manager`. */
     readonly name?: string;
   };
-  /** A standby keeps its caches up to date while the cluster has at most this many pods. Default: 10,000. */
-  readonly warmPodsMax?: number;
   /** Takes the controllers' metrics. */
   readonly metrics?: Metrics | undefined;
   readonly logger?: Logger;
@@ -81,12 +80,14 @@ export async function startControllers(options: ControllersOptions): Promise<Run
   const controllers = chosenControllers(names);
   if (controllers.length === 0)
     throw new OperatingError('INVALID_OPTIONS', 'no controller is enabled: name one, or "*" for all');
-  const { warmPodsMax = 10_000 } = options;
   const health = createHealthBoard(clock);
   metrics.collect(() => healthMetrics(health.all()));
   const context = { clock, randomness, logger, settings, health, clientAs, metrics: controllerMetrics(metrics) };
-  const lead = (term: LeaderTerm): Promise<void> =>
-    caching.during((caches) => runTerm(controllers, { ...context, ...caches }, term));
+  const types = new Map(controllers.flatMap(({ reads }) => reads).map((type) => [qualifiedResourceName(type), type]));
+  const caches = createCaches(client, types.values(), { clock, randomness, logger });
+  const shared = { caches, has: (word: string) => types.has(word) };
+  const everyResource = createEveryResource(client, { clock, randomness, logger, shared });
+  const lead = (term: LeaderTerm): Promise<void> => runTerm(controllers, { ...context, caches, everyResource }, term);
   const elector = createLeaderElector({
     client,
     name,
@@ -98,7 +99,10 @@ export async function startControllers(options: ControllersOptions): Promise<Run
     logger,
     onStartedLeading: lead,
   });
-  const caching = startStandbyCaches(client, { controllers, warmPodsMax, group, clock, randomness, logger });
+  const caching = createTaskGroup();
+  caches.start(caching);
+  if (controllers.some(({ readsEverything }) => readsEverything)) everyResource.start(caching);
+  group.run('the caches', () => caching.stopped);
   group.run('the controllers', async (signal) => {
     try {
       if (isEnabled) await elector.run(signal);

@@ -1,9 +1,19 @@
 /** The order of things at the end and at the start of a term: nothing delays the next leader that need not. */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { deployments } from '@flotilla/api';
-import { type Transport, clientOver } from '@flotilla/api-client';
-import t from 'tap';
+import { configMaps, controllerReference, deployments, pods } from '@flotilla/api';
+import {
+  type Transport,
+  clientOver,
+  createMemoryServer,
+  createWorkQueue,
+  keyOf,
+  nameOfKey,
+} from '@flotilla/api-client';
+import { createManualClock, createTaskGroup } from '@flotilla/base';
+import t, { type Test } from 'tap';
 import { allControllers } from '../dist/all-controllers.js';
+import { createCaches } from '../dist/caches/caches.js';
+import { createChangeFeed } from '../dist/framework/change-feed.js';
 import { startCluster, webDeployment } from './support/cluster.ts';
 
 t.test('a manager that stops gives the lead away before it cancels its watches', async (t) => {
@@ -63,31 +73,86 @@ t.test('the calls of a new leader do not wait until all its controllers have sta
   t.ok(started.size > 10, `${started.size} turns`);
 });
 
-t.test('the standby of a large cluster watches nothing, and makes no pod twice when it takes over', async (t) => {
+t.test('a standby controller manager takes over without listing pods, and makes no pod twice', async (t) => {
   const cluster = await startCluster();
   t.teardown(() => cluster.close());
-  const leader = await cluster.startControllers({ warmPodsMax: 1 });
+  const leader = await cluster.startControllers();
   await cluster.clock.advance(100);
   const { transport } = cluster.server.client();
-  const signals: (AbortSignal | undefined)[] = [];
-  const watch: Transport['watch'] = (ref, options) => {
-    signals.push(options.signal);
-    return transport.watch(ref, options);
+  let podLists = 0;
+  const list: Transport['list'] = (ref, options) => {
+    if (ref.resource === 'pods') podLists++;
+    return transport.list(ref, options);
   };
-  const client = clientOver({ ...transport, watch }, { fieldManager: 'test', fence: undefined });
-  const watches = (): number => signals.filter((signal) => signal?.aborted === false).length;
-  const standby = await cluster.startControllers({ client, warmPodsMax: 1 });
-  await cluster.clock.advance(100);
-  t.ok(watches() > 0, 'warm while the cluster is small');
+  const client = clientOver({ ...transport, list }, { fieldManager: 'test', fence: undefined });
+  const standby = await cluster.startControllers({ client });
   await cluster.client.resource(deployments).create(webDeployment());
   await cluster.run(1000);
-  t.equal(watches(), 0);
   const before = await cluster.pods();
+  podLists = 0;
   await leader.close();
   await cluster.run(1000);
-  t.same([standby.isLeader, await cluster.pods()], [true, before]);
+  t.same([standby.isLeader, podLists], [true, 0]);
+  t.same(await cluster.pods(), before);
   const patch = { type: 'application/merge-patch+json', body: { spec: { replicas: 4 } } } as const;
   await cluster.client.resource(deployments).patch({ namespace: 'default', name: 'web' }, patch);
   await cluster.run(1000);
   t.equal((await cluster.pods()).length, 4);
+});
+
+const idleKeys = Array.from({ length: 300 }, (_, i) => `default/idle-${i}`);
+
+/** A change feed for 300 ConfigMaps, of which the oldest has just lost one of its two pods. */
+async function setUpFeed(t: Test) {
+  const client = createMemoryServer({ clock: createManualClock() }).client();
+  const createConfigMap = (name: string) =>
+    client
+      .resource(configMaps)
+      .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: 'default', name } });
+  const ownerReferences = [controllerReference(await createConfigMap('bereft'))];
+  for (const name of ['deleted', 'remaining']) {
+    const metadata = { namespace: 'default', name, ownerReferences };
+    const spec = { containers: [{ name: 'main', image: 'web' }] };
+    await client.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
+  }
+  for (const key of idleKeys) await createConfigMap(nameOfKey(key).name);
+  const group = createTaskGroup();
+  t.teardown(() => group.close());
+  const caches = createCaches(client, [configMaps, pods], {});
+  caches.start(group);
+  await caches.waitForRevision(0, group.signal);
+  await client.resource(pods).delete({ namespace: 'default', name: 'deleted' }, { gracePeriodSeconds: 0 });
+  while (caches.of(pods).size > 1) await yieldTurn();
+  const queue = createWorkQueue();
+  const feed = createChangeFeed(caches, queue);
+  t.teardown(() => feed.close());
+  return { caches, queue, feed, createConfigMap };
+}
+
+t.test(
+  'a resync queues each key once, a few in each turn, behind new changes and with recently active owners first',
+  async (t) => {
+    const { caches, queue, feed, createConfigMap } = await setUpFeed(t);
+    feed.enqueueOn(configMaps, (configMap) => [keyOf(configMap)]);
+    feed.enqueueOn(pods, () => ['default/bereft', 'last']);
+    feed.start((error) => t.error(error));
+    t.equal(queue.size, 64);
+    await createConfigMap('new');
+    while (!caches.of(configMaps).get('default/new')) await yieldTurn();
+    const taken: (string | undefined)[] = [];
+    while (taken.at(-1) !== 'last') {
+      taken.push(await queue.next());
+      queue.done(taken.at(-1) ?? '');
+    }
+    t.same(taken, ['default/new', 'default/bereft', ...idleKeys.toReversed(), 'last']);
+  },
+);
+
+t.test('a resync reports an error that a controller throws for an existing pod', async (t) => {
+  const { feed } = await setUpFeed(t);
+  const bug = new Error('a bug');
+  feed.enqueueOn(pods, () => {
+    throw bug;
+  });
+  t.equal(await new Promise((resolve) => feed.start(resolve)), bug);
 });

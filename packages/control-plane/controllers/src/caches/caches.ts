@@ -1,7 +1,8 @@
 /**
- * The caches that all controllers share: one list and one watch for each resource. `standby-caches.ts` decides when they run.
+ * The caches that all controllers share: one list and one watch for each resource. They run as long as the process, also in a standby,
+ * which can therefore take over without listing anything.
  */
-import { type ContainerStatus, type KubeObject, type Pod, leases, pods } from '@flotilla/api';
+import { type ContainerStatus, type KubeObject, type Pod, controllerOf, leases, pods } from '@flotilla/api';
 import {
   type ApiClient,
   type ChangeHandlers,
@@ -13,7 +14,7 @@ import {
   sharingParts,
   withoutManagedFields,
 } from '@flotilla/api-client';
-import { type TaskGroup, assert } from '@flotilla/base';
+import { type TaskGroup, assert, createBoundedMap } from '@flotilla/base';
 
 /** An index of objects by one of their values. The controller that needs an index defines it; a cache keeps it from its first use on. */
 export interface Index<T extends KubeObject> {
@@ -41,6 +42,8 @@ export interface Cache<T extends KubeObject> {
 
 export interface Caches {
   of<T extends KubeObject>(type: ResourceType<T>): Cache<T>;
+  /** Returns the store revision of the last change of the object, or of a pod that it controls if that change is later and recent. */
+  lastActivityOf(object: KubeObject): number;
   start(group: TaskGroup): void;
   /** Resolves once every cache shows the store as of that revision. */
   waitForRevision(revision: number, signal: AbortSignal): Promise<void>;
@@ -53,17 +56,21 @@ const coalesceMs = 25;
 /** Thousands of nodes renew their Leases all the time, and only a silence of many seconds means anything. */
 const leasesCoalesceMs = 500;
 
+/** The number of owners for which the last change of a pod is remembered. */
+const activeOwnersMax = 4096;
+/** The uid in an owner reference can be any text. A longer one than this names no object. */
+const uidMaxLength = 64;
+
 export const readHints = { omitManagedFields: true, coalesceMs };
 
-/**
- * @param types the resources that controllers read. To ask for the cache of any other resource is a bug.
- * @param onPods told how many pods there are at least, also while they are being listed.
- */
-export function createCaches(
-  client: ApiClient,
-  types: Iterable<ResourceType>,
-  { onPods, ...options }: CacheOptions & { readonly onPods: (count: number) => void },
-): Caches {
+/** @param types the resources that controllers read. To ask for the cache of any other resource is a bug. */
+export function createCaches(client: ApiClient, types: Iterable<ResourceType>, options: CacheOptions): Caches {
+  /** The uid of an owner → the revision at which one of its pods was last updated or deleted. */
+  const podActivity = createBoundedMap<string, number>(activeOwnersMax);
+  const notePodActivity = (pod: KubeObject): void => {
+    const uid = controllerOf(pod)?.uid;
+    if (uid !== undefined && uid.length <= uidMaxLength) podActivity.set(uid, Number(pod.metadata.resourceVersion));
+  };
   const factory = createInformerFactory(client, { ...options, hints: readHints });
   const informerOf = (type: ResourceType): Informer<KubeObject> => {
     const share = sharingParts();
@@ -73,12 +80,9 @@ export function createCaches(
         return factory.informer(type, { transform: withoutManagedFields, hints });
       }
       case qualifiedResourceName(pods): {
-        let listed = 0;
-        const transform = (pod: KubeObject): KubeObject => {
-          onPods(informer.hasSynced() ? informer.size : ++listed);
-          return share(leanPod(withoutManagedFields(pod as Pod)));
-        };
+        const transform = (pod: KubeObject): KubeObject => share(leanPod(withoutManagedFields(pod as Pod)));
         const informer = factory.informer(type, { transform });
+        informer.onChange({ updated: (_, pod) => notePodActivity(pod), deleted: notePodActivity });
         return informer;
       }
       default:
@@ -94,6 +98,8 @@ export function createCaches(
       // Each key belongs to one resource, so its type `T` is always the same.
       return cache as unknown as Cache<T>;
     },
+    lastActivityOf: ({ metadata: { uid = '', resourceVersion } }) =>
+      Math.max(Number(resourceVersion), podActivity.get(uid) ?? 0),
     start: (group) => factory.start(group),
     waitForRevision: (revision, signal) => factory.waitForRevision(revision, signal),
   };

@@ -49,7 +49,7 @@ export interface ControllerContext {
   readonly queue: WorkQueue;
   /**
    * Queues the keys that `concerns` returns for each change of this type, until the term ends. Existing objects count
-   * as added.
+   * as added. `concerns` sees the existing objects before this call returns, except for pods, which it sees a few at a time afterwards.
    */
   enqueueOn<T extends KubeObject>(type: ResourceType<T>, concerns: Concerns<T>, pacing?: Pacing<T>): void;
   /** Registers a cleanup function that runs when the term ends. */

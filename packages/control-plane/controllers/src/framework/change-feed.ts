@@ -1,0 +1,117 @@
+/**
+ * Feeds a controller's work queue from the caches: with each change as it arrives, and with a resync of all cached objects when a term
+ * begins or a cache has listed again.
+ *
+ * A resync of a large cluster takes many seconds, and nearly all of its reconciles find nothing to do. So it queues a few keys in each
+ * turn of the event loop, and changes that arrive meanwhile are not held up. It begins with the objects that were active last, because
+ * those are the ones that changed while no controller was running.
+ */
+import { setImmediate as yieldTurn } from 'node:timers/promises';
+import { type KubeObject, pods } from '@flotilla/api';
+import type { ResourceType, WorkQueue } from '@flotilla/api-client';
+import { type Caches, qualifiedResourceName } from '../caches/caches.ts';
+import type { Change, Concerns, ControllerContext } from './controller.ts';
+
+export interface ChangeFeed {
+  readonly enqueueOn: ControllerContext['enqueueOn'];
+  /**
+   * Starts the first resync. Call it after the last `enqueueOn`.
+   * @param onFailure gets the error if one of the controller's `Concerns` throws during a resync
+   */
+  start(onFailure: (error: unknown) => void): void;
+  /** Removes the handlers from the caches, and stops all resyncs. */
+  close(): void;
+}
+
+/** The keys that each object of a cache concerns. */
+type KeysByObject = Iterable<Iterable<string>>;
+
+/** A resync yields to the event loop when it has queued this many keys, or has looked at this many objects. */
+const turnLimits = { keys: 64, objects: 1000 };
+
+export function createChangeFeed(caches: Caches, queue: WorkQueue): ChangeFeed {
+  const removers: (() => void)[] = [];
+  const replays: ((change: Change) => KeysByObject)[] = [];
+  const existing: KeysByObject[] = [];
+  let fail: (error: unknown) => void;
+  let isClosed = false;
+
+  const resync = async (sources: readonly KeysByObject[]): Promise<void> => {
+    const queued = new Set<string>();
+    let turn = { keys: 0, objects: 0 };
+    for (const source of sources) {
+      for (const keys of source) {
+        for (const key of keys) {
+          if (queued.has(key)) continue;
+          queued.add(key);
+          queue.addToBacklog(key);
+          turn.keys++;
+        }
+        if (++turn.objects < turnLimits.objects && turn.keys < turnLimits.keys) continue;
+        await yieldTurn();
+        if (isClosed) return;
+        turn = { keys: 0, objects: 0 };
+      }
+    }
+  };
+  // A pod that came and went while its watch was lost concerns its owner, but no event says so. So everything is looked at again.
+  const relisted = (): void => void resync(replays.map((replay) => replay('updated'))).catch(fail);
+
+  return {
+    enqueueOn(type, concerns, { matters, isNewWork, delayMsOf } = {}) {
+      const enqueue = (object: Parameters<typeof concerns>[0], change: Change): void => {
+        for (const key of concerns(object, change)) {
+          if (isNewWork?.(object)) queue.addToBacklog(key);
+          else queue.addAfter(key, delayMsOf?.(key) ?? 0);
+        }
+      };
+      const replay = (change: Change): KeysByObject => replayCache(caches, type, { concerns, change });
+      replays.push(replay);
+      existing.push(replay('added'));
+      // `onChange` first reports each cached object as added. The resync covers those objects.
+      let isRegistered = false;
+      const remove = caches.of(type).onChange({
+        added(object) {
+          if (isRegistered) enqueue(object, 'added');
+        },
+        updated(old, object) {
+          if (matters?.(old, object) === false) return;
+          enqueue(old, 'outdated');
+          enqueue(object, 'updated');
+        },
+        deleted: (object) => enqueue(object, 'deleted'),
+        relisted,
+      });
+      isRegistered = true;
+      removers.push(remove);
+    },
+    start(onFailure) {
+      fail = onFailure;
+      resync(existing.splice(0)).catch(fail);
+    },
+    close() {
+      isClosed = true;
+      for (const remove of removers) remove();
+    },
+  };
+}
+
+/**
+ * Applies `concerns` to the cached objects of a resource. Pods are so many that each is visited only when the resync reaches it. All
+ * other objects are visited at once, because some controllers collect state from them, such as the address ranges of the nodes.
+ */
+function replayCache<T extends KubeObject>(
+  caches: Caches,
+  type: ResourceType<T>,
+  { concerns, change }: { readonly concerns: Concerns<T>; readonly change: Change },
+): KeysByObject {
+  const cache = caches.of(type);
+  function* visitLazily(): KeysByObject {
+    for (const object of cache.list()) yield concerns(object, change);
+  }
+  if (qualifiedResourceName(type) === qualifiedResourceName(pods)) return visitLazily();
+  const visited = cache.list().map((object) => ({ keys: concerns(object, change), at: caches.lastActivityOf(object) }));
+  // The order only matters for keys that are not queued in the same turn.
+  if (visited.length > turnLimits.keys) visited.sort((a, b) => b.at - a.at);
+  return visited.map(({ keys }) => keys);
+}
