@@ -7,7 +7,9 @@
  *   similar events)". That ends after ten minutes without one.
  * - One object gets a burst of 25 events of each type, and then one every five minutes. The rest are dropped, and so are
  *   events that arrive while 10,000 wait to be written.
- * - Events are written in batches where the transport has them, and yield to other work while the server is busy.
+ * - Events are written in batches where the transport has them, and yield to other work while the server is busy. Once 5,000
+ *   wait, the recorder stops yielding, and writes more batches at once the further it falls behind, so that a large rollout loses none.
+ * - As in client-go, a write that gets no response is retried for about two minutes. An event that the server rejects is dropped.
  */
 import { type Event, type KubeObject, events, timestamp } from '@flotilla/api';
 import {
@@ -21,8 +23,8 @@ import {
   systemRandomness,
 } from '@flotilla/base';
 import type { LogSink } from './log-sink.ts';
-import type { ApiClient } from './client/client.ts';
-import { isNamespaceTerminating, unlessNotFound } from './transport/errors.ts';
+import type { ApiClient, ResourceClient } from './client/client.ts';
+import { isNamespaceTerminating, isUnreachable, unlessNotFound } from './transport/errors.ts';
 
 export interface EventDraft {
   readonly type: 'Normal' | 'Warning';
@@ -36,7 +38,7 @@ export type EventSubject = Pick<KubeObject, 'apiVersion' | 'kind' | 'metadata'>;
 
 export interface EventRecorder {
   record(about: EventSubject, event: EventDraft): void;
-  /** Resolves when everything recorded so far was written or dropped. */
+  /** Resolves when everything recorded so far was written or dropped. An event that gets no response meanwhile is not retried. */
   flush(): Promise<void>;
   /** Drops the pending events. */
   close(): void;
@@ -67,13 +69,19 @@ const batchMax = 100;
 /** After a batch, the recorder waits this many times as long as the server took. */
 const pausePerWrite = 4;
 const pauseMaxMs = 3000;
+/** With this many waiting events, the recorder does not pause between batches. */
+const urgentWaiting = maxWaiting / 2;
+/** For each this many events beyond `urgentWaiting`, one more batch is written at the same time. */
+const waitingPerExtraBatch = 500;
+const triesMax = 16;
+const retryMs = { first: 500, most: 10_000 };
 
 /** One Event object, and its occurrences. */
 interface Series {
   readonly involvedObject: Event['involvedObject'];
   readonly firstMs: number;
   count: number;
-  /** Set once the Event exists. */
+  /** The name of the Event. It is set when the Event is first sent, so that a retry does not create a second one. */
   name: string | undefined;
 }
 
@@ -84,51 +92,66 @@ interface Update {
   readonly lastMs: number;
 }
 
+interface PendingWrite {
+  readonly series: Series;
+  readonly update: Update;
+  /** The writes of one batch share this client, and with it their calls. */
+  readonly resource: ResourceClient<Event>;
+}
+
 export function createEventRecorder(options: EventRecorderOptions): EventRecorder {
   const { client, combinesSimilar = true, clock = systemClock, randomness = systemRandomness } = options;
   const { logger = silentLogger } = options;
-  const resource = client.withBatchedWrites().resource(events);
   const known = createBoundedMap<string, Series>(maxRemembered);
   const isAllowed = spamFilter(clock);
   const isOneOfMany = combinesSimilar ? similarityCounter(clock) : () => false;
   /** Oldest first. A series that occurs again while it waits is still written once. */
   const waiting = new Map<Series, Update>();
   const closing = new AbortController();
-  const call = { signal: closing.signal, metadataOnly: true };
   /** Aborted while somebody waits for the events. */
   let flushing = new AbortController();
   let writing: Promise<void> | undefined;
 
-  const write = async (series: Series, update: Update): Promise<void> => {
-    if (series.name !== undefined) {
-      const body = { count: update.count, lastTimestamp: timestamp(update.lastMs), message: update.event.message };
-      const at = { name: series.name, namespace: namespaceOf(series) };
-      // Events live for an hour. If this one has expired, a new one is created.
-      if (await unlessNotFound(resource.patch(at, { type: 'application/merge-patch+json', body }, call))) return;
+  const takeBatches = (): readonly PendingWrite[] => {
+    const { transport } = client;
+    const size = transport.writeMany && transport.protocol() === 'grpc' ? batchMax : 1;
+    const count = 1 + Math.max(0, Math.ceil((waiting.size - urgentWaiting) / waitingPerExtraBatch));
+    const resources = Array.from({ length: count }, () => client.withBatchedWrites().resource(events));
+    const writes: PendingWrite[] = [];
+    for (const [series, update] of waiting) {
+      const resource = resources[Math.floor(writes.length / size)];
+      if (!resource) break;
+      waiting.delete(series);
+      writes.push({ series, update, resource });
     }
-    const name = `${series.involvedObject.name}.${Buffer.from(randomness.bytes(8)).toString('hex')}`;
-    await resource.create(eventOf({ ...series, name }, update, options), call);
-    series.name = name;
+    return writes;
   };
-  const writeOrDrop = async ([series, update]: readonly [Series, Update]): Promise<void> => {
-    waiting.delete(series);
+  /** Returns the write if it got no response, and may be retried. */
+  const attempt = async (write: PendingWrite): Promise<readonly PendingWrite[]> => {
     try {
-      await write(series, update);
+      await writeEvent(write, { options, randomness, signal: closing.signal });
+      return [];
     } catch (error) {
+      const { update, series } = write;
       const fields = { reason: update.event.reason, about: series.involvedObject.name, error: errorMessageOf(error) };
       if (!closing.signal.aborted && !isNamespaceTerminating(error)) logger.debug('failed to write an event', fields);
+      return isUnreachable(error) ? [write] : [];
     }
   };
+  const writeWithRetries = async (writes: readonly PendingWrite[], tries = 1): Promise<void> => {
+    const unanswered = (await Promise.all(writes.map(attempt))).flat();
+    if (unanswered.length === 0 || tries === triesMax || flushing.signal.aborted) return;
+    await sleep(clock, Math.min(retryMs.first * 2 ** (tries - 1), retryMs.most), flushing.signal);
+    if (!closing.signal.aborted) await writeWithRetries(unanswered, tries + 1);
+  };
   const drain = async (): Promise<void> => {
-    const { transport } = client;
     while (waiting.size > 0) {
-      const size = transport.writeMany && transport.protocol() === 'grpc' ? batchMax : 1;
-      const batch: [Series, Update][] = [];
-      for (const entry of waiting) if (batch.push(entry) === size) break;
+      const writes = takeBatches();
       const startMs = clock.monotonicMs();
-      await Promise.all(batch.map(writeOrDrop));
+      await writeWithRetries(writes);
       const pauseMs = Math.min(pausePerWrite * (clock.monotonicMs() - startMs), pauseMaxMs);
-      if (batch.length > 1 && pauseMs > 0) await sleep(clock, pauseMs, flushing.signal);
+      if (writes.length > 1 && pauseMs > 0 && waiting.size < urgentWaiting)
+        await sleep(clock, pauseMs, flushing.signal);
     }
     writing = undefined;
   };
@@ -165,6 +188,22 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
       waiting.clear();
     },
   };
+}
+
+/** Updates the Event of a series, or creates it. @throws the error of the call */
+async function writeEvent(
+  { series, update, resource }: PendingWrite,
+  { options, randomness, signal }: { options: EventRecorderOptions; randomness: Randomness; signal: AbortSignal },
+): Promise<void> {
+  const call = { signal, metadataOnly: true };
+  if (series.name !== undefined) {
+    const body = { count: update.count, lastTimestamp: timestamp(update.lastMs), message: update.event.message };
+    const at = { name: series.name, namespace: namespaceOf(series) };
+    // Events live for an hour. If this one has expired or was never stored, it is created.
+    if (await unlessNotFound(resource.patch(at, { type: 'application/merge-patch+json', body }, call))) return;
+  }
+  const name = (series.name ??= `${series.involvedObject.name}.${Buffer.from(randomness.bytes(8)).toString('hex')}`);
+  await resource.create(eventOf({ ...series, name }, update, options), call);
 }
 
 /** A token bucket for each key. The function takes a token, and returns whether there was one. */

@@ -3,6 +3,7 @@ import { type ConfigMap, events } from '@flotilla/api';
 import { type Transport, clientOver, createEventRecorder, createMemoryServer } from '@flotilla/api-client';
 import { createManualClock, sleep } from '@flotilla/base';
 import t from 'tap';
+import { apiUnreachableError } from '../dist/transport/unreachable.js';
 
 const about: ConfigMap = {
   apiVersion: 'v1',
@@ -125,6 +126,57 @@ t.test('a burst is written in batches, with pauses that follow how long the serv
   t.same(sizes, callsOfBatch);
   await pass(18_000);
   t.same(sizes, Array(15).fill(callsOfBatch).flat());
+});
+
+t.test('the event recorder drops nothing when events keep arriving faster than its pauses allow', async (t) => {
+  const { server, clock, recorded } = setUp();
+  let written = 0;
+  const writeMany: Transport['writeMany'] = async (writes) => {
+    await sleep(clock, 100);
+    written += writes.length;
+    return writes.map(({ body }) => ({ status: 'fulfilled', value: body }));
+  };
+  const client = clientOver({ ...server.client().transport, writeMany }, { fieldManager: 'test', fence: undefined });
+  const recorder = createEventRecorder({ client, component: 'test', clock });
+  // 2,000 events a second are four times what one batch at a time carries without any pause.
+  const total = 14_000;
+  for (let i = 1; i <= total; i++) {
+    const metadata = { ...about.metadata, uid: `u${i}` };
+    recorder.record({ ...about, metadata }, { type: 'Normal', reason: 'Seen', message: 'm' });
+    if (i % 200 === 0) await clock.advance(100).then(() => yieldTurn());
+  }
+  const flushed = recorder.flush();
+  for (let step = 0; step < 300; step++) await clock.advance(100).then(() => yieldTurn());
+  await flushed;
+  // A call with a single write bypasses `writeMany`, and reaches the server.
+  t.equal(written + (await recorded()).length, total);
+});
+
+t.test('the event recorder retries a write that got no response, and does not store the Event twice', async (t) => {
+  const { server, clock, recorded } = setUp();
+  const { transport } = server.client();
+  let isDown = true;
+  // The first create reaches the server, but its response is lost.
+  const create: Transport['create'] = async (...args) => {
+    await transport.create(...args);
+    throw apiUnreachableError('test', 'the connection was reset');
+  };
+  let patches = 0;
+  const patch: Transport['patch'] = (...args) => {
+    if (isDown) return Promise.reject(apiUnreachableError('test', 'the connection was refused'));
+    patches++;
+    return transport.patch(...args);
+  };
+  const client = clientOver({ ...transport, create, patch }, { fieldManager: 'test', fence: undefined });
+  const recorder = createEventRecorder({ client, component: 'test', clock });
+  const pass = async (seconds: number): Promise<void> => {
+    for (let second = 0; second < seconds; second++) await clock.advance(1000).then(() => yieldTurn());
+  };
+  recorder.record(about, { type: 'Normal', reason: 'Seen', message: 'm' });
+  await pass(90);
+  isDown = false;
+  await pass(20);
+  t.same([patches, (await recorded()).length], [1, 1]);
 });
 
 t.test('a long message is shortened', async (t) => {
