@@ -5,6 +5,7 @@ export { convertEtcdSnapshot } from './persistence/etcd-snapshot.ts';
 export { type RestoredState, restoreState } from './persistence/restore-state.ts';
 export type { StoredHash } from './persistence/stored-hash.ts';
 export { type AnsweredType, encodeAnswer } from './answer-encoding.ts';
+export { withHeader } from './encoding/framing.ts';
 export { toWirePermissions } from './auth/apply-auth.ts';
 export { type AuthObserver, type AuthView, type Role, type User, root } from './auth/auth-state.ts';
 export { rejectedLeaseKeys } from './auth/request-access.ts';

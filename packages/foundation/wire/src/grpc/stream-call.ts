@@ -16,6 +16,9 @@ import type { Route } from './route.ts';
 
 export type MountedStream = MountedMethod & { readonly kind: 'serverStream' | 'bidi' };
 
+/** The status of every call that its client has cancelled. Creating an error with a stack for each would cost a quarter of a short call. */
+const cancelledByClient = cancelledError();
+
 export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiring {
   readonly deadlineAt: number;
   readonly #host: CallHost;
@@ -98,7 +101,7 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
   }
 
   onClosed(): void {
-    this.#cut(cancelledError());
+    this.#cut(cancelledByClient);
   }
 
   onWritable(): void {

@@ -6,9 +6,11 @@ import {
   minLeaseTtlSeconds,
   rejectedLeaseKeys,
   toRpcError,
+  withHeader,
 } from '@flotilla/store';
 import {
   type CallContext,
+  Encoded,
   type Handlers,
   etcdserverpb,
   fromId,
@@ -18,15 +20,14 @@ import {
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { endWithoutLeader, requireLeader } from './require-leader.ts';
-import { createHeaderMaker, requireAnswer } from './response-header.ts';
-
-type KeepAliveResponse = etcdserverpb.LeaseKeepAliveResponse.$Properties;
+import { createHeaderEncoder, createHeaderMaker, requireAnswer } from './response-header.ts';
 
 export function leaseHandlers(
   member: Member,
   { clock, randomness }: { readonly clock: Clock; readonly randomness: Randomness },
 ): Handlers<typeof leaseService> {
   const header = createHeaderMaker(member);
+  const encodedHeader = createHeaderEncoder(member);
   const { electionTicks, heartbeatMs } = member.settings;
   const minTtlSeconds = minLeaseTtlSeconds({ electionTicks, heartbeatMs });
 
@@ -40,14 +41,6 @@ export function leaseHandlers(
       const rejected = rejectedLeaseKeys({ auth, leases, caller }, id, access);
       if (rejected) throw toRpcError(rejected);
     }
-  }
-
-  async function keepAlive(ID: bigint, context: CallContext): Promise<KeepAliveResponse> {
-    // Take the header before the renewal, so that its revision is never later than the renewal.
-    const before = header(member.machine.store.revision);
-    if (member.authentication.state.enabled) await checkKeys([ID], 'write', context);
-    const { ttlSeconds } = await member.leases.renew(ID, context);
-    return { header: before, ID: fromId(ID), TTL: ttlSeconds };
   }
 
   return {
@@ -71,8 +64,15 @@ export function leaseHandlers(
       requireLeader(member, context);
       const stopWaiting = endWithoutLeader({ member, clock }, context, () => sink.end(toRpcError('noLeader')));
       try {
-        for await (const request of requests) {
-          const answer = await keepAlive(toId(request.ID), context);
+        for await (const { ID } of requests) {
+          const id = toId(ID);
+          // Take the header before the renewal, so that its revision is never later than the renewal.
+          const before = encodedHeader(member.machine.store.revision);
+          if (member.authentication.state.enabled) await checkKeys([id], 'write', context);
+          const { ttlSeconds: TTL } = await member.leases.renew(id, context);
+          const answer = new Encoded(
+            withHeader(before, etcdserverpb.LeaseKeepAliveResponse.encode({ ID, TTL }).finish()),
+          );
           // Stop renewing while the client does not read its answers.
           if (!sink.write(answer)) await sink.drained();
         }
