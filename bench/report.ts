@@ -11,7 +11,10 @@ export interface Measured {
   readonly rows: readonly Row[];
 }
 
+/** The machine and the code on which results were measured. Every file in `results/` has this record. */
 export interface Machine {
+  /** The commit that is checked out, with `-dirty` if files other than results and documents differ from it. Undefined without git. */
+  readonly commit: string | undefined;
   readonly cpu: string;
   readonly cores: number;
   readonly memoryGiB: number;
@@ -24,10 +27,19 @@ export interface Machine {
   readonly loadBefore: number;
 }
 
+function describeCommit(): string | undefined {
+  const git = (...args: string[]) => spawnSync('git', args, { cwd: new URL('.', import.meta.url), encoding: 'utf8' });
+  const head = git('rev-parse', 'HEAD');
+  if (head.status !== 0) return undefined;
+  const changes = git('status', '--porcelain', '--', ':/', ':(top,exclude)bench/results', ':(top,exclude)*.md').stdout;
+  return head.stdout.trim() + (changes === '' ? '' : '-dirty');
+}
+
 /** @param peer the etcd beside us */
 export function describeMachine(peer = 'etcd'): Machine {
   const { stdout } = spawnSync(peer, ['--version'], { encoding: 'utf8' });
   return {
+    commit: describeCommit(),
     cpu: os.cpus()[0]?.model ?? 'unknown',
     cores: os.cpus().length,
     memoryGiB: Math.round((os.totalmem() / 2 ** 30) * 10) / 10,

@@ -11,6 +11,7 @@ import { measureFlood } from './flood.ts';
 import { checked, fill, measureCallRate } from './load.ts';
 import { startOwnServers } from './own-servers.ts';
 import type { ApiSide, Sides } from './sides.ts';
+import { printResult } from './printed-results.ts';
 
 const rbac = 'rbac.authorization.k8s.io';
 const bindings = Number(process.env['BINDINGS'] ?? 10_000);
@@ -60,7 +61,7 @@ async function measureDecisions({ plain: { ours: plain }, plainAs }: Sides, roun
   const { median, min, max } = summarizeSamples(pairwiseRatios(rates.get(reader) ?? [], rates.get(plain) ?? []));
   const ratio = `${median.toFixed(2)} (${min.toFixed(2)} to ${max.toFixed(2)})`;
   const verdict = `at least 0.95: ${median >= 0.95 ? 'PASS' : 'short'}`;
-  process.stdout.write(`\ngets by one of ${bindings} bindings ÷ gets of an administrator: ${ratio}; ${verdict}\n`);
+  printResult(`\ngets by one of ${bindings} bindings ÷ gets of an administrator: ${ratio}; ${verdict}\n`);
 }
 
 async function measureOnOwnServers(scope: Teardown, { runs, seconds }: Rounds): Promise<void> {

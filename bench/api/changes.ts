@@ -11,6 +11,7 @@ import { summarizeSamples } from '../statistics.ts';
 import type { Connection } from './connection.ts';
 import { checked, fill } from './load.ts';
 import type { Caller, OwnServers } from './own-servers.ts';
+import { printResult } from './printed-results.ts';
 
 const rbac = 'rbac.authorization.k8s.io';
 const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
@@ -41,9 +42,7 @@ async function spreadMs(
 function report(name: string, timesMs: readonly number[], goalMs: number): void {
   const { median, max } = summarizeSamples(timesMs);
   const verdict = `at most ${goalMs} ms: ${max <= goalMs ? 'PASS' : 'short'}`;
-  process.stdout.write(
-    `${name}: ${median.toFixed(1)} ms, slowest of ${timesMs.length} ${max.toFixed(0)} ms; ${verdict}\n`,
-  );
+  printResult(`${name}: ${median.toFixed(1)} ms, slowest of ${timesMs.length} ${max.toFixed(0)} ms; ${verdict}\n`);
 }
 
 const connectAll = ({ endpoints }: OwnServers, { connect }: Caller) =>
@@ -171,7 +170,7 @@ export async function measureStart(
     more.push((await startMs(defined, ['/readyz', thingsOf(count - 1)])) - bareMs);
   }
   const { median, min, max } = summarizeSamples(more);
-  process.stdout.write(
+  printResult(
     `a start takes ${summarizeSamples(without).median.toFixed(0)} ms; with ${count} definitions ${median.toFixed(0)} ms more ` +
       `(${min.toFixed(0)} to ${max.toFixed(0)}); at most 200 ms: ${median <= 200 ? 'PASS' : 'short'}\n`,
   );

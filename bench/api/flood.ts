@@ -6,6 +6,7 @@ import { assert } from '@flotilla/base';
 import { summarizeSamples } from '../statistics.ts';
 import { checked, fill } from './load.ts';
 import type { Caller, OwnServers } from './own-servers.ts';
+import { printResult } from './printed-results.ts';
 
 const configMaps = '/api/v1/namespaces/default/configmaps';
 const leases = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
@@ -41,9 +42,9 @@ export async function measureFlood(
   });
   const beside = await during(Promise.all(flood));
   const counts = Array.from(answers, ([code, count]) => `${count} × ${code}`).join(', ');
-  process.stdout.write(`answers to ${lists} lists of 500 by one user: ${counts}\n`);
+  printResult(`answers to ${lists} lists of 500 by one user: ${counts}\n`);
   for (const [i, renewer] of renewers.entries()) {
-    process.stdout.write(`renewal of ${renewer.name}: at rest ${atRest[i]}; beside the lists ${beside[i]}\n`);
+    printResult(`renewal of ${renewer.name}: at rest ${atRest[i]}; beside the lists ${beside[i]}\n`);
     renewer.close();
   }
 }

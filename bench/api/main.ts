@@ -6,7 +6,9 @@
 import { loadavg } from 'node:os';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
+import { programPath } from '#tools/programs.js';
 import { enterOwnNetwork } from '../kubernetes/control-planes.ts';
+import { describeMachine } from '../report.ts';
 import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import { measureAccess } from './access.ts';
 import type { Connection } from './connection.ts';
@@ -14,6 +16,7 @@ import { checked, fill, measureCallRate } from './load.ts';
 import { measureObjectMemory, measurePodMemory } from './memory.ts';
 import { type ApiSide, startSides } from './sides.ts';
 import { measureWatches } from './watches.ts';
+import { keepPrintedResults, printResult } from './printed-results.ts';
 
 const runs = Number(process.env['RUNS'] ?? 5);
 const seconds = Number(process.env['SECONDS'] ?? 2);
@@ -90,7 +93,7 @@ async function measureSpeed(scope: Teardown): Promise<void> {
       const perSecond = [ours, theirs].map((samples) => `${summarizeSamples(samples).median.toFixed(0)}/s`).join(' | ');
       const ratio = `${median.toFixed(2)} (${min.toFixed(2)} to ${max.toFixed(2)})`;
       const name = `${row.name}${pair.suffix}`;
-      process.stdout.write(`| ${name} | ${perSecond} | ${ratio} | |\n`);
+      printResult(`| ${name} | ${perSecond} | ${ratio} | |\n`);
     }
   }
   for (const { ours, real, suffix } of wants('watches') ? pairs : []) {
@@ -100,8 +103,10 @@ async function measureSpeed(scope: Teardown): Promise<void> {
 }
 
 await enterOwnNetwork();
+const machine = describeMachine(programPath('etcd'));
 endWithScopes((line) => process.stderr.write(`${line}\n`));
-process.stdout.write('| row | Flotilla | Kubernetes | ratio | goal |\n| --- | ---: | ---: | ---: | ---: |\n');
+printResult('| row | Flotilla | Kubernetes | ratio | goal |\n| --- | ---: | ---: | ---: | ---: |\n');
 if (wants('memory')) await measureObjectMemory(text);
 if (wants('pods')) await measurePodMemory();
 if (wants('calls') || wants('watches') || wants('access')) await withScope(measureSpeed);
+if (parts.length === 0) keepPrintedResults(machine);

@@ -3,6 +3,7 @@ import { withScope } from '#e2e/support/scope.js';
 import { readProcessMemory } from '../proc.ts';
 import { checked, fill } from './load.ts';
 import { type ApiSide, startSides } from './sides.ts';
+import { printResult } from './printed-results.ts';
 
 async function memoryWith(side: ApiSide, count: number, bodyOf: (index: number) => string): Promise<number> {
   // A list makes sure that the server has a cache of the collection, and that the cache is up to date.
@@ -23,7 +24,7 @@ export function measureObjectMemory(text: string): Promise<void> {
     const ours = await memoryWith(custom, 100_000, (i) => custom.body(`held-${i}`, text));
     const theirs = await memoryWith(real, 100_000, (i) => real.body(`held-${i}`, text));
     const ratio = (ours / theirs).toFixed(2);
-    process.stdout.write(`| memory with 100,000 custom resources | ${ours} MiB | ${theirs} MiB | ${ratio} | |\n`);
+    printResult(`| memory with 100,000 custom resources | ${ours} MiB | ${theirs} MiB | ${ratio} | |\n`);
   });
 }
 
@@ -49,6 +50,6 @@ export function measurePodMemory(): Promise<void> {
   return withScope(async (scope) => {
     const { plain } = await startSides(scope);
     const ours = await memoryWith({ ...plain.ours, path: '/api/v1/namespaces/default/pods' }, 150_000, podOf);
-    process.stdout.write(`| memory with 150,000 pods | ${ours} MiB | | | |\n`);
+    printResult(`| memory with 150,000 pods | ${ours} MiB | | | |\n`);
   });
 }

@@ -5,6 +5,7 @@
 import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import type { Connection } from './connection.ts';
 import type { ApiSide } from './sides.ts';
+import { printResult } from './printed-results.ts';
 
 const watchers = 200;
 /** Changes whose events have not all arrived. */
@@ -35,7 +36,7 @@ export async function measureWatches(
     const { median, min, max } = summarizeSamples(pairwiseRatios(ours, theirs));
     const values = [ours, theirs].map((samples) => summarizeSamples(samples).median.toFixed(0)).join(' | ');
     const ratio = `${median.toFixed(2)} (${min.toFixed(2)} to ${max.toFixed(2)})`;
-    process.stdout.write(`| ${watchers} watches: ${name}${suffix} | ${values} | ${ratio} | |\n`);
+    printResult(`| ${watchers} watches: ${name}${suffix} | ${values} | ${ratio} | |\n`);
   }
 }
 

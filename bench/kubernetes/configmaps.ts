@@ -13,7 +13,7 @@ const bodyOf = (index: number): string =>
 
 export const configMaps: Row<'first' | 'create' | 'patch' | 'get'> = {
   runs: 3,
-  hasPeer: true,
+  peer: 'Kubernetes',
   quantities: {
     first: { title: 'the first 1,500 creates, a second', goal: atLeast(1, 'ratio') },
     create: { title: 'creates a second', goal: atLeast(2, 'ratio') },

@@ -12,7 +12,7 @@ import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.
 import { until } from '#e2e/support/until.js';
 import { kubernetesProgram, programPath } from '#tools/programs.js';
 import { Connection } from '../api/connection.ts';
-import { etcd, startMembers } from '../members.ts';
+import { type Store, etcd, startMembers } from '../members.ts';
 import type { Process } from './usage.ts';
 
 export interface Side {
@@ -24,8 +24,12 @@ export interface Side {
 export interface ControlPlane {
   /** The path of an administrator's kubeconfig. */
   readonly kubeconfig: string;
+  readonly store: Pick<Store, 'endpoints' | 'tls'>;
   processes(): readonly Process[];
 }
+
+/** The duration of a leader's lease in Flotilla's elections. It is Kubernetes' default. */
+export const leaseSeconds = 15;
 
 export const startControlPlane = (scope: Teardown, { node }: Side): Promise<ControlPlane> =>
   node === undefined ? startKubernetes(scope) : startFlotilla(scope, { node });
@@ -57,7 +61,7 @@ export async function startFlotilla(scope: Teardown, shape: Shape): Promise<Cont
     dns: 0,
     kubelets: [],
     runtime: 'process',
-    electionTtlSeconds: 15,
+    electionTtlSeconds: leaseSeconds,
     nodes: { monitorGraceSeconds: 50, podEvictionSeconds: 300 },
     network: { podRange: '127.40.0.0/16', serviceRange: '127.41.0.0/16' },
   };
@@ -67,7 +71,7 @@ export async function startFlotilla(scope: Teardown, shape: Shape): Promise<Cont
     const components = running.processes.flatMap(({ name, pid }) => (pid === undefined ? [] : { name, pid }));
     return [{ name: 'supervisor', pid: running.pid }, ...components];
   };
-  return { cluster, kubeconfig: cluster.kubeconfig, processes };
+  return { cluster, kubeconfig: cluster.kubeconfig, store: cluster.store, processes };
 }
 
 /** For a real component: protobuf, in effect no rate limit, and a lease that an overloaded API server can't make it lose. */
@@ -124,7 +128,7 @@ export async function startKubernetes(
       ]),
     ]);
   }
-  return { kubeconfig, processes: () => processes };
+  return { kubeconfig, store: { endpoints: store.endpoints }, processes: () => processes };
 }
 
 /** @returns the paths of an administrator's kubeconfig, of the CA, and of the server's certificate and key */

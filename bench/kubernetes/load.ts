@@ -55,7 +55,7 @@ interface Test extends Turn<keyof typeof quantities> {
 
 export const load: Row<keyof typeof quantities> = {
   runs: 1,
-  hasPeer: false,
+  peer: undefined,
   quantities,
   async run(turn) {
     const { scope, side, sample } = turn;

@@ -7,13 +7,23 @@ import { programPath } from '#tools/programs.js';
 import { describeMachine } from '../report.ts';
 import { configMaps } from './configmaps.ts';
 import { type Side, enterOwnNetwork } from './control-planes.ts';
+import { failover } from './failover.ts';
 import { load } from './load.ts';
-import { type Result, keep, keptResults, medianOfFigure, peerName, formatRowReport } from './report.ts';
+import { type Result, keep, keptResults, medianOfFigure, formatRowReport } from './report.ts';
 import { burst, large, rollout } from './rollouts.ts';
 import { type Row, type Sample, secondsSince } from './row.ts';
-import { scheduler } from './scheduler.ts';
+import { scheduler, schedulerWithApiServer } from './scheduler.ts';
 
-const rows: Readonly<Record<string, Row>> = { rollout, configmaps: configMaps, scheduler, large, burst, load };
+const rows: Readonly<Record<string, Row>> = {
+  rollout,
+  configmaps: configMaps,
+  scheduler,
+  'scheduler-and-apiserver': schedulerWithApiServer,
+  large,
+  burst,
+  failover,
+  load,
+};
 
 const wordsOf = (variable: string): readonly string[] | undefined =>
   process.env[variable]?.match(/[^\s,]+/g) ?? undefined;
@@ -52,7 +62,7 @@ async function takeTurn(name: string, row: Row, side: Side): Promise<Sample> {
 
 async function measure(name: string, row: Row): Promise<Result> {
   const machine = describeMachine(programPath('etcd'));
-  const sides: readonly Side[] = row.hasPeer ? [...ours, { name: peerName, node: undefined }] : ours;
+  const sides: readonly Side[] = row.peer === undefined ? ours : [...ours, { name: row.peer, node: undefined }];
   const samples: Record<string, Sample[]> = {};
   for (let run = 0; run < (numberOf('RUNS') ?? row.runs); run++) {
     for (const side of sides) (samples[side.name] ??= []).push(await takeTurn(name, row, side));

@@ -5,8 +5,6 @@ import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import type { Quantity, Row, Sample } from './row.ts';
 import type { ProcessUsage } from './usage.ts';
 
-export const peerName = 'Kubernetes';
-
 export interface Result {
   readonly machine: Machine;
   /** By side, in the order of the turns. The first side is judged. */
@@ -36,9 +34,13 @@ function figure(value: number): string {
   return value >= 100 || Number.isInteger(value) ? value.toFixed(0) : value.toPrecision(3);
 }
 
-function cellsOf(key: string, { title, goal }: Quantity, { samples }: Result): readonly string[] {
-  const ours = Object.entries(samples).flatMap(([side, turns]) => (side === peerName ? [] : [turns]));
-  const theirs = valuesOf(samples[peerName], key);
+function cellsOf(
+  key: string,
+  { title, goal }: Quantity,
+  { samples, peer }: Result & Pick<Row, 'peer'>,
+): readonly string[] {
+  const ours = Object.entries(samples).flatMap(([side, turns]) => (side === peer ? [] : [turns]));
+  const theirs = valuesOf(peer === undefined ? [] : samples[peer], key);
   const ratios = ours.map((turns) =>
     summarizeSamples(pairwiseRatios(valuesOf(turns, key), theirs).filter(Number.isFinite)),
   );
@@ -47,7 +49,7 @@ function cellsOf(key: string, { title, goal }: Quantity, { samples }: Result): r
   return [
     title,
     ...Object.values(samples).map((turns) => figure(medianOfFigure(turns, key))),
-    ...(peerName in samples ? ratios : []).map(({ median, min, max }) =>
+    ...(peer === undefined ? [] : ratios).map(({ median, min, max }) =>
       min < max ? `${figure(median)} (${figure(min)} to ${figure(max)})` : figure(median),
     ),
     goal ? `${goal.of === 'ratio' ? 'ratio ' : ''}${goal.is} ${goal.bound}: ${isMet ? 'PASS' : 'short'}` : '',
@@ -63,11 +65,11 @@ function usageText(processes: readonly ProcessUsage[]): string {
 }
 
 /** A Markdown table of medians; below it, each side's problems, and CPU time and PSS by process in its last turn. */
-export function formatRowReport(name: string, { quantities }: Row, result: Result): string {
+export function formatRowReport(name: string, { quantities, peer }: Row, result: Result): string {
   const sides = Object.keys(result.samples);
-  const ratios = sides.includes(peerName) ? sides.slice(0, -1).map((side) => `${side} ÷ ${peerName}`) : [];
+  const ratios = peer === undefined ? [] : sides.slice(0, -1).map((side) => `${side} ÷ ${peer}`);
   const head = [name, ...sides, ...ratios, `goal, ${sides[0]}`];
-  const body = Object.entries(quantities).map(([key, quantity]) => cellsOf(key, quantity, result));
+  const body = Object.entries(quantities).map(([key, quantity]) => cellsOf(key, quantity, { ...result, peer }));
   const table = [head, head.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`);
   const notes = Object.entries(result.samples).flatMap(([side, turns]) => [
     ...Object.entries(turns.at(-1)?.usage ?? {}).map(([phase, usage]) => `- ${side}, ${phase}: ${usageText(usage)}`),

@@ -4,13 +4,13 @@ import { deployments } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
 import { pssAloneMiB } from '../proc.ts';
 import { numbered } from '../scheduler/copies.ts';
-import { type ControlPlane, startControlPlane } from './control-planes.ts';
-import { type Row, type Turn, atLeast, atMost, reach } from './row.ts';
-import { type Process, startMeter } from './usage.ts';
+import { startControlPlane } from './control-planes.ts';
+import { type Row, type Turn, atLeast, atMost, reach, secondsSince } from './row.ts';
+import { type Process, type Usage, startMeter } from './usage.ts';
 import {
   callAll,
   connect,
-  countEvents,
+  createEventCounter,
   buildDeployment,
   followReadyPods,
   simulateNodes,
@@ -20,11 +20,11 @@ import {
 const common = {
   ready: { title: 'Ready pods' },
   rate: { title: 'pods a second' },
-  cpu: { title: 'CPU time for a pod, ms' },
-  memory: { title: 'memory at the end, MiB' },
+  cpu: { title: 'CPU time for a pod until the last Event is written, ms' },
+  memory: { title: 'memory when the pods are Ready, or after the last Event if that is more, MiB' },
   events: { title: 'Events written' },
-  allEvents: { title: 'Events written, with those that were still queued' },
-  allCpu: { title: 'CPU time for a pod until the last of these, ms' },
+  lateEvents: { title: 'Events written after the pods were Ready' },
+  lostEvents: { title: 'Events dropped', goal: atMost(0) },
   retries: { title: 'creates that the client retried' },
 };
 type Common = keyof typeof common;
@@ -47,6 +47,8 @@ async function rollOut(turn: Turn<Common>, { nodes, count, replicas, seconds }: 
 
   const names = numbered('load', scaled(count));
   const processes = [...plane.processes(), simulator.process()];
+  const countEvents = createEventCounter(scope, plane);
+  const eventsBefore = await countEvents();
   const [meter, startMs] = [startMeter(processes), performance.now()];
   const create = (name: string): Promise<void> =>
     withRetries(turn, () =>
@@ -55,31 +57,56 @@ async function rollOut(turn: Turn<Common>, { nodes, count, replicas, seconds }: 
   callAll(names, create).catch((error: unknown) => sample.problems.push(`a create failed: ${errorMessageOf(error)}`));
   const awaited = { what: 'pods are Ready', count: ready, total: names.length * replicas };
   const isDone = await reach(turn, { ...awaited, seconds: turn.limitSeconds ?? seconds });
-  Object.assign(sample.figures, { ready: ready(), rate: (1000 * ready()) / (performance.now() - startMs) });
-  const usage = meter();
+  const readySeconds = secondsSince(startMs);
+  const readMemory = (): number => pssAloneMiB(plane.processes().map(({ pid }) => pid));
+  const atReady = { pods: ready(), usage: meter(), events: await countEvents(), memory: readMemory() };
+  const { events, usage } = isDone ? await untilEventsEnd(atReady, { countEvents, meter }) : atReady;
   sample.usage['rollout'] = usage.processes;
-  sample.figures.cpu = (1000 * usage.cpuSeconds) / ready();
-  sample.figures.memory = pssAloneMiB(plane.processes().map(({ pid }) => pid));
-  sample.figures.events = await countEvents(plane);
-  if (isDone) {
-    sample.figures.allEvents = await untilEventsEnd(plane, sample.figures.events);
-    sample.figures.allCpu = (1000 * meter().cpuSeconds) / ready();
-  }
+  Object.assign(sample.figures, {
+    ready: atReady.pods,
+    rate: atReady.pods / readySeconds,
+    cpu: (1000 * usage.cpuSeconds) / atReady.pods,
+    memory: Math.max(atReady.memory, readMemory()),
+    events: events - eventsBefore,
+    lateEvents: events - atReady.events,
+    ...(isDone && { lostEvents: Math.max(0, names.length * eventsOfRollout(replicas) - (events - eventsBefore)) }),
+  });
   const shareOf = (name: string): number =>
-    ((byWorkload.get(`default/${name}`)?.sinceMs ?? NaN) - startMs) / (1000 * usage.seconds);
+    ((byWorkload.get(`default/${name}`)?.sinceMs ?? NaN) - startMs) / (1000 * readySeconds);
   return { processes, readyAfter: isDone ? names.map(shareOf) : undefined };
 }
 
-/** Returns the number of Events, once it has not grown for longer than a recorder pauses. */
-async function untilEventsEnd(plane: ControlPlane, before: number): Promise<number> {
-  await sleep(4_000);
-  const count = await countEvents(plane);
-  return count > before ? untilEventsEnd(plane, count) : count;
+/**
+ * The Event objects of one Deployment: a ScalingReplicaSet, a Scheduled for each pod, and a SuccessfulCreate for each pod, of which the
+ * tenth and later ones are combined.
+ */
+const eventsOfRollout = (replicas: number): number => 1 + replicas + Math.min(replicas, 10);
+
+interface EventProgress {
+  readonly events: number;
+  readonly usage: Usage;
+}
+
+/**
+ * Waits until no Event has been written for longer than a recorder pauses.
+ * @returns the count and the usage at the moment when the count last grew, so that the wait itself is charged to neither side
+ */
+async function untilEventsEnd(
+  first: EventProgress,
+  { countEvents, meter }: { readonly countEvents: () => Promise<number>; readonly meter: () => Usage },
+): Promise<EventProgress> {
+  let last = first;
+  for (let grewMs = performance.now(); secondsSince(grewMs) < 5;) {
+    await sleep(500);
+    const events = await countEvents();
+    if (events > last.events) [last, grewMs] = [{ events, usage: meter() }, performance.now()];
+  }
+  return last;
 }
 
 export const rollout: Row<Common> = {
   runs: 3,
-  hasPeer: true,
+  peer: 'Kubernetes',
   quantities: {
     ...common,
     rate: { ...common.rate, goal: atLeast(3, 'ratio') },
@@ -91,7 +118,7 @@ export const rollout: Row<Common> = {
 
 export const large: Row<Common | 'rest'> = {
   runs: 1,
-  hasPeer: true,
+  peer: 'Kubernetes',
   quantities: {
     ...common,
     rate: { ...common.rate, goal: atLeast(450) },
@@ -111,7 +138,7 @@ export const large: Row<Common | 'rest'> = {
 
 export const burst: Row<Common | 'share' | 'early'> = {
   runs: 1,
-  hasPeer: false,
+  peer: undefined,
   quantities: {
     ...common,
     ready: { ...common.ready, goal: atLeast(150_000) },

@@ -47,7 +47,8 @@ export interface Turn<Key extends string = string> {
 export interface Row<Key extends string = string> {
   /** The default number of turns for each side. */
   readonly runs: number;
-  readonly hasPeer: boolean;
+  /** The name of the side that runs Kubernetes' programs, as the table shows it. Undefined if Flotilla is measured alone. */
+  readonly peer: string | undefined;
   readonly quantities: Readonly<Record<Key, Quantity>>;
   run(turn: Turn<Key>): Promise<void>;
 }

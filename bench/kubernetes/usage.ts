@@ -14,7 +14,7 @@ export interface ProcessUsage extends Omit<Process, 'pid'> {
   readonly pssMiB: number;
 }
 
-interface Usage {
+export interface Usage {
   readonly seconds: number;
   /** The sum for the control plane. */
   readonly cpuSeconds: number;

@@ -12,9 +12,9 @@ import {
   loadKubeconfig,
 } from '@flotilla/api-client';
 import { createTaskGroup } from '@flotilla/base';
+import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import { type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
-import { Connection } from '../api/connection.ts';
-import { type ControlPlane, type Program, readConnectionOptions, startProgram } from './control-planes.ts';
+import { type ControlPlane, type Program, startProgram } from './control-planes.ts';
 import { type Turn, reach } from './row.ts';
 import type { Process } from './usage.ts';
 
@@ -133,12 +133,12 @@ export async function withRetries(
   }
 }
 
-/** The Events that are stored. Both sides drop Events that they can't write in time. */
-export async function countEvents({ kubeconfig }: ControlPlane): Promise<number> {
-  const connection = await Connection.open(await readConnectionOptions(kubeconfig));
-  const { body } = await connection.send('GET', '/api/v1/events?limit=1').finally(() => connection.close());
-  // A long answer comes in chunks, and so is no JSON.
-  const [, remaining] = /"remainingItemCount":(\d+)/.exec(body().toString()) ?? [];
-  if (remaining === undefined) throw new Error(`Events were not counted: ${body().toString().slice(0, 300)}`);
-  return Number(remaining) + 1;
+/**
+ * Returns a function that counts the stored Events. It asks the store, because a list would cost the two API servers different amounts
+ * of CPU time and memory.
+ */
+export function createEventCounter(scope: Teardown, plane: ControlPlane): () => Promise<number> {
+  const store = createEtcdClient(plane.store);
+  scope.teardown(() => store.close());
+  return async () => (await store.kv.range({ ...prefixRange('/registry/events/'), countOnly: true })).count;
 }

@@ -9,6 +9,7 @@ import {
   persistentVolumes,
   pods,
   priorityClasses,
+  serviceAccounts,
   services,
 } from '@flotilla/api';
 import { type Clients, numbered, storeCopies } from './copies.ts';
@@ -70,7 +71,12 @@ export async function fill(clients: Clients, workload: Workload): Promise<void> 
   const labels = { team: 'devops' };
   const space = (name: string): KubeObject => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels } });
   const names = [...new Set([measuredNamespace, ...Array.from({ length: spaces }, (_none, i) => spaceOf(i))])];
-  for (const name of names) await client.resource(namespaces).create(space(name) as never);
+  for (const namespace of names) {
+    await client.resource(namespaces).create(space(namespace) as never);
+    // No controller runs, and kube-apiserver rejects a pod whose ServiceAccount does not exist.
+    const metadata = { namespace, name: 'default' };
+    await client.resource(serviceAccounts).create({ apiVersion: 'v1', kind: 'ServiceAccount', metadata });
+  }
   await client.resource(priorityClasses).create({
     apiVersion: 'scheduling.k8s.io/v1',
     kind: 'PriorityClass',

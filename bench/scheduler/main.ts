@@ -6,9 +6,9 @@
  * `SCALE` makes every count smaller, to try the program out. Such figures say nothing: they are neither judged nor kept.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { availableParallelism, loadavg } from 'node:os';
 import { errorMessageOf } from '@flotilla/base';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
+import { type Machine, describeMachine } from '../report.ts';
 import { type Measured, measure, resized } from './run.ts';
 import { type Workload, workloads } from './workloads.ts';
 
@@ -43,7 +43,7 @@ async function resultOf(whole: Workload): Promise<Result> {
   const limitSeconds = threshold === undefined ? 600 : 60 + (2 * count) / threshold;
   const side = { name: 'Flotilla', node: process.execPath };
   try {
-    const measured = await withScope((scope) => measure(scope, workload, { side, limitSeconds }));
+    const measured = await withScope((scope) => measure(scope, workload, { side, server: 'flotilla', limitSeconds }));
     return { measured, failures: scale === 1 ? missedGoals(workload, measured) : [] };
   } catch (error) {
     return { measured: undefined, failures: [errorMessageOf(error)] };
@@ -85,9 +85,8 @@ function cellsOf({ name, threshold }: Workload, { measured, failures }: Result, 
   ];
 }
 
-function keep({ name, threshold, decisionGoalMicros }: Workload, result: Result, load: number): void {
+function keep({ name, threshold, decisionGoalMicros }: Workload, result: Result, machine: Machine): void {
   const kept = existsSync(resultsFile) ? (JSON.parse(readFileSync(resultsFile, 'utf8')) as object) : {};
-  const machine = { node: process.version, cores: availableParallelism(), load };
   const entry = { date: new Date().toISOString(), machine, threshold, decisionGoalMicros, ...result };
   writeFileSync(resultsFile, `${JSON.stringify({ ...kept, [name]: entry }, undefined, 2)}\n`);
 }
@@ -102,8 +101,8 @@ async function main(): Promise<number> {
     return 2;
   }
   const rows = workloads.filter(({ name }) => wanted.length === 0 || wanted.includes(name));
-  const [load = 0] = loadavg();
-  process.stdout.write(`load ${load.toFixed(1)}; ${rows.length} workloads\n\n`);
+  const machine = describeMachine();
+  process.stdout.write(`load ${machine.loadBefore.toFixed(1)}; ${rows.length} workloads\n\n`);
   printRow(columns);
   printRow(columns.map(() => '---'));
   let failed = false;
@@ -111,7 +110,7 @@ async function main(): Promise<number> {
     const startMs = performance.now();
     const result = await resultOf(workload);
     printRow(cellsOf(workload, result, (performance.now() - startMs) / 1000));
-    if (scale === 1) keep(workload, result, load);
+    if (scale === 1) keep(workload, result, machine);
     failed ||= result.failures.length > 0;
   }
   return failed ? 1 : 0;

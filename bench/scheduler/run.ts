@@ -3,13 +3,14 @@
  * objects. All pods are there before the scheduler starts. The clock runs from the moment when the scheduler leads to the last binding.
  */
 import { setMaxListeners } from 'node:events';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Pod, pods } from '@flotilla/api';
 import { type ApiClient, bindPod, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { until } from '#e2e/support/until.js';
-import { type Side, startFlotilla } from '../kubernetes/control-planes.ts';
+import { type ControlPlane, type Side, startFlotilla, startKubernetes } from '../kubernetes/control-planes.ts';
 import { secondsSince } from '../kubernetes/row.ts';
 import { readCpuSeconds, peakRssMiB } from '../proc.ts';
 import type { Changes } from './changes.ts';
@@ -18,6 +19,9 @@ import { fill } from './fill.ts';
 import { startScheduler } from './scheduler-process.ts';
 import { initialNamespace, measuredNamespace, buildPod, templates } from './templates.ts';
 import type { Workload } from './workloads.ts';
+
+/** The API server of a run. kube-apiserver runs on etcd, and needs `enterOwnNetwork`. */
+export type Server = 'flotilla' | 'kube-apiserver';
 
 export interface Measured {
   /** Fewer than the measured pods if time ran out. */
@@ -61,7 +65,8 @@ async function warmUp(clients: Clients, count: number): Promise<void> {
   const [names, namespace] = [numbered('warm-up', count), measuredNamespace];
   await storeCopies(clients, pods, { names, model: (name) => buildPod(name, namespace, templates.plain) });
   const batching = clients.client.withBatchedWrites();
-  await Promise.all(names.map((name) => bindPod(batching, { pod: { metadata: { namespace, name } }, node: 'none' })));
+  const bind = (name: string) => bindPod(batching, { pod: { metadata: { namespace, name } }, node: 'none' });
+  for (let first = 0; first < count; first += 200) await Promise.all(names.slice(first, first + 200).map(bind));
   await removeCopies(clients, pods, `${namespace}/warm-up-`);
 }
 
@@ -93,16 +98,30 @@ async function change(client: ApiClient, { count, perSecond, make }: Changes, si
 /** Rejects when the work fails, and never resolves. */
 const failureOf = (work: Promise<unknown>): Promise<never> => work.then(() => new Promise<never>(() => undefined));
 
+/** Starts a store and an API server. @returns them, with the path of the kubeconfig for a scheduler */
+async function startServer(scope: Teardown, server: Server): Promise<ControlPlane & { schedulerKubeconfig: string }> {
+  if (server === 'kube-apiserver') {
+    const plane = await startKubernetes(scope, { isApiServerOnly: true });
+    return { ...plane, schedulerKubeconfig: plane.kubeconfig };
+  }
+  const plane = await startFlotilla(scope, { node: process.execPath, schedulers: 0, controllers: 0 });
+  return { ...plane, schedulerKubeconfig: join(dirname(plane.kubeconfig), 'kubeconfigs/scheduler') };
+}
+
 /** @throws Error when the scheduler ends */
 export async function measure(
   scope: Teardown,
   workload: Workload,
-  { side, limitSeconds }: { readonly side: Side; readonly limitSeconds: number },
+  { side, server, limitSeconds }: { readonly side: Side; readonly server: Server; readonly limitSeconds: number },
 ): Promise<Measured> {
-  const { cluster } = await startFlotilla(scope, { node: process.execPath, schedulers: 0, controllers: 0 });
-  const access = await loadKubeconfig(cluster.kubeconfig);
-  const client = createApiClient({ ...access, transport: 'grpc', grpcEngine: 'builtin' });
-  const clients = { client, store: createEtcdClient(cluster.store) };
+  const plane = await startServer(scope, server);
+  const access = await loadKubeconfig(plane.kubeconfig);
+  const client = createApiClient({
+    ...access,
+    transport: server === 'flotilla' ? 'grpc' : 'rest',
+    grpcEngine: 'builtin',
+  });
+  const clients = { client, store: createEtcdClient(plane.store) };
   const over = new AbortController();
   const { signal } = over;
   setMaxListeners(0, signal);
@@ -131,11 +150,12 @@ export async function measure(
     throw new Error(`the watch ended after ${bound.size} bindings`);
   };
   const run = async (): Promise<Measured> => {
-    const scheduler = await startScheduler(scope, cluster, side);
+    const scheduler = await startScheduler(scope, plane.schedulerKubeconfig, side);
     const rejected = (): Promise<number> => scheduler.metric('scheduler_pending_pods{queue="unschedulable"}');
     if (blocked) await until('all pods are rejected', async () => (await rejected()) >= measured.count, 100);
     const startMs = blocked ? performance.now() : scheduler.leadsMs;
-    const pids = [scheduler.pid, cluster.pidOf('apiserver-1')];
+    const servers = plane.processes().filter(({ name }) => name.includes('apiserver'));
+    const pids = [scheduler, ...servers].map(({ pid }) => pid);
     const cpuBefore = pids.map(readCpuSeconds);
     const isOver = (): boolean => bound.size === measured.count || secondsSince(startMs) > limitSeconds;
     const end = async (): Promise<void> => {

@@ -1,6 +1,5 @@
-/** Our scheduler or kube-scheduler, for a cluster that has none, with the cluster's credential for a scheduler. */
-import { dirname, join } from 'node:path';
-import { type Cluster, type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
+/** Our scheduler or kube-scheduler, for a cluster that has none. */
+import { type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
 import { until } from '#e2e/support/until.js';
 import { kubernetesProgram } from '#tools/programs.js';
 import { type Program, type Side, bestComponentFlags, startProgram } from '../kubernetes/control-planes.ts';
@@ -13,8 +12,12 @@ export interface SchedulerProcess extends Program {
 }
 
 /** Resolves once the scheduler leads. */
-export async function startScheduler(scope: Teardown, cluster: Cluster, { node }: Side): Promise<SchedulerProcess> {
-  const kubeconfig = `--kubeconfig=${join(dirname(cluster.kubeconfig), 'kubeconfigs/scheduler')}`;
+export async function startScheduler(
+  scope: Teardown,
+  kubeconfigPath: string,
+  { node }: Side,
+): Promise<SchedulerProcess> {
+  const kubeconfig = `--kubeconfig=${kubeconfigPath}`;
   const command =
     node === undefined
       ? [kubernetesProgram('kube-scheduler'), kubeconfig, '--secure-port=0', ...bestComponentFlags]
