@@ -1,6 +1,6 @@
 import { type ConfigMap, type KubeObject, ApiError, configMaps } from '@flotilla/api';
 import { type ChangeHandlers, type MemoryServer, createInformer, createMemoryServer } from '@flotilla/api-client';
-import { type ManualClock, createManualClock, createTaskGroup, seededRandomness } from '@flotilla/base';
+import { type ManualClock, createManualClock, createTaskGroup, seededRandomness, sleep } from '@flotilla/base';
 import fc from 'fast-check';
 import t from 'tap';
 
@@ -175,6 +175,30 @@ t.test('a new leader waits for a revision that an idle collection has not shown 
   await informer.waitForRevision(server.history.revision, signal);
   t.equal(informer.size, 1, 'a watch that lags is given up for a list');
   await group.close();
+});
+
+t.test('an informer with many objects waits longer for a slow watch before it lists them again', async (t) => {
+  const clock = createManualClock();
+  const server = createMemoryServer({ clock });
+  for (let i = 0; i < 100; i++)
+    await server
+      .client()
+      .resource(configMaps)
+      .create(configMap(`c${i}`, '1'));
+  const informer = createInformer(server.client(), configMaps, { clock });
+  const group = createTaskGroup();
+  t.teardown(() => group.close());
+  informer.start(group);
+  await informer.waitForSync(group.signal);
+  let lists = 0;
+  server.intercept = async ({ verb }) => {
+    if (verb === 'list') lists++;
+    if (verb === 'watch') await sleep(clock, 1010);
+  };
+  const caughtUp = informer.waitForRevision(server.history.tick(), group.signal);
+  for (let passedMs = 0; passedMs < 1100; passedMs += 10) await clock.advance(10);
+  await caughtUp;
+  t.equal(lists, 0);
 });
 
 t.test('bookmarks move the revision, and a deletion seen live brings its last state', async (t) => {

@@ -147,7 +147,7 @@ export function createInformer<T extends KubeObject>(
     ...scope,
     resource: client.resource(type),
     transform,
-    sink: { replace, apply },
+    sink: { replace, apply, size: () => cache.size },
     clock,
     randomness,
     logger,

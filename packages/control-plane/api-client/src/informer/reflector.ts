@@ -22,6 +22,8 @@ export interface ReflectorSink<T extends KubeObject> {
   replace(list: ObjectList<T>): void;
   /** One change, or a bookmark. */
   apply(event: WatchEvent<T>): void;
+  /** Returns the number of objects that the sink holds. */
+  size(): number;
 }
 
 export interface ReflectorOptions<T extends KubeObject> extends Selectors, InNamespace {
@@ -46,6 +48,8 @@ export interface Reflector {
 const shortWatchMs = 1000;
 /** The time in which a new watch has to catch up. */
 const catchUpMs = 1000;
+/** Further time for each cached object. Listing 150,000 pods again takes about 30 s, so a slow watch is still the faster way. */
+const catchUpMsPerObject = 0.2;
 /** As in client-go. */
 const pageSize = 500;
 
@@ -114,7 +118,8 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
     const limits = { allowWatchBookmarks: true, timeoutSeconds: 300 + Math.floor(300 * randomness.next()) };
     let worked = false;
     let failure: unknown = new Error('very short watch');
-    const retry = wanted === 0 ? undefined : clock.after(catchUpMs, relistIfBehind);
+    const patienceMs = catchUpMs + Math.floor(catchUpMsPerObject * sink.size());
+    const retry = wanted === 0 ? undefined : clock.after(patienceMs, relistIfBehind);
     try {
       for await (const event of resource.watch({ ...scope, ...limits, resourceVersion: version, signal })) {
         if (signal.aborted) return;
