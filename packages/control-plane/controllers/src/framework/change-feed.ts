@@ -65,7 +65,7 @@ export function createChangeFeed(caches: Caches, queue: WorkQueue): ChangeFeed {
           else queue.addAfter(key, delayMsOf?.(key) ?? 0);
         }
       };
-      const replay = (change: Change): KeysByObject => replayCache(caches, type, { concerns, change });
+      const replay = (change: Change): KeysByObject => replayCache(caches, type, { concerns, change, isNewWork });
       replays.push(replay);
       existing.push(replay('added'));
       // `onChange` first reports each cached object as added. The resync covers those objects.
@@ -96,6 +96,12 @@ export function createChangeFeed(caches: Caches, queue: WorkQueue): ChangeFeed {
   };
 }
 
+interface Replay<T extends KubeObject> {
+  readonly concerns: Concerns<T>;
+  readonly change: Change;
+  readonly isNewWork: ((object: T) => boolean) | undefined;
+}
+
 /**
  * Applies `concerns` to the cached objects of a resource. Pods are so many that each is visited only when the resync reaches it. All
  * other objects are visited at once, because some controllers collect state from them, such as the address ranges of the nodes.
@@ -103,15 +109,17 @@ export function createChangeFeed(caches: Caches, queue: WorkQueue): ChangeFeed {
 function replayCache<T extends KubeObject>(
   caches: Caches,
   type: ResourceType<T>,
-  { concerns, change }: { readonly concerns: Concerns<T>; readonly change: Change },
+  { concerns, change, isNewWork }: Replay<T>,
 ): KeysByObject {
   const cache = caches.of(type);
   function* visitLazily(): KeysByObject {
     for (const object of cache.list()) yield concerns(object, change);
   }
   if (qualifiedResourceName(type) === qualifiedResourceName(pods)) return visitLazily();
-  const visited = cache.list().map((object) => ({ keys: concerns(object, change), at: caches.lastActivityOf(object) }));
+  // All new work has the same rank, so it keeps the order of the cache.
+  const rankOf = (object: T): number => (isNewWork?.(object) ? Number.MAX_SAFE_INTEGER : caches.lastActivityOf(object));
+  const visited = cache.list().map((object) => ({ keys: concerns(object, change), rank: rankOf(object) }));
   // The order only matters for keys that are not queued in the same turn.
-  if (visited.length > turnLimits.keys) visited.sort((a, b) => b.at - a.at);
+  if (visited.length > turnLimits.keys) visited.sort((a, b) => b.rank - a.rank);
   return visited.map(({ keys }) => keys);
 }
