@@ -72,7 +72,7 @@ function lateMachineDefaults(): Readonly<Record<string, unknown>> {
     ...Object.fromEntries(Object.entries(nodeTimings).map(([name, seconds]) => [`nodes.${name}`, seconds])),
     'kubelet.maxPods': kubeletOptions['max-pods'].default,
     'kubelet.evictionMaxPodGracePeriod': kubeletOptions['eviction-max-pod-grace-period'].default,
-    'kubelet.evictionHard': Object.fromEntries(thresholds.map((threshold) => threshold.split('<'))),
+    'kubelet.evictionHard': Object.fromEntries(thresholds.map((threshold) => threshold.split('<') as [string, string])),
   };
 }
 
