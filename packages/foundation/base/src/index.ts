@@ -88,6 +88,7 @@ export {
 } from './net/limit-connections.ts';
 export { type ResolverSettings, formatResolverFile, parseResolverFile } from './net/resolv-conf.ts';
 export { isForbiddenTarget, isLoopbackAddress } from './net/special-addresses.ts';
+export { countSpentBytes } from './net/spent-buffers.ts';
 export { type Warn, limitedWarnings } from './observability/limited-warnings.ts';
 export {
   type LogFields,

@@ -1,6 +1,9 @@
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net';
-import { joinSockets } from '@flotilla/base';
+import { buffer } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { countSpentBytes, joinSockets } from '@flotilla/base';
 import t, { type Test } from 'tap';
 
 async function portOf(test: Test, server: Server): Promise<number> {
@@ -50,4 +53,68 @@ t.test('a connection that breaks breaks the other one', async (t) => {
   const client = connect({ port: await portOf(t, between), host: '127.0.0.1' });
   client.write('a question');
   await t.rejects(once(client, 'end'), { code: 'ECONNRESET' });
+});
+
+/** Returns both ends of a new connection. */
+async function connectPair(test: Test): Promise<readonly [Socket, Socket]> {
+  const server = createServer({ allowHalfOpen: true });
+  const near = connect({ port: await portOf(test, server), host: '127.0.0.1', allowHalfOpen: true });
+  const [[far]] = (await Promise.all([once(server, 'connection'), once(near, 'connect')])) as [[Socket], unknown];
+  test.teardown(() => [near, far].forEach((socket) => socket.destroy()));
+  return [near, far];
+}
+
+/** Returns a client and a server, and the two sockets between them, which are yet to be joined. */
+async function openRelay(test: Test) {
+  const [[client, front], [back, server]] = await Promise.all([connectPair(test), connectPair(test)]);
+  return { client, front, back, server };
+}
+
+t.test('joinSockets forwards plain TCP without allocating a Buffer for each read', async (t) => {
+  const { client, front, back, server } = await openRelay(t);
+  joinSockets(front, back);
+  let allocated = 0;
+  front.on('data', () => allocated++);
+  client.end('a question');
+  t.equal(String(await buffer(server)), 'a question');
+  t.equal(allocated, 0, 'this version of Node still has the internal fields of `onread`');
+});
+
+t.test('joinSockets forwards the bytes and the end that a socket has read before it was joined', async (t) => {
+  const { client, front, back, server } = await openRelay(t);
+  client.write('early, ');
+  server.end('an answer');
+  while (front.readableLength === 0 || back.readableLength === 0) await nextTurn();
+  joinSockets(front, back);
+  client.end('late');
+  t.strictSame((await Promise.all([buffer(server), buffer(client)])).map(String), ['early, late', 'an answer']);
+});
+
+t.test(
+  'joinSockets stops reading for a stalled receiver, and other connections do not corrupt its bytes',
+  async (t) => {
+    const [stalled, other] = [await openRelay(t), await openRelay(t)];
+    for (const { front, back } of [stalled, other]) joinSockets(front, back);
+    const sent: Buffer[] = [];
+    while (stalled.client.writableLength === 0 || !stalled.back.writableNeedDrain) {
+      if (stalled.client.writableLength === 0) stalled.client.write(sent[sent.push(randomBytes(1 << 20)) - 1] ?? '');
+      await nextTurn();
+    }
+    stalled.client.end();
+    other.client.end(Buffer.alloc(1 << 20));
+    t.ok((await buffer(other.server)).equals(Buffer.alloc(1 << 20)));
+    t.ok(
+      stalled.back.writableLength <= (256 << 10) + stalled.back.writableHighWaterMark,
+      'the bytes in memory are bounded',
+    );
+    t.ok((await buffer(stalled.server)).equals(Buffer.concat(sent)));
+  },
+);
+
+t.test('countSpentBytes frees the Buffers of a long transfer as it goes', (t) => {
+  const before = process.memoryUsage().arrayBuffers;
+  for (let count = 0; count < 24 * 16; count++) countSpentBytes(Buffer.allocUnsafeSlow(64 << 10).length);
+  // V8 frees the Buffers of one collection in the background, at the latest before the next collection.
+  t.ok(process.memoryUsage().arrayBuffers - before < 12 << 20);
+  t.end();
 });

@@ -1,5 +1,7 @@
 /** Joins two connections so that each forwards what it receives to the other, as in a proxy. */
 import type { Socket } from 'node:net';
+import { forwardThroughSharedBuffer } from './shared-read-buffer.ts';
+import { countSpentBytes } from './spent-buffers.ts';
 
 /** Idle timeout of a half-closed connection. */
 const halfClosedIdleMs = 300_000;
@@ -21,6 +23,8 @@ function passOn(from: Socket, to: Socket): void {
     const isDone = from.readableEnded && from.writableFinished;
     if (!isDone && !to.destroyed) cutOff(to);
   });
+  if (!forwardThroughSharedBuffer(from, to)) from.on('data', ({ length }: Buffer) => countSpentBytes(length));
+  // With the shared buffer, the pipe only starts the reading and passes the end on.
   from.pipe(to);
 }
 

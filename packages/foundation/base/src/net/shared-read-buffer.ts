@@ -1,0 +1,66 @@
+/**
+ * Forwards the bytes of one plain socket to another without allocating memory for them. Node allocates a Buffer for each read, and
+ * collecting those Buffers costs a proxy more than its system calls do. Here all sockets of the process read into one buffer, and
+ * the bytes are written to the other socket before the next read. See docs/decisions/streams-and-the-garbage-collector.md.
+ *
+ * Node offers such reads as the option `onread`, but only for a socket that is yet to connect. A proxy's sockets are accepted, or come
+ * from another process. So this file sets the three internal fields that the option sets, and it alone depends on them.
+ */
+import { writeSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import { errorCodeOf } from '../errors.ts';
+
+/** The size of the shared buffer. A receiver that has stopped reading keeps this much in memory, beyond its high-water mark. */
+const bufferBytes = 256 * 1024;
+let sharedBuffer: Buffer | undefined;
+
+interface Handle {
+  readonly fd: number;
+  useUserBuffer(buffer: Buffer): void;
+}
+
+/**
+ * Writes everything that `from` receives to `to`, with backpressure. `from` then emits no `data` events, but it still emits `end`.
+ * Changes nothing and returns false if either socket is encrypted or not connected, or if Node's internals are not as expected.
+ */
+export function forwardThroughSharedBuffer(from: Socket, to: Socket): boolean {
+  const [source, target] = [findPlainHandle(from), findPlainHandle(to)];
+  const fields = Object.getOwnPropertySymbols(from);
+  const [bufferField, callbackField] = ['kBuffer', 'kBufferCb'].map((name) =>
+    fields.find(({ description }) => description === name),
+  );
+  if (!source || !target || !bufferField || !callbackField) return false;
+
+  // The bytes that the socket has already read must be written first.
+  while (from.readableLength > 0) to.write(from.read() as Buffer);
+  const buffer = (sharedBuffer ??= Buffer.allocUnsafeSlow(bufferBytes));
+  to.on('drain', () => from.resume());
+  /** Returning false stops the reading until `from` is resumed. */
+  const onRead = (length: number): boolean => {
+    const written = writeWithoutWaiting(to, target, buffer.subarray(0, length));
+    if (written === length) return true;
+    // The rest is copied, because the next read of any socket overwrites the buffer.
+    return to.write(Buffer.from(buffer.subarray(written, length)));
+  };
+  Object.assign(from, { [bufferField]: buffer, [callbackField]: onRead });
+  source.useUserBuffer(buffer);
+  return true;
+}
+
+function findPlainHandle(socket: Socket): Handle | undefined {
+  const { _handle: handle } = socket as Socket & { readonly _handle?: Partial<Handle> | null };
+  const isPlain = !socket.connecting && !('encrypted' in socket) && (handle?.fd ?? -1) >= 0;
+  return isPlain && handle?.useUserBuffer ? (handle as Handle) : undefined;
+}
+
+/** Returns the number of bytes that the kernel has accepted. An error destroys the socket. */
+function writeWithoutWaiting(socket: Socket, { fd }: Handle, bytes: Buffer): number {
+  // The bytes must not overtake those in the socket's own queue.
+  if (!socket.writable || socket.writableLength > 0) return 0;
+  try {
+    return writeSync(fd, bytes);
+  } catch (error) {
+    if (errorCodeOf(error) !== 'EAGAIN') socket.destroy(error as Error);
+    return 0;
+  }
+}

@@ -1,0 +1,33 @@
+/**
+ * Frees the Buffers of a bulk transfer while that is still cheap. A Buffer's memory lies outside V8's heap, so a stream of Buffers hardly
+ * fills the young generation. Instead V8 collects the whole heap after every 64 MiB of them, which takes more CPU time than the
+ * transfer. Collecting the young generation frees the same Buffers in about a millisecond.
+ * See docs/decisions/streams-and-the-garbage-collector.md.
+ */
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+
+/** A stream copies each byte a few times, and all copies together must stay well below V8's 64 MiB. */
+const collectEveryBytes = 4 << 20;
+
+type Collect = (options: { readonly type: 'minor' }) => void;
+
+let uncollectedBytes = 0;
+let collect: Collect | undefined;
+
+/** Counts bytes that have passed through short-lived Buffers, and collects the young generation after every 4 MiB. */
+export function countSpentBytes(bytes: number): void {
+  uncollectedBytes += bytes;
+  if (uncollectedBytes < collectEveryBytes) return;
+  uncollectedBytes = 0;
+  collect ??= (globalThis as { readonly gc?: Collect }).gc ?? exposeCollector();
+  collect({ type: 'minor' });
+}
+
+function exposeCollector(): Collect {
+  setFlagsFromString('--expose-gc');
+  const exposed = runInNewContext('gc') as Collect;
+  // V8 rejects the cached code of modules for as long as its flags differ from those at the start.
+  setFlagsFromString('--no-expose-gc');
+  return exposed;
+}
