@@ -64,7 +64,10 @@ export function controlFrame({ type, isLast, payload }: ControlFrame): Buffer {
 }
 
 function head(first: number, { isLast, length }: { readonly isLast: boolean; readonly length: number }): Buffer {
-  return Buffer.concat([uint32(first), uint32((isLast ? lastFlag << 24 : 0) | length)]);
+  const bytes = Buffer.allocUnsafe(headBytes);
+  bytes.writeUInt32BE(first);
+  bytes.writeUInt32BE((isLast ? lastFlag << 24 : 0) | length, 4);
+  return bytes;
 }
 
 /** Names are lower case. Multiple values of one name are joined by NUL bytes. */

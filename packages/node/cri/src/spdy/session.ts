@@ -4,7 +4,8 @@
  * the connection.
  */
 import { Duplex } from 'node:stream';
-import { createAsyncQueue } from '@flotilla/base';
+import { countSpentBytes, createAsyncQueue } from '@flotilla/base';
+import { createFrameWriter } from './frame-writer.ts';
 import {
   FrameType,
   controlFrame,
@@ -96,19 +97,13 @@ export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
   const codec = createHeaderCodec();
   const streams = new Map<number, SpdyStream>();
   const opened = createAsyncQueue<SpdyStream>(waitingMax);
-  const drainWaiters: (() => void)[] = [];
+  const { send, sendSoon, flush } = createFrameWriter(connection);
   let nextId = 1;
 
-  const send = async (frame: Buffer): Promise<void> => {
-    if (connection.destroyed || connection.writableEnded) return;
-    if (!connection.write(frame)) await new Promise<void>((resolve) => void drainWaiters.push(resolve));
-  };
-  const wakeSenders = (): void => {
-    for (const wake of drainWaiters.splice(0)) wake();
-  };
-  connection.on('drain', wakeSenders).on('close', wakeSenders);
   const streamOf = (streamId: number, headers: HeaderFields): SpdyStream => {
-    const stream = new SpdyStream(headers, (bytes, isLast) => send(dataFrame({ streamId, isLast, bytes })));
+    const stream = new SpdyStream(headers, (bytes, isLast) =>
+      (isLast ? send : sendSoon)(dataFrame({ streamId, isLast, bytes })),
+    );
     stream.on('error', () => stream.destroy());
     stream.once('close', () => streams.delete(streamId));
     streams.set(streamId, stream);
@@ -149,6 +144,7 @@ export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
   const serve = async (): Promise<void> => {
     let rest: Buffer = Buffer.alloc(0);
     for await (const chunk of connection as AsyncIterable<Buffer>) {
+      countSpentBytes(chunk.length);
       const read = readFrames(rest.length === 0 ? chunk : Buffer.concat([rest, chunk]));
       rest = Buffer.from(read.rest);
       for (const frame of read.frames) await take(frame);
@@ -159,6 +155,7 @@ export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
     opened.end();
     for (const stream of streams.values()) stream.leave();
     codec.close();
+    flush();
     connection.destroy();
   };
   // A connection that breaks, or that speaks another protocol, ends like any other.
@@ -175,6 +172,9 @@ export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
       await send(controlFrame({ type: FrameType.synStream, isLast: false, payload }));
       return stream;
     },
-    close: () => void connection.end(),
+    close() {
+      flush();
+      connection.end();
+    },
   };
 }

@@ -46,6 +46,7 @@ function openSession(t: Test, openMax?: number) {
     codec,
     peer,
     stalled,
+    written,
     control,
     received,
     offer,
@@ -89,6 +90,22 @@ t.test("a peer's stream is answered, and carries data both ways until each side 
     { streamId: 7, isLast: true, bytes: none },
   ]);
 });
+
+t.test(
+  'the small frames of one turn of the event loop are written together, and before the session closes',
+  async (t) => {
+    const { session, open, written, received } = openSession(t);
+    const [one, other] = [await open(1), await open(3)];
+    written.length = 0;
+    one.write('a');
+    other.write('b');
+    await until(async () => written.length > 0);
+    t.strictSame([written.length, received().length], [1, 2]);
+    one.write('last');
+    session.close();
+    t.strictSame(received().at(-1), { streamId: 1, isLast: false, bytes: Buffer.from('last') });
+  },
+);
 
 t.test('a stream that is opened with FIN has nothing to read', async (t) => {
   t.equal(await text(await openSession(t).open(1, true)), '');

@@ -1,0 +1,45 @@
+/**
+ * Writes the frames of a SPDY session to its connection, in order and with backpressure. The small data frames of one turn of the event
+ * loop are written together, because each write costs a TLS record and a system call here and at every later hop.
+ */
+import type { Writable } from 'node:stream';
+import { atTurnEnd, countSpentBytes } from '@flotilla/base';
+
+/** Frames are written without waiting for the end of the turn once they add up to this size. */
+const batchMaxBytes = 64 * 1024;
+
+/** Both ways of sending resolve when the connection can take more. Frames for a closed connection are dropped. */
+export interface FrameWriter {
+  /** Writes a frame now, after all earlier ones. */
+  send(frame: Buffer): Promise<void>;
+  /** Writes a frame by the end of this turn of the event loop. */
+  sendSoon(frame: Buffer): Promise<void>;
+  /** Writes the frames that are waiting for the end of the turn. */
+  flush(): void;
+}
+
+export function createFrameWriter(connection: Writable): FrameWriter {
+  const batch: Buffer[] = [];
+  let batchBytes = 0;
+  const drainWaiters: (() => void)[] = [];
+  const wakeSenders = (): void => {
+    for (const wake of drainWaiters.splice(0)) wake();
+  };
+  connection.on('drain', wakeSenders).on('close', wakeSenders);
+
+  const flush = (): void => {
+    const frames = batch.splice(0);
+    countSpentBytes(batchBytes);
+    batchBytes = 0;
+    if (frames.length === 0 || connection.destroyed || connection.writableEnded) return;
+    connection.write(frames.length === 1 ? frames[0] : Buffer.concat(frames));
+  };
+  const add = async (frame: Buffer, flushAtBytes: number): Promise<void> => {
+    batch.push(frame);
+    batchBytes += frame.length;
+    if (batchBytes >= flushAtBytes) flush();
+    else if (batch.length === 1) atTurnEnd(flush);
+    if (connection.writableNeedDrain) await new Promise<void>((resolve) => void drainWaiters.push(resolve));
+  };
+  return { send: (frame) => add(frame, 0), sendSoon: (frame) => add(frame, batchMaxBytes), flush };
+}
