@@ -80,8 +80,13 @@ class TakenOverResponse extends Writable implements HttpResponse {
     this.destroy();
   }
 
-  override _write(chunk: Buffer, _encoding: string, done: Done): void {
-    (this.#rejection ?? this.#socket).write(chunk, done);
+  /** Writes all waiting chunks together, because a TLS socket completes only one write in each turn of the event loop. */
+  override _writev(chunks: readonly { readonly chunk: Buffer }[], done: Done): void {
+    const target = this.#rejection ?? this.#socket;
+    target.cork();
+    for (const [index, { chunk }] of chunks.entries())
+      target.write(chunk, index === chunks.length - 1 ? done : undefined);
+    target.uncork();
   }
 
   override _final(done: Done): void {

@@ -4,7 +4,7 @@ import { request as httpsRequest } from 'node:https';
 import { type Duplex, Readable } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
 import { serviceUnavailable } from '@flotilla/api';
-import { errorMessageOf } from '@flotilla/base';
+import { countSpentBytes, errorMessageOf } from '@flotilla/base';
 import { sendRequest } from '../egress/send-request.ts';
 import type { Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
 import { isTakenOver } from '../http/upgrade.ts';
@@ -74,6 +74,7 @@ export async function forwardRequest(exchange: Exchange, destination: Destinatio
   // `pipeline` would destroy the client's socket as soon as the other server closes, with the last output still queued.
   const { socket } = request;
   socket.pipe(connection).on('error', () => connection.destroy());
+  socket.on('data', ({ length }: Buffer) => countSpentBytes(length));
   finished(socket, { writable: false }).catch(() => connection.destroy());
   socket.once('finish', () => socket.destroy());
   const upgraded = { connection: 'Upgrade', upgrade: response.headers.upgrade ?? '' };
@@ -117,7 +118,10 @@ function passedOn(headers: IncomingHttpHeaders, isBelieved?: Destination['isBeli
 
 export async function* readChunks(stream: Readable): AsyncGenerator<readonly Buffer[], void> {
   try {
-    for await (const chunk of stream as AsyncIterable<Buffer>) yield [chunk];
+    for await (const chunk of stream as AsyncIterable<Buffer>) {
+      countSpentBytes(chunk.length);
+      yield [chunk];
+    }
   } catch (error) {
     // If the client is gone, both sides end. If the answer breaks off, the client sees that its connection ends.
     if (!stream.destroyed) throw error;
