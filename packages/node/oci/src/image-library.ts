@@ -8,7 +8,7 @@ import { type ArchiveSource, loadImages } from './image-archive.ts';
 import { formatImageName, parseImageName, parseTag } from './format/image-name.ts';
 import { writeArchive } from './archive-writer.ts';
 import { pushImage, type PushRequest } from './registry/push.ts';
-import { pullImage, resolveImageId } from './registry/pull.ts';
+import { type UseImage, pullImage, resolveImageId } from './registry/pull.ts';
 import {
   isLocalTag,
   openImageStore,
@@ -81,7 +81,7 @@ export interface PullingOptions {
   /** Each address that is dialed must pass it, except those of allowed registries. Use one function for many pulls: each has its own connections. */
   readonly check?: TargetCheck | undefined;
   readonly signal: AbortSignal;
-  readonly use?: (image: StoredImage) => Promise<unknown>;
+  readonly use?: UseImage;
 }
 
 /**

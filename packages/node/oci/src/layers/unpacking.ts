@@ -7,7 +7,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createReadStream, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Clock, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, countSpentBytes, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import {
   type KeptId,
@@ -48,7 +48,13 @@ export interface Unpacker {
    * `recheck`.
    * @throws OperatingError `IMAGE_PULL_FAILED`
    */
-  unpack(image: StoredImage, options?: { readonly recheck: boolean }): Promise<UnpackedImage>;
+  unpack(image: StoredImage, options?: UnpackOptions): Promise<UnpackedImage>;
+}
+
+interface UnpackOptions {
+  readonly recheck?: boolean;
+  /** Resolves when the blob with this digest is in the store. Default: all blobs are there already. */
+  readonly untilDownloaded?: (digest: string) => Promise<void>;
 }
 
 export interface UnpackerOptions {
@@ -91,10 +97,13 @@ export function createUnpacker({ store, users, keptIds, clock }: UnpackerOptions
   };
 
   return {
-    async unpack(image, { recheck } = { recheck: false }) {
+    async unpack(image, { recheck = false, untilDownloaded } = {}) {
       const paths = image.chains.map(pathOf);
       if (recheck) for (const path of paths) checks.delete(path);
-      for (const index of paths.keys()) await unpackOne(image, index);
+      for (const [index, { digest }] of image.manifest.layers.entries()) {
+        await untilDownloaded?.(digest);
+        await unpackOne(image, index);
+      }
       return {
         layers: paths.map((path) => join(path, filesName)),
         canOverlay: paths.every((path) => summaryOf(path)?.canOverlay),
@@ -186,6 +195,7 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacemen
         bytes += chunk.length;
         if (bytes > maxBytes) throw new NoSpaceError(draft, 'room for the whole layer');
         hash.update(chunk);
+        countSpentBytes(chunk.length);
         yield chunk;
       }
     } catch (error) {

@@ -4,7 +4,7 @@
  */
 import { createHash, type Hash } from 'node:crypto';
 import { closeSync, createReadStream, openSync, rmSync, statSync, writeSync } from 'node:fs';
-import { OperatingError, errorCodeOf, errorMessageOf, sleep, type Clock } from '@flotilla/base';
+import { OperatingError, countSpentBytes, errorCodeOf, errorMessageOf, sleep, type Clock } from '@flotilla/base';
 import { commitDraft, draftPath, draftPollMs, isBeingMade, releaseDraft, takeOverDraft } from '../store/drafts.ts';
 import { NoSpaceError, checkSpace, spaceGuard } from '../store/free-space.ts';
 import type { ImageStore } from '../store/image-store.ts';
@@ -119,5 +119,6 @@ async function append(progress: Progress, { stream, offset, size }: Part): Promi
     writeSync(progress.file, fresh);
     progress.hash.update(fresh);
     progress.bytes += fresh.length;
+    countSpentBytes(chunk.length);
   }
 }

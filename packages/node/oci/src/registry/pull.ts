@@ -39,6 +39,12 @@ export interface PullRequest extends RegistryRequest {
   readonly digest?: string | undefined;
 }
 
+/** Runs while an image's layers are downloaded. It may read a layer's blob once `untilDownloaded` has resolved for the blob's digest. */
+export type UseImage = (
+  image: StoredImage,
+  layers: { readonly untilDownloaded: (digest: string) => Promise<void> },
+) => Promise<unknown>;
+
 /** The number of layers that are downloaded at the same time, as in Docker. */
 const parallelLayers = 3;
 /** Maximum nesting depth of indexes. Real images need one or two levels. */
@@ -49,11 +55,7 @@ const maxIndexDepth = 4;
  * ended.
  * @throws OperatingError `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
  */
-export async function pullImage(
-  options: PullOptions,
-  request: PullRequest,
-  use?: (image: StoredImage) => Promise<unknown>,
-): Promise<ImageRecord> {
+export async function pullImage(options: PullOptions, request: PullRequest, use?: UseImage): Promise<ImageRecord> {
   const { store, registry, clock } = options;
   const { manifest, bytes, digest, named } = await findManifest(options, request);
   const { config, layers } = manifest;
@@ -66,10 +68,8 @@ export async function pullImage(
     await bring(config, request.signal);
     const image = storedImage(manifest, parseImageConfig(readFileSync(store.blobPath(config.digest))));
     releases.push(store.hold({ holder, blobs: [], layers: image.chains }));
-    const distinct = new Map(layers.map((layer) => [layer.digest, layer]));
-    await inParallel([...distinct.values()], bring, request.signal);
+    await downloadWhileUsing(image, bring, { use, signal: request.signal });
     await store.writeBlob(bytes);
-    await use?.(image);
     const size = [config, ...layers].reduce((sum, blob) => sum + blob.size, 0);
     const index = named === digest ? undefined : named;
     const record = { id: image.id, manifest: digest, index, size, createdAtMs: clock.wallMs() };
@@ -125,27 +125,46 @@ async function findManifest({ registry, platform }: PullOptions, request: PullRe
   throw unusableImageError('its indexes are nested too deeply');
 }
 
-/** The first failure aborts the others. */
-async function inParallel<T>(
-  items: readonly T[],
-  work: (item: T, signal: AbortSignal) => Promise<void>,
-  signal: AbortSignal,
+/**
+ * Downloads an image's layers, lowest first, and runs `use` meanwhile. The first failure aborts the downloads, and is thrown once
+ * everything has ended.
+ */
+async function downloadWhileUsing(
+  image: StoredImage,
+  download: (blob: Descriptor, signal: AbortSignal) => Promise<void>,
+  { use, signal }: { readonly use: UseImage | undefined; readonly signal: AbortSignal },
 ): Promise<void> {
-  const waiting = [...items];
   const stop = new AbortController();
   const either = AbortSignal.any([signal, stop.signal]);
-  const worker = async (): Promise<void> => {
-    for (let item = waiting.shift(); item !== undefined; item = waiting.shift()) {
-      if (!either.aborted) await work(item, either);
+  const fail = (error: unknown): never => {
+    stop.abort(error);
+    throw error;
+  };
+  const inTurn = limitConcurrency(parallelLayers);
+  const downloads = new Map<string, Promise<void>>();
+  for (const layer of image.manifest.layers) {
+    if (!downloads.has(layer.digest))
+      downloads.set(
+        layer.digest,
+        inTurn(() => download(layer, either).catch(fail)),
+      );
+  }
+  const using = use?.(image, { untilDownloaded: async (digest) => downloads.get(digest) }).catch(fail);
+  await Promise.allSettled([...downloads.values(), using]);
+  stop.signal.throwIfAborted();
+}
+
+/** Returns a function that runs at most `max` jobs at a time, in the order of the calls. */
+function limitConcurrency(max: number): (job: () => Promise<void>) => Promise<void> {
+  const waiting: (() => void)[] = [];
+  let unfinished = 0;
+  return async (job) => {
+    if (++unfinished > max) await new Promise<void>((resolve) => void waiting.push(resolve));
+    try {
+      await job();
+    } finally {
+      unfinished -= 1;
+      waiting.shift()?.();
     }
   };
-  const workers = Array.from({ length: parallelLayers }, worker);
-  try {
-    await Promise.all(workers);
-    signal.throwIfAborted();
-  } catch (error) {
-    stop.abort();
-    await Promise.allSettled(workers);
-    throw error;
-  }
 }

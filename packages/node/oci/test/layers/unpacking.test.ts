@@ -213,6 +213,15 @@ t.test('the ImageService lists, pulls, unpacks and removes images', options, asy
   t.strictSame([library.list().map((one) => one.id), list('layers/own').length], [[id], 1]);
 });
 
+t.test('a pull unpacks the lowest layer while the next one is still being downloaded', options, async (t) => {
+  const { images, list, store } = await openImages(t, { layers: oneFile });
+  const [low, high] = [await packTar([{ name: 'low' }]), await packTar([{ name: 'high' }])];
+  const sendsAfter = until(() => existsSync(store.layerPath('own', sha256(low))));
+  const host = await serveImage(t, [{ tar: low }, { tar: high, sendsAfter }]);
+  await images.service.pullImage({ image: { image: `${host}/app` } });
+  t.equal(list('layers/own').length, 2);
+});
+
 function mountDisk(t: Test, place: string, flags: string): string {
   sh(`mkdir ${place}; mount -t tmpfs -o ${flags} none ${place}`);
   t.teardown(() => void sh(`umount --lazy ${place}`));

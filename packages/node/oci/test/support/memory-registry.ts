@@ -12,6 +12,8 @@ export interface ServedLayer {
   readonly gzip?: true;
   /** Makes it a foreign layer, which the registry does not have. */
   readonly urls?: readonly string[];
+  /** The registry holds an uncompressed layer back until this resolves. */
+  readonly sendsAfter?: Promise<unknown>;
 }
 
 const digestOf = (bytes: Buffer): string => `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
@@ -35,7 +37,8 @@ export async function serveImage(t: Test, layers: readonly ServedLayer[], host =
   });
   const server = createServer(({ url = '' }, response) => {
     const body = url.includes('/manifests/') ? manifest : blobs.get(/sha256:\w+/.exec(url)?.[0] ?? '');
-    response.writeHead(body === undefined ? 404 : 200).end(body);
+    const { sendsAfter } = layers.find(({ tar }) => tar === body) ?? {};
+    void Promise.resolve(sendsAfter).then(() => response.writeHead(body === undefined ? 404 : 200).end(body));
   });
   t.teardown(() => server.close().closeAllConnections());
   await once(server.listen(0, host), 'listening');
