@@ -17,6 +17,7 @@ export interface Row {
     | 'containerd'
     | 'buildah'
     | 'kube-apiserver'
+    | 'kubernetes'
     | 'nginx'
     | 'traefik'
     | 'at rest'

@@ -19,6 +19,7 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   rollout: () => import('./rollout.ts'),
   dns: () => import('./dns.ts'),
   'data-path': () => import('./data-path/index.ts'),
+  streams: () => import('./data-path/streams.ts'),
   machines: () => import('./machines.ts'),
   backup: () => import('./backup.ts'),
   multicluster: () => import('./multicluster.ts'),

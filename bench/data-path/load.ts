@@ -1,4 +1,4 @@
-/** The two loads of the data path: many small requests from wrk, and one large download from curl. */
+/** The loads of the data path: many small requests from wrk, and one large download or upload from curl. */
 import { until } from '#e2e/support/until.js';
 import { type Network, ingressHost } from './site.ts';
 
@@ -35,4 +35,10 @@ export async function measureRequestRate({ from, url }: Endpoint, seconds: numbe
 /** Returns the speed of one download, in MB/s. With TLS, curl uses HTTP/2, as browsers do. */
 export async function measureDownload({ from, url }: Endpoint): Promise<number> {
   return Number(await runIn(from, [...curl, '--write-out', '%{speed_download}', `${url}/large`])) / 1e6;
+}
+
+/** Returns the speed of one upload of a file, in MB/s. */
+export async function measureUpload({ from, url }: Endpoint, file: string): Promise<number> {
+  const flags = ['--upload-file', file, '--write-out', '%{speed_upload}'];
+  return Number(await runIn(from, [...curl, ...flags, `${url}/upload`])) / 1e6;
 }

@@ -15,6 +15,10 @@ import { nginxConfig } from './nginx.ts';
 
 export const ingressHost = 'shop.localhost';
 export const podPort = 8080;
+/** The address at which a node may pull from a registry on its own host. */
+export const localRegistry = 'localhost:5000';
+/** A node's disk has room for several images of 1 GB. */
+const diskMegabytes = 16_384;
 const largeFileBytes = 256 * 2 ** 20;
 
 /** A network in which commands run: those of a host, with `enter` before each argv. */
@@ -28,6 +32,8 @@ export interface Site {
   readonly name: 'laptop' | 'machines';
   /** The host that runs the API server and the ingress controller. */
   readonly host: Host;
+  /** The host that runs the pod, and the name of its node. */
+  readonly node: { readonly host: Host; readonly name: string };
   /** The path of the administrator's kubeconfig on `host`. */
   readonly kubeconfig: string;
   readonly kubectl: Kubectl;
@@ -42,8 +48,10 @@ export interface Site {
   readonly loadBalancerAddress: string;
 }
 
-export async function openLaptop(hosts: Hosts): Promise<Site> {
-  const host = await hosts.add('laptop');
+/** @param hiddenPrograms the paths of programs that this laptop is to lack */
+export async function openLaptop(hosts: Hosts, hiddenPrograms: readonly string[] = []): Promise<Site> {
+  const host = await hosts.add('laptop', { diskMegabytes });
+  for (const path of hiddenPrograms) await host.sh('mount --bind /dev/null "$1"', path);
   await host.sh('mkdir -p "$HOME/project"; cd "$HOME/project"; flotilla up --detach');
   const runningFile = await host.sh('find "$HOME" -name running.json');
   const { kubeconfig, processes } = JSON.parse(readFileSync(host.path(runningFile), 'utf8')) as RunningCluster;
@@ -54,6 +62,7 @@ export async function openLaptop(hosts: Hosts): Promise<Site> {
   return {
     name: 'laptop',
     host,
+    node: { host, name: 'node-1' },
     kubeconfig,
     kubectl,
     users: { commands: host, enter: [] },
@@ -64,7 +73,9 @@ export async function openLaptop(hosts: Hosts): Promise<Site> {
 
 /** Users connect to the server, and the pod runs on the worker. */
 export async function openMachines(hosts: Hosts): Promise<Site> {
-  const [host, workerHost] = await Promise.all([hosts.add('server'), hosts.add('worker')]);
+  const [host, workerHost] = await Promise.all([hosts.add('server'), hosts.add('worker', { diskMegabytes })]);
+  mkdirSync(workerHost.path('/etc/flotilla'), { recursive: true });
+  writeFileSync(workerHost.path('/etc/flotilla/registries.yaml'), `configs: { '${localRegistry}': { tls: {} } }`);
   const server = startMachine(host, 'init');
   await startMachine(workerHost, 'join', await printedJoinString(server)).ready();
   const kubectl = kubectlOn(host, 'default');
@@ -72,6 +83,7 @@ export async function openMachines(hosts: Hosts): Promise<Site> {
   return {
     name: 'machines',
     host,
+    node: { host: workerHost, name: 'worker' },
     kubeconfig: `${stateDirectory}/kubeconfig`,
     kubectl,
     users,
@@ -82,24 +94,46 @@ export async function openMachines(hosts: Hosts): Promise<Site> {
   };
 }
 
+interface PodOptions {
+  readonly directory: string;
+  readonly nodeName: string;
+  /** Default: no image, so the pod sees the programs of the machine. */
+  readonly image?: string;
+  /** Path in the container → further path of the machine that is mounted there. */
+  readonly mounts?: Readonly<Record<string, string>>;
+}
+
+/** Returns the pod `web`, which serves the files of `directory` and stores a PUT to `/upload` in memory. */
+export function nginxPod({ directory, nodeName, image = 'none', mounts = {} }: PodOptions): object {
+  const hostPaths = Object.entries({ '/www': directory, ...mounts });
+  const container = {
+    name: 'nginx',
+    image,
+    command: ['/usr/sbin/nginx', '-e', 'stderr', '-c', '/www/pod.conf'],
+    volumeMounts: [
+      { name: 'tmp', mountPath: '/tmp' },
+      ...hostPaths.map(([mountPath], index) => ({ name: `host-${index}`, mountPath })),
+    ],
+  };
+  const volumes = [
+    { name: 'tmp', emptyDir: { medium: 'Memory' } },
+    ...hostPaths.map(([, path], index) => ({ name: `host-${index}`, hostPath: { path } })),
+  ];
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'web', labels: { app: 'web' } },
+    spec: { nodeName, containers: [container], volumes },
+  };
+}
+
 /** Creates the pod, its LoadBalancer and its Ingress, and returns their addresses. */
 async function deployPod(
   kubectl: Kubectl,
   { directory, nodeName }: Readonly<Record<'directory' | 'nodeName', string>>,
 ) {
   await writeFiles(directory);
-  const container = {
-    name: 'nginx',
-    image: 'none',
-    command: ['/usr/sbin/nginx', '-e', 'stderr', '-c', '/www/pod.conf'],
-    volumeMounts: [{ name: 'www', mountPath: '/www' }],
-  };
-  await kubectl.apply({
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: 'web', labels: { app: 'web' } },
-    spec: { nodeName, containers: [container], volumes: [{ name: 'www', hostPath: { path: directory } }] },
-  });
+  await kubectl.apply(nginxPod({ directory, nodeName }));
   await kubectl('expose', 'pod', 'web', '--type=LoadBalancer', `--port=${podPort}`);
   await kubectl('create', 'secret', 'tls', 'web', `--cert=${directory}/tls.crt`, `--key=${directory}/tls.key`);
   await kubectl('create', 'ingress', 'web', `--rule=${ingressHost}/*=web:${podPort},tls=web`);
@@ -116,7 +150,8 @@ async function deployPod(
   };
 }
 
-async function writeFiles(directory: string): Promise<void> {
+/** Creates the directory with the pod's files. */
+export async function writeFiles(directory: string): Promise<void> {
   const { certificate, key } = await makeCertificate({
     subject: { commonName: ingressHost },
     purpose: { type: 'self-signed-server', hosts: [ingressHost] },
@@ -128,7 +163,11 @@ async function writeFiles(directory: string): Promise<void> {
     large: Buffer.alloc(largeFileBytes),
     'tls.crt': certificate,
     'tls.key': key,
-    'pod.conf': nginxConfig('/tmp', `server { listen ${podPort}; root /www; }`),
+    'pod.conf': nginxConfig(
+      '/tmp',
+      `server { listen ${podPort}; root /www;
+      location /upload { root /tmp; dav_methods PUT; client_max_body_size 0; } }`,
+    ),
   };
   mkdirSync(directory);
   for (const [name, content] of Object.entries(files)) writeFileSync(join(directory, name), content);

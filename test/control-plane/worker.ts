@@ -31,7 +31,7 @@ export interface Worker {
 const kubeletScript = fileURLToPath(new URL('../../test/control-plane/kubelet.sh', import.meta.url));
 
 export async function joinWorker({ hosts, api, joinCommand, name, kubelet: maker }: WorkerOptions): Promise<Worker> {
-  const host = await hosts.add(name);
+  const host = await hosts.add(name, { diskMegabytes: 16_384 });
   await hosts.startContainerd(host);
   const startKubelet = (): Daemon =>
     host.start(['sh', kubeletScript, maker === 'real' ? kubernetesProgram('kubelet') : maker]);

@@ -12,6 +12,7 @@ import {
 } from '../control-plane/control-plane.ts';
 import { kubeadmConfig, podCidr } from '../control-plane/kubeadm-files.ts';
 import { type Worker, joinWorker } from '../control-plane/worker.ts';
+import type { Teardown } from '../e2e/support/cluster.ts';
 import type { Daemon } from '../hosts/commands.ts';
 import { kubernetesProgram } from '../tools/programs.ts';
 import type { Cell } from './cells.ts';
@@ -51,7 +52,10 @@ export function componentFlags(part: Part, maker: Maker): readonly string[] {
   return [duration, '--leader-elect-renew-deadline=200s', '--leader-elect-retry-period=5s'];
 }
 
-export async function startMixedCluster(t: Test, cell: Cell): Promise<MixedCluster> {
+/** The test or the benchmark with which a cluster ends. */
+type Owner = Teardown & Pick<Test, 'name' | 'passing'>;
+
+export async function startMixedCluster(t: Owner, cell: Cell): Promise<MixedCluster> {
   const plane = await startControlPlane(t, { store: cell.store });
   const { hosts, host, api } = plane;
   const start = (part: Part): Promise<Daemon> => plane.start(part, cell[part], componentFlags(part, cell[part]));
@@ -112,7 +116,7 @@ export function forbiddenRequests(cluster: MixedCluster): readonly string[] {
 }
 
 /** `LOGS=DIRECTORY` keeps all logs. Else a failing test shows their ends. */
-function keepLogs(t: Test, cluster: MixedCluster): void {
+function keepLogs(t: Owner, cluster: MixedCluster): void {
   const logs = listDaemons(cluster).map(([name, daemon]) => [name, daemon.output()] as const);
   const root = process.env['LOGS'];
   if (root === undefined) {

@@ -1,0 +1,32 @@
+/** The peer for port forwarding and image pulls: a cluster of the real API server, kubelet and containerd, with the same nginx pod. */
+import { join } from 'node:path';
+import { kubectlOn } from '#e2e/machines/web-workload.js';
+import type { Teardown } from '#e2e/support/cluster.js';
+import { busyboxImage } from '#hosts/containers.js';
+import { allReal, withoutAddOns } from '#swap/cells.js';
+import { startMixedCluster, workerName } from '#swap/cluster.js';
+import { type Site, nginxPod, writeFiles } from './site.ts';
+
+/** The parts of a site that a real cluster has too. */
+export type Cluster = Pick<Site, 'host' | 'node' | 'kubeconfig' | 'kubectl' | 'directory'>;
+
+/** containerd needs an image, so the pod gets BusyBox, and the machine's nginx is mounted into it. */
+const mounts = {
+  '/usr': '/usr',
+  '/lib': '/usr/lib',
+  ...(process.arch === 'x64' && { '/lib64': '/usr/lib64' }),
+  '/etc/passwd': '/etc/passwd',
+  '/etc/group': '/etc/group',
+};
+
+export async function openKubernetes({ teardown }: Teardown): Promise<Cluster> {
+  const owner = { name: 'kubernetes', passing: () => true, teardown };
+  const { plane, worker } = await startMixedCluster(owner, { ...allReal, ...withoutAddOns });
+  const kubeconfig = '/etc/kubernetes/super-admin.conf';
+  const kubectl = kubectlOn(plane.host, 'default', `--kubeconfig=${kubeconfig}`);
+  const directory = join(plane.hosts.directory, 'data-path');
+  await writeFiles(directory);
+  await kubectl('wait', '--for=create', 'serviceaccount/default', '--timeout=180s');
+  await kubectl.apply(nginxPod({ directory, nodeName: workerName, image: busyboxImage, mounts }));
+  return { host: plane.host, node: { host: worker.host, name: workerName }, kubeconfig, kubectl, directory };
+}
