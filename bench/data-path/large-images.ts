@@ -1,6 +1,6 @@
 /**
  * Large images for the benchmark of pulls, laid out as files that nginx can serve as a registry. Like real images, they have layers of
- * very different sizes and files of 1 KB to 20 MB, and gzip shrinks them to about two fifths.
+ * very different sizes and files of 1 KB to 20 MB, and gzip shrinks them to about a quarter.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';

@@ -7,7 +7,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createReadStream, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Clock, countSpentBytes, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, behindPromises, countSpentBytes, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import {
   type KeptId,
@@ -241,6 +241,8 @@ function readLayerEntries(path: string): LayerEntries {
 const tarOptions = [
   '--extract',
   '--file=-',
+  // By default, tar reads and writes only 10 KiB with each system call.
+  '--record-size=128K',
   '--warning=none',
   '--numeric-owner',
   '--preserve-permissions',
@@ -251,6 +253,8 @@ const tarOptions = [
   // Overlay attributes are for the kernel only. An image must not set them.
   '--xattrs-exclude=user.overlay.*',
 ];
+/** This many bytes may wait for `tar`, so that it writes files while this process hashes the next chunk. */
+const tarLeadBytes = 512 << 10;
 const cannotMakeDevice = /Cannot mknod: Operation not permitted$/;
 /** A file whose owner lies beyond the mapped ids stays root's. */
 const harmless = /^$|Cannot change ownership .*: Invalid argument$|Exiting with failure status due to previous errors$/;
@@ -270,7 +274,13 @@ export async function untar(
   const writing = (async () => {
     for await (const chunk of archive) {
       beforeWrite(chunk.length);
-      await writeWithBackpressure(child.stdin, chunk);
+      // The headers and contents of all files in one decompressed chunk go out in one write.
+      if (child.stdin.writableCorked === 0) {
+        child.stdin.cork();
+        behindPromises(() => child.stdin.uncork());
+      }
+      if (child.stdin.writableLength < tarLeadBytes) child.stdin.write(chunk);
+      else await writeWithBackpressure(child.stdin, chunk);
     }
   })().finally(() => child.stdin.end());
   // `tar` must have exited before its files are removed.
