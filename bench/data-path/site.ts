@@ -111,12 +111,12 @@ export function nginxPod({ directory, nodeName, image = 'none', mounts = {} }: P
     image,
     command: ['/usr/sbin/nginx', '-e', 'stderr', '-c', '/www/pod.conf'],
     volumeMounts: [
-      { name: 'tmp', mountPath: '/tmp' },
+      { name: 'uploads', mountPath: '/uploads' },
       ...hostPaths.map(([mountPath], index) => ({ name: `host-${index}`, mountPath })),
     ],
   };
   const volumes = [
-    { name: 'tmp', emptyDir: { medium: 'Memory' } },
+    { name: 'uploads', emptyDir: { medium: 'Memory' } },
     ...hostPaths.map(([, path], index) => ({ name: `host-${index}`, hostPath: { path } })),
   ];
   return {
@@ -166,7 +166,7 @@ export async function writeFiles(directory: string): Promise<void> {
     'pod.conf': nginxConfig(
       '/tmp',
       `server { listen ${podPort}; root /www;
-      location /upload { root /tmp; dav_methods PUT; client_max_body_size 0; } }`,
+      location /upload { root /uploads; client_body_temp_path /uploads; dav_methods PUT; client_max_body_size 0; } }`,
     ),
   };
   mkdirSync(directory);
