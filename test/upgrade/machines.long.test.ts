@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { configMaps } from '@flotilla/api';
+import { configMaps, leases } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { timeoutSignal } from '@flotilla/base';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -58,6 +58,20 @@ async function switchBuild(server: Host, build: string): Promise<void> {
   });
 }
 
+/**
+ * Extends the Lease of a node again and again while `restart` runs, as docs/upgrading.md advises. Otherwise a restart that takes longer
+ * than the Lease, as it does on a busy machine, gets the node's pods evicted.
+ * @param client a client of another server
+ */
+async function whileLeaseIsExtended(client: ApiClient, name: string, restart: () => Promise<void>): Promise<void> {
+  const lease = { namespace: 'kube-node-lease', name };
+  const patch = { type: 'application/merge-patch+json', body: { spec: { leaseDurationSeconds: 300 } } } as const;
+  // A patch may fail while the store elects a leader. The next one then takes its place.
+  const extend = (): void => void Promise.allSettled([client.resource(leases).patch(lease, patch)]);
+  const timer = setInterval(extend, 1_000);
+  await restart().finally(() => clearInterval(timer));
+}
+
 /** Creates ConfigMaps through each client until it is stopped. A write may fail while its server restarts, and is then not counted. */
 function startWriters(clients: readonly ApiClient[]) {
   const acknowledged = clients.map((): string[] => []);
@@ -108,14 +122,16 @@ void t.test('three machines of the previous release are upgraded one at a time, 
     const request = () => hosts.outside.sh(`curl -sSf --max-time 5 http://${address}:${webPort}`);
     await eventually(`the LoadBalancer answers at ${address}`, async () => (await request()).startsWith('web-'));
   }
-  const writers = startWriters(await Promise.all(servers.map((host) => adminClient(hosts, { host }))));
+  const connect = (host: Host): Promise<ApiClient> => adminClient(hosts, { host });
+  const clients = await Promise.all([connect(first), connect(servers[1]), connect(servers[2])]);
+  const writers = startWriters(clients);
   t.teardown(writers.stop);
 
   const switchAll = async (t: Test, build: string): Promise<void> => {
     const load = startHttpLoad(hosts, { addresses, intervalMs: 250, timeoutMs: 60_000 });
     try {
       for (const server of servers) {
-        await switchBuild(server, build);
+        await whileLeaseIsExtended(clients[server === first ? 1 : 0], server.name, () => switchBuild(server, build));
         // The cluster must work while its machines run different builds.
         await writers.untilEachHasWritten();
         await workload.exercise();
@@ -134,16 +150,12 @@ void t.test('three machines of the previous release are upgraded one at a time, 
 
   await t.test('the upgrade to this build loses no data and restarts no pod', async (t) => {
     await switchAll(t, builds.current);
-    let status = '';
-    await until(
-      'flotilla status finds no problem',
-      async () => {
-        const { code, stdout, stderr } = await first.run([installedCommand, 'status']);
-        if (status !== stdout + stderr && code !== 0) t.comment((status = stdout + stderr));
-        return code === 0;
-      },
-      5_000,
-    );
+    const isHealthy = async (): Promise<boolean> => {
+      const status = await first.sh('flotilla status 2>&1 || true');
+      if (!status.includes('All is well.')) t.comment(status);
+      return status.includes('All is well.');
+    };
+    await until('flotilla status finds no problem', isHealthy, 5_000);
   });
   await t.test('the upgrade to another build of this release restarts no pod', (t) => switchAll(t, builds.other));
   await t.test('going back to the previous release loses no data and restarts no pod', (t) =>
