@@ -125,13 +125,11 @@ function isIdle({ configuredBy }: AdmissionPlugin, cluster: ClusterReader): bool
 }
 
 function concernedAmong(plugins: readonly AdmissionPlugin[]): (resource: GroupResource) => Concerned {
-  const byResource = new Map<string, Concerned>();
-  return (resource) => {
-    const name = qualifiedName(resource);
-    let known = byResource.get(name);
-    if (!known) byResource.set(name, (known = concerned(plugins, name)));
-    return known;
-  };
+  const named = new Set(plugins.flatMap(({ resources = [] }) => resources));
+  const byResource = new Map([...named].map((name) => [name, concerned(plugins, name)]));
+  // All resources that no plugin names share one entry, so that custom resources add nothing to the map.
+  const forOthers = concerned(plugins, '');
+  return (resource) => byResource.get(qualifiedName(resource)) ?? forOthers;
 }
 
 function concerned(plugins: readonly AdmissionPlugin[], resource: string): Concerned {

@@ -39,7 +39,8 @@ export function clusterReaders(
   cacheOf: (target: Pick<Target, 'kind'>) => KindCache,
   freshness: Freshness,
 ): ClusterReaders {
-  const written = new Map<Resource, number>();
+  // The keys are weak, so that a deleted CustomResourceDefinition's schemas and validators can be collected.
+  const written = new WeakMap<Resource, number>();
 
   const lastWrite = ({ resource }: Kind): number => written.get(resource) ?? 0;
   const isCurrent = (cache: KindCache, kind: Kind): boolean => cache.isReady && cache.revision >= lastWrite(kind);

@@ -6,6 +6,7 @@ import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 import { type StatusKeeper, keepStatuses } from './definition-status.ts';
 import { followDefinitions } from './definitions.ts';
+import { expireMetricsOfRemovedResources } from './metrics-expiry.ts';
 import { type AskWebhook, webhookConversion } from './webhook-conversion.ts';
 
 export interface CustomResources {
@@ -36,6 +37,7 @@ export function serveCustomResources(options: {
     conversion?.strategy === 'Webhook'
       ? webhookConversion(conversion, versions, askWebhook)
       : plainConversion(versions);
+  expireMetricsOfRemovedResources(options);
   let keeper: StatusKeeper | undefined;
   const definitions = followDefinitions({ ...options, conversionOf, onChange: (names) => keeper?.look(names) });
   keeper = keepStatuses({ ...options, definitions, conversionOf });

@@ -1,9 +1,20 @@
 /** The end of a definition, while others write between any two of its steps. The registry is a stand-in, so that the test sets the order. */
-import { type CustomResourceDefinition, cleanupFinalizer, conflict, plainConversion } from '@flotilla/api';
-import { createTaskGroup, systemClock } from '@flotilla/base';
+import {
+  type CustomResourceDefinition,
+  cleanupFinalizer,
+  configMaps,
+  conflict,
+  kindRegistry,
+  liveKinds,
+  plainConversion,
+  pods,
+  secrets,
+} from '@flotilla/api';
+import { createManualClock, createTaskGroup, systemClock } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import t from 'tap';
 import { type StatusOptions, keepStatuses } from '../../dist/custom/definition-status.js';
+import { expireMetricsOfRemovedResources } from '../../dist/custom/metrics-expiry.js';
 
 const name = 'widgets.example.com';
 const names = { plural: 'widgets', kind: 'Widget' };
@@ -92,4 +103,28 @@ t.test('a definition that is changed while it ends still ends', async (t) => {
     });
     t.strictSame([definition.metadata.finalizers, object], [[], undefined], `changed before step ${step}`);
   }
+});
+
+t.test('the metric series of a resource are deleted two minutes after it was last served', async (t) => {
+  const [clock, tasks, metrics] = [createManualClock(), createTaskGroup(), new Metrics()];
+  t.teardown(() => tasks.close());
+  const kinds = liveKinds(kindRegistry([pods, configMaps, secrets]));
+  expireMetricsOfRemovedResources({ kinds, metrics, tasks, clock });
+  const requests = metrics.counter({ name: 'requests', help: '', labels: ['verb', 'group', 'version', 'resource'] });
+  metrics
+    .counter({ name: 'other', help: '', labels: ['resource'] })
+    .with('secrets')
+    .add();
+  for (const { plural } of kinds.current.kinds) requests.with('GET', '', 'v1', plural).add();
+  const served = async () =>
+    [...(await metrics.text()).matchAll(/^(\w+).*resource="(\w+)"/gm)].map(
+      ([, metric, resource]) => `${metric} ${resource}`,
+    );
+
+  kinds.replace(kindRegistry([pods]));
+  kinds.replace(kindRegistry([pods, configMaps]));
+  await clock.advance(119_000);
+  t.strictSame(await served(), ['requests pods', 'requests configmaps', 'requests secrets', 'other secrets']);
+  await clock.advance(2_000);
+  t.strictSame(await served(), ['requests pods', 'requests configmaps', 'other secrets']);
 });

@@ -104,6 +104,8 @@ const separator = '\0';
 
 export class Metrics {
   readonly #collectors: Collector[] = [];
+  /** For each metric, a function that deletes its series with the given label values. */
+  readonly #deleters: ((labels: Labels) => void)[] = [];
   readonly #layout: Layout;
 
   /** @param layout Default: that of Go's client library. */
@@ -125,6 +127,11 @@ export class Metrics {
 
   collect(collector: Collector): void {
     this.#collectors.push(collector);
+  }
+
+  /** Deletes the series of all counters, gauges and histograms that have all of these labels with these values. */
+  deleteSeries(labels: Labels): void {
+    for (const deleteFromMetric of this.#deleters) deleteFromMetric(labels);
   }
 
   /** The response to a scrape. Rejects if a collector does. */
@@ -152,6 +159,14 @@ export class Metrics {
       const served = [...all].filter(([, series]) => servesUnused || !series.isUnused);
       const samples = served.flatMap(([key, series]) => series.samples(labelsOf(key), this.#layout));
       return [{ name, help, type, samples }];
+    });
+    this.#deleters.push((labels) => {
+      const wanted = Object.entries(labels);
+      if (!wanted.every(([label]) => names.includes(label))) return;
+      for (const key of all.keys()) {
+        const values = key.split(separator);
+        if (wanted.every(([label, value]) => values[names.indexOf(label)] === value)) all.delete(key);
+      }
     });
     return {
       with(...values) {
