@@ -7,6 +7,7 @@ export { type Running, type TaskGroup, createTaskGroup } from './async/task-grou
 export { type Pacer, createPacer } from './async/pacer.ts';
 export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
 export { answerProgressProbes, hungAfterMs, watchProgress } from './async/progress-watchdog.ts';
+export { withAnySignal } from './async/any-signal.ts';
 export { unlessAborted } from './async/unless-aborted.ts';
 export { type BoundedMap, createBoundedMap, memoizeRecent, memoizedWeakly } from './cache/bounded-map.ts';
 export { InFlightMap } from './cache/in-flight-map.ts';

@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events';
 import { createManualClock, sleep } from '@flotilla/base';
 import t from 'tap';
 
@@ -31,6 +32,17 @@ t.test('a loop that sleeps gets as many turns as time has room for', async (t) =
   t.equal(turns, 5);
   stop.abort();
   await loop;
+  t.equal(clock.pending, 0);
+});
+
+t.test('sleep ends when any of its signals is aborted, and removes its listeners from all of them', async (t) => {
+  const clock = createManualClock();
+  const [lasting, nudge] = [new AbortController(), new AbortController()];
+  const sleeping = sleep(clock, 10, lasting.signal, nudge.signal);
+  nudge.abort();
+  await sleeping;
+  await sleep(clock, 10, lasting.signal, nudge.signal);
+  t.equal(getEventListeners(lasting.signal, 'abort').length, 0);
   t.equal(clock.pending, 0);
 });
 

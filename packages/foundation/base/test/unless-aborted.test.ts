@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { unlessAborted } from '@flotilla/base';
+import { unlessAborted, withAnySignal } from '@flotilla/base';
 import t from 'tap';
 
 t.test('work that ends first gives its outcome, and leaves no listener', async (t) => {
@@ -22,3 +22,21 @@ for (const when of ['before', 'during']) {
     await nextTurn();
   });
 }
+
+t.test(
+  'withAnySignal passes on the reason of an abort before or during the work, and removes its listeners',
+  async (t) => {
+    const [lasting, stop] = [new AbortController(), new AbortController()];
+    const run = () =>
+      withAnySignal([lasting.signal, stop.signal], async (signal) => {
+        await nextTurn();
+        return String(signal.reason);
+      });
+    t.equal(await run(), 'undefined');
+    const running = run();
+    stop.abort('stopped');
+    t.equal(await running, 'stopped');
+    t.equal(await run(), 'stopped');
+    t.strictSame(getEventListeners(lasting.signal, 'abort'), []);
+  },
+);

@@ -1,7 +1,7 @@
 /** Reads the state of a running cluster over the etcd API and the Kubernetes API, like any other client. */
 import { type ElectionStatus, type Node, type Pod, isReady, nodes, podSummary, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { timeoutSignal } from '@flotilla/base';
+import { timeoutSignal, withAnySignal } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { AdminClients } from '../manager/component.ts';
 import { type ElectionReader, readElections } from './elections.ts';
@@ -61,7 +61,9 @@ export async function observeCluster(
   { objects = listObjects(api), elections = (limited) => readElections(access, limited) }: Readers = {},
 ): Promise<ClusterView> {
   const members = Promise.all(endpoints.map((endpoint) => observeMember(etcd, endpoint, signal)));
-  const ofApi = observeObjects({ objects, elections }, AbortSignal.any([signal, timeoutSignal(limits.timeoutMs)]));
+  const ofApi = withAnySignal([signal, timeoutSignal(limits.timeoutMs)], (limited) =>
+    observeObjects({ objects, elections }, limited),
+  );
   return { members: await members, ...(await ofApi) };
 }
 

@@ -163,7 +163,7 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
           announce();
           const local = all.filter((api) => !api.spec.service && findAvailableCondition(api)?.reason !== 'Local');
           for (const api of local) await writeAvailability(api, localAvailability(undefined), context);
-          await sleep(clock, listEveryMs, AbortSignal.any([signal, changed]));
+          await sleep(clock, listEveryMs, signal, changed);
         } catch (error) {
           if (signal.aborted) break;
           logger.warn('failed to sync APIServices', { error: errorMessageOf(error) });
@@ -215,7 +215,7 @@ async function follow(examiner: Examiner, one: Followed, context: WriteContext):
       });
       waitMs = backoff.nextMs();
     }
-    await sleep(clock, waitMs, AbortSignal.any([signal, changed]));
+    await sleep(clock, waitMs, signal, changed);
   }
   changes.end();
 }

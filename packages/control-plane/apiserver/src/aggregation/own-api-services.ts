@@ -76,7 +76,7 @@ export async function keepOwnApiServices(options: OwnApiServicesOptions): Promis
       logger.warn('failed to reconcile local APIServices', { error: errorMessageOf(error) });
       waitMs = retryMs;
     }
-    await sleep(clock, waitMs, AbortSignal.any(ends));
+    await sleep(clock, waitMs, ...ends);
   }
   stored.end();
 }

@@ -65,7 +65,7 @@ async function keepService(options: AdvertiseOptions): Promise<void> {
       if (!signal.aborted) logger.warn('failed to reconcile the kubernetes Service', { error: errorMessageOf(error) });
       pauseMs = retryMs;
     }
-    await sleep(clock, pauseMs, AbortSignal.any(ends));
+    await sleep(clock, pauseMs, ...ends);
   }
   changes.end();
 }

@@ -48,7 +48,7 @@ export async function keepSystemNamespaces(keeping: Keeping): Promise<void> {
     } catch (error) {
       if (!signal.aborted) logger.warn('failed to create a system namespace', { error: errorMessageOf(error) });
     }
-    await sleep(clock, resyncMs, AbortSignal.any([signal, changed]));
+    await sleep(clock, resyncMs, signal, changed);
   }
   changes.end();
 }

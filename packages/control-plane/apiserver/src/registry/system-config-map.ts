@@ -56,7 +56,7 @@ export async function keepSystemConfigMap(
       }
       waitMs = retryMs;
     }
-    await sleep(clock, waitMs, AbortSignal.any([signal, changed]));
+    await sleep(clock, waitMs, signal, changed);
   }
   changes.end();
 }

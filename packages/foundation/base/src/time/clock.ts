@@ -27,16 +27,21 @@ export const systemClock: Clock = {
   every: startInterval,
 };
 
-/** Resolves after `delayMs`, or as soon as `signal` is aborted (it never rejects: check the signal). */
-export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
+/**
+ * Resolves after `delayMs`, or as soon as one of the signals is aborted. It never rejects, so callers must check their signal.
+ *
+ * In a loop, pass several signals instead of one from `AbortSignal.any`. Node 20 keeps a reference for each such combined signal for as
+ * long as its source signals live.
+ */
+export function sleep(clock: Clock, delayMs: number, ...signals: readonly (AbortSignal | undefined)[]): Promise<void> {
   return new Promise((resolve) => {
-    if (signal?.aborted === true) return resolve();
+    if (signals.some((signal) => signal?.aborted === true)) return resolve();
     const finish = (): void => {
       timer.cancel();
-      signal?.removeEventListener('abort', finish);
+      for (const signal of signals) signal?.removeEventListener('abort', finish);
       resolve();
     };
     const timer = clock.after(delayMs, finish);
-    signal?.addEventListener('abort', finish, { once: true });
+    for (const signal of signals) signal?.addEventListener('abort', finish, { once: true });
   });
 }

@@ -127,7 +127,7 @@ export function createPluginRegistry(options: PluginRegistryOptions): PluginRegi
           }));
         if (node) markScanned();
         if (isSettled) retry.reset();
-        await sleep(clock, isSettled ? scanMs : retry.nextMs(), AbortSignal.any([signal, nudge.signal]));
+        await sleep(clock, isSettled ? scanMs : retry.nextMs(), signal, nudge.signal);
       }
       watcher?.close();
       markScanned();

@@ -89,7 +89,7 @@ export function createNodeStatusUpdater(options: NodeStatusOptions): NodeStatusU
         delayMs = retry.nextMs();
         logger.warn('failed to update the node status', { node: name, reason: errorMessageOf(error) });
       }
-      await sleep(clock, delayMs, AbortSignal.any([signal, nudge.signal]));
+      await sleep(clock, delayMs, signal, nudge.signal);
     }
   };
 

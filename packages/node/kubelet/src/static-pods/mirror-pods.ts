@@ -73,7 +73,7 @@ export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
           delayMs = retryMs;
           logger.warn('failed to sync mirror pods', { reason: errorMessageOf(error) });
         }
-        await sleep(clock, delayMs, AbortSignal.any([signal, nudge.signal]));
+        await sleep(clock, delayMs, signal, nudge.signal);
       }
     },
   };

@@ -49,7 +49,7 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
     }
     if (hasChanged) options.changed([...known.values()].flatMap(({ pod }) => pod ?? []));
     hasChanged = false;
-    await sleep(clock, rereadMs, AbortSignal.any([signal, noticed.signal]));
+    await sleep(clock, rereadMs, signal, noticed.signal);
     watch.close();
     await sleep(clock, settleMs, signal);
   }

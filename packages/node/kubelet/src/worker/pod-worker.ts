@@ -194,7 +194,7 @@ export class PodWorker {
           delayMs = retry.nextMs();
           logger.warn('pod sync failed', { ...this.identity, reason: errorMessageOf(error) });
         }
-        await sleep(clock, delayMs, AbortSignal.any([signal, this.#nudge.signal]));
+        await sleep(clock, delayMs, signal, this.#nudge.signal);
         // Yield, so that a busy pod does not block the others.
         await yieldTurn();
       }

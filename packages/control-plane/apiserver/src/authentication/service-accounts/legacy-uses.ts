@@ -36,7 +36,7 @@ export function legacyUses(clock: Clock): LegacyUses {
         waiting.delete(uid);
         if (!signal.aborted) await writeLabel(use, keeping);
       }
-      await sleep(clock, dayMs, AbortSignal.any([signal, noted.signal]));
+      await sleep(clock, dayMs, signal, noted.signal);
     }
   };
   const withSince = (present: Data): Data =>

@@ -80,7 +80,7 @@ export async function keepRanges(options: KeepRangesOptions): Promise<void> {
       if (!signal.aborted) logger.warn('failed to repair Service IP allocations', { error: errorMessageOf(error) });
       pauseMs = retryMs;
     }
-    await sleep(clock, pauseMs, AbortSignal.any([signal, changed.signal]));
+    await sleep(clock, pauseMs, signal, changed.signal);
   }
   for (const unsubscribe of subscriptions) unsubscribe();
 }
