@@ -5,6 +5,7 @@ import {
   configMaps,
   controllerReference,
   daemonSets,
+  groupDiscoveryList,
   jobs,
   persistentVolumeClaims,
   persistentVolumes,
@@ -14,7 +15,10 @@ import {
   unknownResource,
 } from '@flotilla/api';
 import { type Transport, clientOver } from '@flotilla/api-client';
+import { createManualClock, createTaskGroup } from '@flotilla/base';
 import t from 'tap';
+import type { Caches } from '../dist/caches/caches.js';
+import { createEveryResource } from '../dist/caches/every-resource.js';
 import { type Cluster, clusterWith, startCluster } from './support/cluster.ts';
 
 const at = (name: string) => ({ name, namespace: 'default' });
@@ -91,6 +95,34 @@ t.test('the dependents of a living owner stay when its resource moves to another
   await cluster.run(3000, 500);
   t.strictSame(await children(), [], 'and they go with it');
 });
+
+t.test(
+  'a controller stops following the cache of a resource as soon as the resource is no longer served',
+  async (t) => {
+    const [cluster, clock, tasks] = [await startCluster({ nodes: 0 }), createManualClock(), createTaskGroup()];
+    t.teardown(async () => {
+      await tasks.close();
+      await cluster.close();
+    });
+    let served = [configMaps, secrets];
+    const discover = () => Promise.resolve([groupDiscoveryList(served, 'core')]);
+    const client = clientOver({ ...cluster.client.transport, discover }, { fieldManager: 'test', fence: undefined });
+    const everyResource = createEveryResource(client, { clock, shared: { caches: {} as Caches, has: () => false } });
+    const cleanedUp: string[] = [];
+    const stop = everyResource.onServed(
+      ({ type }) =>
+        () =>
+          void cleanedUp.push(type.plural),
+    );
+    everyResource.start(tasks);
+    await everyResource.waitForRevision(0, tasks.signal);
+    served = [configMaps];
+    await clock.advance(61_000);
+    t.strictSame(cleanedUp, ['secrets']);
+    stop();
+    t.strictSame(cleanedUp, ['secrets', 'configmaps']);
+  },
+);
 
 t.test('a Job that waits for the end of its pods ends, though one never had a node', async (t) => {
   const cluster = await clusterWith(t, ['job-controller', 'pod-garbage-collector-controller']);

@@ -24,11 +24,20 @@ export interface CachedResource {
   readonly cache: Cache<KubeObject>;
 }
 
+/**
+ * May return a clean-up function, which is called when the resource is no longer served. The listener must not keep that function
+ * itself: it refers to the cache, which would then stay in memory after its CustomResourceDefinition was deleted.
+ */
+type ServedListener = (resource: CachedResource) => (() => void) | undefined;
+
 export interface EveryResource {
   /** `plural.group` → resource, in the order of discovery. */
   readonly all: ReadonlyMap<string, CachedResource>;
-  /** Calls the listener for each resource: at once for known resources, later for new ones. @returns a function that ends the calls. */
-  onServed(listener: (resource: CachedResource) => void): () => void;
+  /**
+   * Calls the listener for each resource: at once for known resources, later for new ones.
+   * @returns a function that ends the calls, and runs the remaining clean-up functions of the listener
+   */
+  onServed(listener: ServedListener): () => void;
   start(group: TaskGroup): void;
   /** Resolves once discovery has answered and every cache that can be read shows the store as of that revision. */
   waitForRevision(revision: number, signal: AbortSignal): Promise<void>;
@@ -65,7 +74,8 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
   const all = new Map<string, CachedResource>();
   const ends = new Map<string, () => Promise<void>>();
   const waits = new Map<string, (revision: number, signal: AbortSignal) => Promise<void>>();
-  const listeners = new Set<(resource: CachedResource) => void>();
+  /** Each listener with its clean-up functions, by `plural.group`. */
+  const listeners = new Map<ServedListener, Map<string, ReturnType<ServedListener>>>();
   let wake = (): void => undefined;
   let isWoken = false;
   let discovered: () => void;
@@ -78,9 +88,13 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
     const cache = shared.has(word) ? shared.caches.of(type) : own(type);
     all.set(word, { type, cache });
     if (definers.has(word)) cache.onChange({ added: wakeUp, updated: wakeUp, deleted: wakeUp });
-    for (const listener of listeners) listener({ type, cache });
+    for (const [listener, cleanUps] of listeners) cleanUps.set(word, listener({ type, cache }));
   };
   const drop = (word: string): void => {
+    for (const cleanUps of listeners.values()) {
+      cleanUps.get(word)?.();
+      cleanUps.delete(word);
+    }
     all.delete(word);
     waits.delete(word);
     void ends.get(word)?.();
@@ -115,9 +129,12 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
   return {
     all,
     onServed(listener) {
-      listeners.add(listener);
-      for (const resource of all.values()) listener(resource);
-      return () => void listeners.delete(listener);
+      const cleanUps = new Map([...all].map(([word, resource]) => [word, listener(resource)]));
+      listeners.set(listener, cleanUps);
+      return () => {
+        listeners.delete(listener);
+        for (const cleanUp of cleanUps.values()) cleanUp?.();
+      };
     },
     start(group) {
       group.run('discovery', async (signal) => {
@@ -134,7 +151,7 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
             if (!isUnreachable(error)) logger?.warn('discovery failed', { reason: errorMessageOf(error) });
             waitMs = settleMs;
           }
-          await sleep(clock, waitMs, AbortSignal.any([signal, next.signal]));
+          await sleep(clock, waitMs, signal, next.signal);
         }
         await Promise.all([...ends.values()].map((end) => end()));
       });

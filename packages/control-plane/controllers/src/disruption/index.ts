@@ -67,14 +67,14 @@ export const disruptionController: ControllerDefinition = {
     });
     // A budget's percentage depends on the size of the pods' owner, which can change without any pod changing. So watch
     // everything that has a size.
-    const followSizes = ({ cache }: CachedResource): void => {
+    const followSizes = ({ cache }: CachedResource): (() => void) => {
       const enqueue = (owner: KubeObject): void => {
         for (const budget of budgetsBeside(owner)) queue.add(keyOf(budget));
       };
       const updated = (old: KubeObject, owner: KubeObject): void => {
         if (old.metadata.generation !== owner.metadata.generation) enqueue(owner);
       };
-      atEnd(cache.onChange({ added: enqueue, updated, deleted: enqueue }));
+      return cache.onChange({ added: enqueue, updated, deleted: enqueue });
     };
     atEnd(
       everyResource.onServed((resource) =>

@@ -157,16 +157,15 @@ function enqueueRelated({ everyResource, queue, atEnd }: ControllerContext, grap
       if (owner && isWaiting(owner.object)) enqueue(owner);
     }
   };
-  const offs: (() => void)[] = [];
   let hasBegun = false;
-  const follow = ({ type, cache }: CachedResource): void => {
+  const follow = ({ type, cache }: CachedResource): (() => void) => {
     const lookAtDependents = (): void => queue.add(ownersPrefix + qualifiedResourceName(type));
     if (hasBegun) lookAtDependents();
     const enqueueIfConcerned = (object: KubeObject): void => {
       if (concerns(object)) enqueue({ type, object });
       if (isWaiting(object)) for (const dependent of graph.dependentsOf(object)) enqueue(dependent);
     };
-    const off = cache.onChange({
+    return cache.onChange({
       added: enqueueIfConcerned,
       updated(old, object) {
         enqueueIfConcerned(object);
@@ -178,13 +177,9 @@ function enqueueRelated({ everyResource, queue, atEnd }: ControllerContext, grap
       },
       relisted: lookAtDependents,
     });
-    offs.push(off);
   };
   atEnd(everyResource.onServed(follow));
   hasBegun = true;
-  atEnd(() => {
-    for (const off of offs) off();
-  });
 }
 
 /** No event tells of an owner that came and went while its resource was not watched. So after the next list, all dependents are looked at. */

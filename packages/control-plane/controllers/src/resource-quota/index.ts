@@ -47,7 +47,7 @@ export const resourceQuotaController: ControllerDefinition = {
         if (quotaLimitsResource(quota, type) && isConcerned()) queue.addAfter(keyOf(quota), settleMs);
       }
     };
-    const follow = ({ type, cache }: CachedResource): void => {
+    const follow = ({ type, cache }: CachedResource): (() => void) => {
       const changed = (object: KubeObject): void => enqueueQuotas(type, object, () => true);
       const differ = (old: KubeObject, object: KubeObject): boolean => {
         const nowMs = clock.wallMs();
@@ -55,7 +55,7 @@ export const resourceQuotaController: ControllerDefinition = {
       };
       const updated = (old: KubeObject, object: KubeObject): void =>
         enqueueQuotas(type, object, () => differ(old, object));
-      atEnd(cache.onChange({ added: changed, updated, deleted: changed }));
+      return cache.onChange({ added: changed, updated, deleted: changed });
     };
     atEnd(everyResource.onServed((resource) => (resource.type.namespaced ? follow(resource) : undefined)));
 
