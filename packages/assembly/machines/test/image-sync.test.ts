@@ -42,6 +42,10 @@ void t.test('an image that is merely unlisted is kept, and a withdrawn one is de
   const options = { directory, kubeconfig: '', serversFile: '', clock: tomorrow, signal: new AbortController().signal };
   await syncImages({ listed: [], withdrawn: new Set() }, options);
   t.equal(storedDigests().length, 1);
-  await syncImages({ listed: [], withdrawn: new Set(digests) }, options);
+  const withdrawn = new Set(digests);
+  await syncImages({ listed: [], withdrawn }, { ...options, clock: systemClock });
+  t.same([...withdrawn], digests, 'a digest is remembered while its copy is too young to be deleted');
+  await syncImages({ listed: [], withdrawn }, options);
   t.same(storedDigests(), []);
+  t.equal(withdrawn.size, 0);
 });

@@ -49,11 +49,7 @@ export const imageSync: Component<ImageSyncOptions> = {
         if (signal.aborted) return;
         for (const reason of failures) logger.warn('failed to copy a shared image', { reason });
         if (failures.length === 0) retry.reset();
-        await sleep(
-          clock,
-          failures.length === 0 ? intervalMs : retry.nextMs(),
-          AbortSignal.any([signal, changed.signal]),
-        );
+        await sleep(clock, failures.length === 0 ? intervalMs : retry.nextMs(), signal, changed.signal);
       }
     });
     return Promise.resolve({ close: () => group.close() });
@@ -71,7 +67,7 @@ export function findWithdrawnDigests(old: ConfigMap, current: ConfigMap): readon
 
 /** Copies the listed images, and deletes those with a withdrawn digest. @returns a message for each image that is still missing */
 export async function syncImages(
-  { listed, withdrawn }: { readonly listed: readonly SharedImage[]; readonly withdrawn: ReadonlySet<string> },
+  { listed, withdrawn }: { readonly listed: readonly SharedImage[]; readonly withdrawn: Set<string> },
   { directory, clock, signal, ...files }: ImageSyncOptions & { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<readonly string[]> {
   if (listed.length === 0 && !existsSync(directory)) return [];
@@ -92,6 +88,9 @@ export async function syncImages(
       const isUnwanted = withdrawn.has(manifest) && !digests.has(manifest);
       if (isUnwanted && clock.wallMs() - createdAtMs > unlistedMs) store.forget(name);
     }
+    // A digest without a copy is dropped from `withdrawn`, which would otherwise grow with every image that was ever shared.
+    const copied = new Set(store.list().map(({ manifest }) => manifest));
+    for (const digest of withdrawn) if (!copied.has(digest)) withdrawn.delete(digest);
     await store.sweep();
     return failures;
   } finally {
