@@ -6,7 +6,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down runnable build bundle command generated check chosen-tests test watch coverage mutation test-long release test-times other-nodes tools docs references bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster differential proto clean
+.PHONY: help up down runnable build bundle command generated check chosen-tests test watch coverage mutation test-long release test-times other-nodes tools docs references bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster soak differential proto clean
 
 help: ## print this list; the values in parentheses are examples, and not always the defaults
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -141,6 +141,10 @@ chaos: build ## kill, pause and cut off real members under load (MINUTES=2)
 # Three servers and two workers on test hosts, as root; a failing round prints how to replay it, and keeps the machines' logs.
 chaos-cluster: build ## put a cluster of five machines through faults (ROUNDS=19 SEED=1 RUNTIME=containerd)
 	node dist-test/chaos/cluster/main.js
+
+# As root. docs/soak.md has the other variables.
+soak: build ## churn a laptop cluster and three servers for two hours, and fail if anything keeps growing (MINUTES=10)
+	node dist-test/soak/main.js
 
 # As root, after `make tools`. docs/developing.md has the other variables.
 differential: build ## compare answers and histories with the real Kubernetes (REQUESTS=10000 HISTORIES=110 SEED=1)

@@ -1,7 +1,7 @@
 /** The network between test hosts: two segments with a router, which knows nothing of pods, and faults on the wire. */
 import { once } from 'node:events';
-import { type AddressInfo, type Server, createServer } from 'node:net';
-import { pipeline } from 'node:stream';
+import { type AddressInfo, createServer } from 'node:net';
+import { type Duplex, pipeline } from 'node:stream';
 import type { DialTarget } from '@flotilla/base';
 import { createSocketFactory } from '@flotilla/linux';
 import type { Commands } from './commands.ts';
@@ -43,7 +43,7 @@ export async function openNetwork(outside: Commands, namespace: string): Promise
     ip address add ${internetAddress}/32 dev lo
     ${bridges.join('\n')}`);
   const sockets = createSocketFactory([`--net=${namespace}`]);
-  const relays: Server[] = [];
+  const relays: Relay[] = [];
   let faults = 0;
 
   /** Bridged packets pass `forward`, routed ones `output`. */
@@ -67,16 +67,9 @@ export async function openNetwork(outside: Commands, namespace: string): Promise
     outside,
     sockets,
     async forward(target) {
-      const relay = createServer((near) => {
-        near.on('error', () => near.destroy());
-        sockets.dial(target).then(
-          (far) => pipeline(near, far, near, () => far.destroy()),
-          () => near.destroy(),
-        );
-      });
+      const relay = await openRelay(() => sockets.dial(target));
       relays.push(relay);
-      await once(relay.listen(0, '127.0.0.1'), 'listening');
-      return (relay.address() as AddressInfo).port;
+      return relay.port;
     },
     partition: (from, to, { oneWay = false } = {}) =>
       drop([...between(from, to), ...(oneWay ? [] : between(to, from))]),
@@ -86,4 +79,22 @@ export async function openNetwork(outside: Commands, namespace: string): Promise
       sockets.close();
     },
   };
+}
+
+interface Relay {
+  readonly port: number;
+  close(): void;
+}
+
+/** Listens on a port of the test's loopback, and joins each connection to one that `dial` opens. */
+export async function openRelay(dial: () => Promise<Duplex>): Promise<Relay> {
+  const server = createServer((near) => {
+    near.on('error', () => near.destroy());
+    dial().then(
+      (far) => pipeline(near, far, near, () => far.destroy()),
+      () => near.destroy(),
+    );
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return { port: (server.address() as AddressInfo).port, close: () => void server.close() };
 }

@@ -56,7 +56,7 @@ export async function printedJoinString({ daemon }: Machine): Promise<string> {
   return (await daemon.printed(/^flotilla join (\S+)\n/m))[1] ?? '';
 }
 
-export function createToken({ host }: Machine, role: 'server' | 'worker'): Promise<string> {
+export function createToken({ host }: Pick<Machine, 'host'>, role: 'server' | 'worker'): Promise<string> {
   return host.sh('flotilla token create --role "$1"', role);
 }
 

@@ -1,0 +1,61 @@
+/** The bounds below which a series may grow by more than 5 %. docs/soak.md explains each of them, and a test compares the two. */
+import type { Quantity, Subject } from './measurements.ts';
+
+export interface Bound {
+  readonly quantity: Quantity;
+  /** Matches the name of the process. Default: any process, or the machine. */
+  readonly processes?: RegExp;
+  /** If true, the bound applies only to runs that end before the caches are full and steady. */
+  readonly isForWarmUp?: boolean;
+  /** The bound is either this value, or this much above the series' level at the start of the second half. */
+  readonly limit: { readonly total: number } | { readonly aboveLevel: number };
+}
+
+const mebibyte = 2 ** 20;
+/** Runs shorter than this have a second half that begins while the store's log and the watch caches are still filling. */
+const warmUpRunMinutes = 90;
+const withStoreOrApiServer = /^flotilla (up|brain|control-plane)$/;
+const nodePrograms = /^(flotilla |log-process$|node -e$)/;
+
+/** The first matching row applies. */
+export const bounds: readonly Bound[] = [
+  { quantity: 'live heap', processes: withStoreOrApiServer, isForWarmUp: true, limit: { aboveLevel: 24 * mebibyte } },
+  { quantity: 'live heap', processes: /^flotilla (up|control-plane)$/, limit: { aboveLevel: 8 * mebibyte } },
+  { quantity: 'live heap', processes: /^flotilla (kubelet|agent)$/, limit: { aboveLevel: 2 * mebibyte } },
+  { quantity: 'live heap', limit: { aboveLevel: mebibyte } },
+  {
+    quantity: 'resident memory',
+    processes: withStoreOrApiServer,
+    isForWarmUp: true,
+    limit: { aboveLevel: 48 * mebibyte },
+  },
+  { quantity: 'resident memory', processes: withStoreOrApiServer, limit: { aboveLevel: 24 * mebibyte } },
+  { quantity: 'resident memory', processes: nodePrograms, limit: { aboveLevel: 8 * mebibyte } },
+  { quantity: 'resident memory', limit: { aboveLevel: mebibyte } },
+  { quantity: 'descriptors', processes: /^flotilla control-plane$/, limit: { aboveLevel: 12 } },
+  { quantity: 'descriptors', processes: nodePrograms, limit: { aboveLevel: 4 } },
+  { quantity: 'threads', processes: nodePrograms, limit: { aboveLevel: 4 } },
+  { quantity: 'disk: store log', limit: { total: 410 * mebibyte } },
+  { quantity: 'disk: store data', limit: { total: 160 * mebibyte } },
+  { quantity: 'disk: snapshots', limit: { total: 64 * mebibyte } },
+  { quantity: 'disk: logs', limit: { total: 30 * mebibyte } },
+  { quantity: 'disk: shared images', limit: { total: 4 * mebibyte } },
+];
+
+/**
+ * Returns the highest value at which a growing series still passes, or undefined if it has no bound.
+ * @param run the series' level at the start of the second half, and the length of the run
+ */
+export function findBound(
+  { quantity, process }: Subject,
+  run: { readonly level: number; readonly minutes: number },
+): number | undefined {
+  const { limit } =
+    bounds.find(
+      (bound) =>
+        bound.quantity === quantity &&
+        (bound.processes?.test(process?.name ?? '') ?? true) &&
+        (bound.isForWarmUp !== true || run.minutes < warmUpRunMinutes),
+    ) ?? {};
+  return limit && ('total' in limit ? limit.total : run.level + limit.aboveLevel);
+}
