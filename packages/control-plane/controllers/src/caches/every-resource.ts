@@ -74,8 +74,7 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
   const all = new Map<string, CachedResource>();
   const ends = new Map<string, () => Promise<void>>();
   const waits = new Map<string, (revision: number, signal: AbortSignal) => Promise<void>>();
-  /** Each listener with its clean-up functions, by `plural.group`. */
-  const listeners = new Map<ServedListener, Map<string, ReturnType<ServedListener>>>();
+  const listeners = createServedListeners(all);
   let wake = (): void => undefined;
   let isWoken = false;
   let discovered: () => void;
@@ -88,13 +87,10 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
     const cache = shared.has(word) ? shared.caches.of(type) : own(type);
     all.set(word, { type, cache });
     if (definers.has(word)) cache.onChange({ added: wakeUp, updated: wakeUp, deleted: wakeUp });
-    for (const [listener, cleanUps] of listeners) cleanUps.set(word, listener({ type, cache }));
+    listeners.added(word, { type, cache });
   };
   const drop = (word: string): void => {
-    for (const cleanUps of listeners.values()) {
-      cleanUps.get(word)?.();
-      cleanUps.delete(word);
-    }
+    listeners.dropped(word);
     all.delete(word);
     waits.delete(word);
     void ends.get(word)?.();
@@ -128,14 +124,7 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
 
   return {
     all,
-    onServed(listener) {
-      const cleanUps = new Map([...all].map(([word, resource]) => [word, listener(resource)]));
-      listeners.set(listener, cleanUps);
-      return () => {
-        listeners.delete(listener);
-        for (const cleanUp of cleanUps.values()) cleanUp?.();
-      };
-    },
+    onServed: listeners.onServed,
     start(group) {
       group.run('discovery', async (signal) => {
         while (!signal.aborted) {
@@ -167,6 +156,30 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
       timer.cancel();
       const late = outcomes.filter(({ status }) => status === 'rejected').length;
       if (late > 0 && !signal.aborted) logger?.warn('some resources cannot be read', { count: late });
+    },
+  };
+}
+
+/** Keeps the listeners of `onServed`, and runs their clean-up functions. Resources are named `plural.group`. */
+function createServedListeners(all: EveryResource['all']) {
+  const listeners = new Map<ServedListener, Map<string, ReturnType<ServedListener>>>();
+  return {
+    onServed(listener: ServedListener): () => void {
+      const cleanUps = new Map([...all].map(([name, resource]) => [name, listener(resource)]));
+      listeners.set(listener, cleanUps);
+      return () => {
+        listeners.delete(listener);
+        for (const cleanUp of cleanUps.values()) cleanUp?.();
+      };
+    },
+    added(name: string, resource: CachedResource): void {
+      for (const [listener, cleanUps] of listeners) cleanUps.set(name, listener(resource));
+    },
+    dropped(name: string): void {
+      for (const cleanUps of listeners.values()) {
+        cleanUps.get(name)?.();
+        cleanUps.delete(name);
+      }
     },
   };
 }
