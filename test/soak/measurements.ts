@@ -34,7 +34,7 @@ export interface Subject {
 export interface Measurement extends Subject {
   readonly value: number;
   /** A line for each thing that was counted, to show which ones have leaked. */
-  readonly items?: readonly string[];
+  readonly items?: readonly string[] | undefined;
 }
 
 /** All measurements of one cluster between two rounds. */

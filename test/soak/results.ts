@@ -40,7 +40,7 @@ export function openResults(directory: string, { name, machines }: SoakCluster, 
     samples,
     saveLogs,
     add({ minute, measurements }) {
-      const sample = { minute, measurements: measurements.map(({ items: _, ...measurement }) => measurement) };
+      const sample = { minute, measurements: measurements.map((one) => ({ ...one, items: undefined })) };
       samples.push(sample);
       appendFileSync(pathOf('-samples.jsonl'), `${JSON.stringify(sample)}\n`);
       const items = measurements.flatMap((one) =>
