@@ -16,7 +16,7 @@ import { floodsOfClients, sendFlood } from '@flotilla/wire/test/support/client-f
 import { type Fields, FrameType, putFields } from '@flotilla/wire/test/support/raw-client';
 import { sampledTests } from '@flotilla/base/test/support/test-run';
 import { createHttpProxy } from '../../packages/node/ingress/dist/proxy/http-proxy.js';
-import { listen } from '../../packages/node/ingress/dist/proxy/listeners.js';
+import { createServers, listen } from '../../packages/node/ingress/dist/proxy/listeners.js';
 
 interface Listener {
   connect(): Socket;
@@ -85,9 +85,11 @@ async function startIngress(t: Test): Promise<Listener> {
   const find = () => [{ host: '127.0.0.1', port: (pod.address() as AddressInfo).port, dial: dialTcp, pool: '' }];
   const proxy = createHttpProxy({ find, clock: systemClock, logger: silentLogger });
   const ports = { address: '127.0.0.1', httpPort: 0, httpsPort: 0 };
-  const ingress = await listen({ ...ports, proxy, clock: systemClock, certificateFor: () => undefined });
+  const servers = await createServers({ proxy, clock: systemClock, certificateFor: () => undefined });
+  const ingress = await listen(ports, servers.accept);
   t.teardown(async () => {
     await ingress.close();
+    servers.close();
     proxy.close();
     pod.close().closeAllConnections();
   });

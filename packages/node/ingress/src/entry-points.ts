@@ -3,11 +3,9 @@ import { type EndStep, type Logger, endAll, errorMessageOf } from '@flotilla/bas
 import type { Accept, ListenOptions, Listening } from './proxy/listeners.ts';
 import type { EntryPoints } from './status.ts';
 
-type Place = Pick<ListenOptions, 'address' | 'httpPort' | 'httpsPort'>;
-
-export interface EntryPointOptions extends Place {
+export interface EntryPointOptions extends ListenOptions {
   /** Further ports at 127.0.0.1, to which clients resolve `NAME.localhost`. Default: none. */
-  readonly localhostPorts?: Pick<Listening, 'http' | 'https'>;
+  readonly localhostPorts?: Pick<Listening, 'http' | 'https'> | undefined;
   /**
    * Opens listeners in the pods' network, if that is not the controller's. It is called before the first Ingress gets its address, and
    * again if it has failed. Default: none.
@@ -17,7 +15,7 @@ export interface EntryPointOptions extends Place {
 }
 
 interface Listener {
-  readonly place: Place;
+  readonly place: ListenOptions;
   /** Its name in the status of Ingresses. */
   readonly shown: EntryPoints[number];
   open?: Listening;
@@ -40,7 +38,8 @@ export function createEntryPoints(options: EntryPointOptions) {
         open ? { ...shown, ports: [open.http, open.https].map((port) => ({ port, protocol: 'TCP' })) } : [],
       ),
     /** Opens the listeners that are not open yet, and returns the problems of those that fail. */
-    async open(listen: (place: Place) => Promise<Listening>): Promise<readonly string[]> {
+    async open(accept: Accept): Promise<readonly string[]> {
+      const { listen } = await import('./proxy/listeners.ts');
       const problems: string[] = [];
       const report = (reason: string): undefined => {
         logger.warn('failed to listen', { reason });
@@ -48,17 +47,15 @@ export function createEntryPoints(options: EntryPointOptions) {
       };
       for (const listener of listeners.filter(({ open }) => !open)) {
         try {
-          listener.open = await listen(listener.place);
+          listener.open = await listen(listener.place, accept);
           logger.info('serving', { ...listener.shown, http: listener.open.http, https: listener.open.https });
         } catch (error) {
           report(errorMessageOf(error));
         }
       }
-      const accept = listeners.find(({ open }) => open)?.open?.accept;
-      if (accept)
-        closeForPods ??= await listenForPods?.(accept).catch((error: unknown) =>
-          report(`Pods can't reach the ingress controller: ${errorMessageOf(error)}`),
-        );
+      closeForPods ??= await listenForPods?.(accept).catch((error: unknown) =>
+        report(`Pods can't reach the ingress controller: ${errorMessageOf(error)}`),
+      );
       return problems;
     },
     close: (): Promise<void> => endAll([() => closeForPods?.(), ...listeners.flatMap(({ open }) => open?.close ?? [])]),

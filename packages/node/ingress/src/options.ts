@@ -18,6 +18,8 @@ export const ingressOptions = {
     placeholder: 'NAMESPACE/NAME',
     help: 'Publish the load balancer of this Service in the status of Ingresses, instead of --address',
   },
+  'localhost-http-port': { ...port, help: 'A further HTTP port at 127.0.0.1; needs --localhost-https-port' },
+  'localhost-https-port': { ...port, help: 'A further HTTPS port at 127.0.0.1; needs --localhost-http-port' },
   'probe-nodes': {
     kind: 'boolean',
     default: false,

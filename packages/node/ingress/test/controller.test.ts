@@ -1,10 +1,11 @@
 /** The controller on an in-memory API server, before real servers, asked by Node's clients for HTTP/1.1, HTTP/2 and WebSockets. */
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { type Server, createServer, request } from 'node:http';
+import { type IncomingMessage, type RequestOptions, type Server, createServer, request } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { request as secureRequest } from 'node:https';
-import type { AddressInfo } from 'node:net';
-import { text } from 'node:stream/consumers';
+import type { AddressInfo, Socket } from 'node:net';
+import { buffer, text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import WebSocket, { WebSocketServer } from 'ws';
 import {
@@ -20,7 +21,7 @@ import {
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
 import { silentLogger, sleep, systemClock } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
-import { controllerName, startIngress } from '@flotilla/ingress';
+import { type IngressOptions, controllerName, startIngress } from '@flotilla/ingress';
 
 /** A pod that says its name and what it was asked. */
 async function startPod(t: Test, name: string): Promise<Server> {
@@ -128,7 +129,7 @@ t.test('requests come to pods by host, over TLS, HTTP/2 and WebSockets too', asy
   const ask = async (path: string, host = 'shop.example', body = ''): Promise<string> => {
     const asked = request({ host: '127.0.0.1', port: http, path, method: body ? 'POST' : 'GET', headers: { host } });
     asked.end(body);
-    const [answer] = (await once(asked, 'response')) as [import('node:http').IncomingMessage];
+    const [answer] = (await once(asked, 'response')) as [IncomingMessage];
     return `${answer.statusCode} ${await text(answer)}`;
   };
   t.equal(
@@ -149,7 +150,7 @@ t.test('requests come to pods by host, over TLS, HTTP/2 and WebSockets too', asy
     headers: { host: 'shop.example' },
   });
   secure.end();
-  const [answer] = (await once(secure, 'response')) as [import('node:http').IncomingMessage];
+  const [answer] = (await once(secure, 'response')) as [IncomingMessage];
   t.equal(await text(answer), 'pod GET https://shop.example/ ');
 
   const session = connectHttp2(`https://127.0.0.1:${https}`, { ca, servername: 'shop.example' });
@@ -244,3 +245,113 @@ t.test('an Ingress whose routes an older one serves has no address until that on
     await client.resource(ingresses).delete({ name: 'web', namespace });
   await until(() => hasAddress('staging'));
 });
+
+/** Starts a controller whose only Ingress sends all requests to `pod`. `start` starts a further one on the same API server. */
+async function openDefaultBackend(t: Test, pod: Server, options: Partial<IngressOptions> = {}) {
+  const client = createMemoryServer().client();
+  const apiVersion = 'networking.k8s.io/v1';
+  await publish(client, 'web', [portOf(pod)]);
+  await client
+    .resource(namespaces)
+    .create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' }, spec: {} });
+  await client
+    .resource(serviceCidrs)
+    .create({ apiVersion, kind: 'ServiceCIDR', metadata: { name: 'kubernetes' }, spec: { cidrs: ['127.96.0.0/16'] } });
+  await client
+    .resource(ingressClasses)
+    .create({ apiVersion, kind: 'IngressClass', metadata: { name: 'ours' }, spec: { controller: controllerName } });
+  const spec = { ingressClassName: 'ours', defaultBackend: { service: { name: 'web', port: { number: 80 } } } };
+  await client
+    .resource(ingresses)
+    .create({ apiVersion, kind: 'Ingress', metadata: { name: 'web', namespace: 'shop' }, spec });
+  const start = async (more: Partial<IngressOptions>) => {
+    const place = { address: '127.0.0.1', httpPort: 0, httpsPort: 0 };
+    const started = await startIngress({ client, ...place, ...more, logger: silentLogger });
+    t.teardown(() => started.close());
+    return started;
+  };
+  const controller = await start(options);
+  while (!controller.ports) await sleep(systemClock, 5);
+  const { http, https } = controller.ports;
+  const ask = async (more: RequestOptions = {}): Promise<IncomingMessage> => {
+    const asked = request({ host: '127.0.0.1', port: http, agent: false, ...more }).end();
+    return ((await once(asked, 'response')) as [IncomingMessage])[0];
+  };
+  const session = () => connectHttp2(`https://127.0.0.1:${https}`, { rejectUnauthorized: false });
+  return { client, start, ask, session };
+}
+
+t.test('large downloads that run at the same time arrive unchanged, over HTTP/1.1 and HTTP/2', async (t) => {
+  const files = Array.from({ length: 4 }, () => randomBytes(4 << 20));
+  const pod = await startPod(t, 'pod');
+  pod
+    .removeAllListeners('request')
+    .on('request', ({ url = '' }, response) => response.end(files[Number(url.slice(1))]));
+  const { ask, session } = await openDefaultBackend(t, pod);
+  const http2 = session();
+  // The first client reads nothing until the others have finished, so its chunks wait in the controller.
+  const stalled = await ask({ path: '/0' });
+  const others = [await ask({ path: '/1' }), http2.request({ ':path': '/2' }), http2.request({ ':path': '/3' })];
+  const received = await Promise.all(others.map((body) => buffer(body)));
+  received.unshift(await buffer(stalled));
+  http2.close();
+  t.same(
+    files.map((file, i) => received[i]?.equals(file)),
+    [true, true, true, true],
+  );
+});
+
+t.test('a connection to a pod is used again, unless the pod has sent bytes that nobody asked for', async (t) => {
+  const pod = await startPod(t, 'pod');
+  const connections: Socket[] = [];
+  // The pod must not close the connection by itself.
+  Object.assign(pod, { keepAliveTimeout: 0 }).on('connection', (socket) => connections.push(socket));
+  const { ask } = await openDefaultBackend(t, pod);
+  for (let i = 0; i < 2; i++) t.match(await text(await ask()), /^pod GET/u);
+  const [kept, ...others] = connections as [Socket];
+  t.same(others, []);
+  kept.write('HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\nforged');
+  await new Promise((resolve) => kept.once('close', resolve));
+  t.match(await text(await ask()), /^pod GET/u);
+});
+
+t.test('an HTTP/2 POST without a body reaches the pod with a Content-Length of 0', async (t) => {
+  const pod = await startPod(t, 'pod');
+  const http2 = (await openDefaultBackend(t, pod)).session();
+  const asked = once(pod, 'request') as Promise<[IncomingMessage]>;
+  await text(http2.request({ ':method': 'POST' }, { endStream: true }));
+  http2.close();
+  t.hasStrict((await asked)[0].headers, { 'content-length': '0', 'transfer-encoding': undefined });
+});
+
+t.test('requests stop going to a pod when its EndpointSlice is deleted', async (t) => {
+  const pod = await startPod(t, 'pod');
+  const { client, ask } = await openDefaultBackend(t, pod);
+  const status = async () => (await ask()).resume().statusCode;
+  t.equal(await status(), 200);
+  await client.resource(endpointSlices).delete({ namespace: 'shop', name: `web-${portOf(pod)}` });
+  while ((await status()) === 200) await sleep(systemClock, 5);
+  t.equal(await status(), 503);
+});
+
+t.test(
+  'a worker serves the connections that it is handed, and the controller serves those that it declines',
+  async (t) => {
+    const taken: boolean[] = [];
+    const handOver: IngressOptions['handOver'] = (socket, scheme) => {
+      taken.push(worker.accept(socket, scheme));
+      return Promise.resolve(taken.at(-1) === true);
+    };
+    const { start, ask, session } = await openDefaultBackend(t, await startPod(t, 'pod'), { handOver });
+    const worker = await start({ isWorker: true });
+    await worker.serving;
+    const http2 = session();
+    t.match(await text(http2.request()), /^pod GET https:/u);
+    http2.close();
+    t.match(await text(await ask()), /^pod GET http:/u);
+    t.equal(worker.ports, undefined, 'a worker opens no port');
+    await worker.close();
+    t.match(await text(await ask()), /^pod GET http:/u);
+    t.same(taken, [true, true, false]);
+  },
+);

@@ -22,6 +22,9 @@ const hopsHeader = 'x-flotilla-hops';
 /** A pod may forward a request to another Ingress, so more than one hop is not yet a loop. */
 const maxHops = 10;
 
+/** The other headers of a request that the controller writes itself. */
+const rewritten = new Set(['host', 'content-length', hopsHeader]);
+
 function countHops(headers: IncomingHttpHeaders): number {
   const hops = Number(headers[hopsHeader]);
   return Number.isInteger(hops) && hops > 0 ? hops : 0;
@@ -32,11 +35,17 @@ export function isLooping(headers: IncomingHttpHeaders): boolean {
   return countHops(headers) >= maxHops;
 }
 
-export function passedOn(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
-  const named = new Set((headers.connection ?? '').split(',').map((name) => name.trim().toLowerCase()));
-  return Object.fromEntries(
-    Object.entries(headers).filter(([name]) => !name.startsWith(':') && !ofConnection.has(name) && !named.has(name)),
-  );
+/** Returns the names of the headers that belong to the message, and not to its connection. */
+function endToEndNames(headers: IncomingHttpHeaders): readonly string[] {
+  const named = new Set(headers.connection?.split(',').map((name) => name.trim().toLowerCase()));
+  return Object.keys(headers).filter((name) => !name.startsWith(':') && !ofConnection.has(name) && !named.has(name));
+}
+
+/** Returns the headers of a pod's response that the client gets. */
+export function responseHeaders(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
+  const passed: OutgoingHttpHeaders = {};
+  for (const name of endToEndNames(headers)) passed[name] = headers[name];
+  return passed;
 }
 
 export interface Client {
@@ -50,21 +59,21 @@ export interface Client {
 /**
  * Adds the headers that tell the pod who the client is. The client's own values are replaced, because only a proxy in
  * front of us could be trusted with them.
+ * @returns names and values in one flat list, which Node writes faster than an object. It lacks the header that frames the body.
  */
-export function requestHeaders(
-  headers: IncomingHttpHeaders,
-  { address, host, port, isSecure }: Client,
-): OutgoingHttpHeaders {
-  const scheme = isSecure ? 'https' : 'http';
-  const harmless = Object.entries(passedOn(headers)).filter(([name]) => !ofProxies.test(name));
-  return {
-    ...Object.fromEntries(harmless),
-    host,
-    'x-real-ip': address,
-    'x-forwarded-for': address,
-    'x-forwarded-host': host,
-    'x-forwarded-proto': scheme,
-    'x-forwarded-port': String(port),
-    [hopsHeader]: String(countHops(headers) + 1),
-  };
+export function requestHeaders(headers: IncomingHttpHeaders, { address, host, port, isSecure }: Client): string[] {
+  const list = ['host', host];
+  for (const name of endToEndNames(headers)) {
+    if (rewritten.has(name) || ofProxies.test(name)) continue;
+    const values = headers[name] ?? [];
+    if (typeof values === 'string') list.push(name, values);
+    else for (const value of values) list.push(name, value);
+  }
+  list.push('x-real-ip', address);
+  list.push('x-forwarded-for', address);
+  list.push('x-forwarded-host', host);
+  list.push('x-forwarded-proto', isSecure ? 'https' : 'http');
+  list.push('x-forwarded-port', String(port));
+  list.push(hopsHeader, String(countHops(headers) + 1));
+  return list;
 }

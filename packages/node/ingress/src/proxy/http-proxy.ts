@@ -3,11 +3,10 @@
  * pod closes a kept connection, an idempotent request without a body is sent again.
  */
 import {
-  Agent,
+  type Agent,
   type ClientRequest,
   type ClientRequestArgs,
   type IncomingMessage,
-  type OutgoingHttpHeaders,
   type ServerResponse,
   request as httpRequest,
 } from 'node:http';
@@ -16,17 +15,17 @@ import type { Socket } from 'node:net';
 import { type Duplex, pipeline } from 'node:stream';
 import {
   type Clock,
-  type Dial,
-  type DialTarget,
   type Logger,
   errorCodeOf,
   joinSockets,
   errorMessageOf,
   limitInterimResponses,
 } from '@flotilla/base';
-import { requestTarget } from '../routes/request-target.ts';
+import { type RequestTarget, requestTarget } from '../routes/request-target.ts';
 import type { Destination } from '../routes/table.ts';
-import { type Client, isLooping, passedOn, requestHeaders } from './headers.ts';
+import { type Client, isLooping, requestHeaders, responseHeaders } from './headers.ts';
+import { type ProxyTarget, createPodAgents } from './pod-connections.ts';
+import { relayBody } from './relay-body.ts';
 
 type Request = IncomingMessage | Http2ServerRequest;
 type Response = ServerResponse | Http2ServerResponse;
@@ -38,13 +37,6 @@ export interface HttpProxy {
   close(): void;
 }
 
-/** An endpoint, with the way to connect to it on behalf of its Ingress. */
-export interface ProxyTarget extends DialTarget {
-  readonly dial: Dial;
-  /** Only targets of the same pool share connections, because `dial` may refuse one target what it allows another. */
-  readonly pool: string;
-}
-
 export interface HttpProxyOptions {
   /** The endpoints that may answer, in the order in which to try them; undefined when no Ingress matches the request. */
   find(destination: Destination): readonly ProxyTarget[] | undefined;
@@ -52,8 +44,15 @@ export interface HttpProxyOptions {
   readonly logger: Logger;
 }
 
-/** A pod on a dead node does not refuse a connection, and the kernel would wait two minutes for it. */
-const connectTimeoutMs = 5_000;
+/** A client's request, as it is routed and as the pod gets it. */
+interface Forwarded {
+  readonly destination: Destination;
+  readonly method: string | undefined;
+  /** The path with its query. */
+  readonly path: string;
+  /** Names and values in one flat list. */
+  readonly headers: readonly string[];
+}
 
 /** The result of one attempt. If a pod has received a request that can't be repeated, no other pod gets it. */
 type Attempt =
@@ -62,26 +61,17 @@ type Attempt =
   | { readonly type: 'failed'; readonly isFinal: boolean };
 
 export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): HttpProxy {
-  const agent = createDialingAgent(clock);
+  const agents = createPodAgents(clock);
 
-  const open = (target: ProxyTarget, request: Request, more: OutgoingHttpHeaders): ClientRequest => {
-    const { method, url = '/' } = request;
-    const { path, query } = requestTarget(url);
-    const headers = { ...requestHeaders(request.headers, clientOf(request)), ...more };
-    // The agent gets these options, and with them the target's `dial` and `pool`.
-    const options: ClientRequestArgs = { ...target, agent, method, path: path + query, headers };
-    return limitInterimResponses(httpRequest(options));
-  };
-
-  const attempt = (target: ProxyTarget, request: Request, response: Response): Promise<Attempt> =>
+  const attempt = (upstream: ClientRequest, target: ProxyTarget, request: Request): Promise<Attempt> =>
     new Promise((resolve) => {
-      const upstream = open(target, request, framingOf(request));
       let isGiven = false;
-      upstream.once('socket', () => {
+      upstream.on('socket', () => {
         isGiven = true;
-        request.pipe(upstream);
+        if (hasBody(request)) request.pipe(upstream);
+        else upstream.end();
       });
-      upstream.once('response', (answer) => resolve({ type: 'answered', answer }));
+      upstream.on('response', (answer) => resolve({ type: 'answered', answer }));
       upstream.on('error', (error) => {
         logger.debug('backend pod did not respond', {
           pod: `${target.host}:${target.port}`,
@@ -93,20 +83,25 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
         resolve({ type: 'failed', isFinal: isGiven && !isOutdated });
       });
       // A pod that switches the protocol unasked causes neither an answer nor an error.
-      upstream.once('close', () => resolve({ type: 'failed', isFinal: true }));
-      response.once('close', () => upstream.destroy());
+      upstream.on('close', () => resolve({ type: 'failed', isFinal: true }));
     });
 
   const serve = async (request: Request, response: Response): Promise<void> => {
     if (isLooping(request.headers)) return reject(response, 508, 'the Service leads back to the ingress controller');
-    const targets = find(destinationOf(request));
+    const forwarded = prepare(request);
+    const targets = find(forwarded.destination);
     if (!targets) return reject(response, 404, 'default backend - 404');
     if (targets.length === 0) return reject(response, 503, 'the Service has no ready endpoints');
-    const left = new AbortController();
-    response.once('close', () => left.abort());
+    let upstream: ClientRequest | undefined;
+    let hasClientLeft = false;
+    response.on('close', () => {
+      hasClientLeft = true;
+      upstream?.destroy();
+    });
     for (const target of twice(targets)) {
-      const outcome = await attempt(target, request, response);
-      if (left.signal.aborted) return;
+      upstream = open(agents.requests, target, forwarded);
+      const outcome = await attempt(upstream, target, request);
+      if (hasClientLeft) return;
       if (outcome.type === 'answered') return passBack(outcome.answer, response);
       if (outcome.type === 'malformed')
         return reject(response, 502, `the Service's response is not valid HTTP/1.1 (${outcome.reason})`);
@@ -127,10 +122,12 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
     upgrade(request, socket, head) {
       if (!mayUpgrade(request)) return false;
       socket.on('error', () => socket.destroy());
-      const targets = find(destinationOf(request));
+      const forwarded = prepare(request, ['connection', 'Upgrade', 'upgrade', request.headers.upgrade ?? '']);
+      const targets = find(forwarded.destination);
+      const openUpgrade: OpenRequest = (target) => open(agents.upgrades, target, forwarded);
       try {
         if (isLooping(request.headers)) endWith(socket, '508 Loop Detected');
-        else if (targets) passUpgrade(open, twice(targets), { request, socket, head });
+        else if (targets) passUpgrade(openUpgrade, targets, { socket, head });
         else endWith(socket, '404 Not Found');
       } catch (error) {
         // An old Node reads paths that it refuses to write, such as one with a tab.
@@ -139,12 +136,14 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       }
       return true;
     },
-    close: () => agent.destroy(),
+    close() {
+      agents.requests.destroy();
+      agents.upgrades.destroy();
+    },
   };
 }
 
 interface Upgrade {
-  readonly request: IncomingMessage;
   readonly socket: Duplex;
   /** The bytes that the client has already sent after the request. */
   readonly head: Buffer;
@@ -152,21 +151,39 @@ interface Upgrade {
 
 /** A kept connection may be closed at each endpoint. So each endpoint is tried twice. */
 function twice(targets: readonly ProxyTarget[]): readonly ProxyTarget[] {
-  return [...targets, ...targets];
+  return targets.concat(targets);
 }
 
 function endWith(socket: Duplex, status: string): void {
   socket.end(`HTTP/1.1 ${status}\r\nconnection: close\r\n\r\n`, () => socket.destroy());
 }
 
-function destinationOf(request: Request): Destination {
-  const { host } = clientOf(request);
-  return { host: host.replace(/:\d+$/u, ''), path: requestTarget(request.url ?? '/').path };
+/** @param more further headers for the pod, as names and values in one flat list */
+function prepare(request: Request, more: readonly string[] = []): Forwarded {
+  const { method, url = '/' } = request;
+  const target = requestTarget(url);
+  const client = clientOf(request, target);
+  return {
+    destination: { host: client.host.replace(/:\d+$/u, ''), path: target.path },
+    method,
+    path: target.path + target.query,
+    headers: requestHeaders(request.headers, client).concat(framingOf(request), more),
+  };
 }
 
-function clientOf({ headers, socket, url = '/' }: Request): Client {
+function open(
+  agent: Agent,
+  { host, port, dial, pool }: ProxyTarget,
+  { method, path, headers }: Forwarded,
+): ClientRequest {
+  // The agent gets these options, and with them the target's `dial` and `pool`.
+  const options: ClientRequestArgs & ProxyTarget = { host, port, dial, pool, agent, method, path, headers };
+  return limitInterimResponses(httpRequest(options));
+}
+
+function clientOf({ headers, socket }: Request, target: RequestTarget): Client {
   const { host = '' } = headers;
-  const authority = headers[':authority'] ?? requestTarget(url).authority;
+  const authority = headers[':authority'] ?? target.authority;
   return {
     address: socket.remoteAddress ?? '',
     host: typeof authority === 'string' ? authority : host,
@@ -175,15 +192,19 @@ function clientOf({ headers, socket, url = '/' }: Request): Client {
   };
 }
 
+/** Node frames no body for these methods by itself, and a chunked body for all others. */
+const bodilessMethods = new Set(['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE', 'CONNECT']);
+
 /**
- * The header that says where the body of a request ends; none without a body. Node adds no such header to a GET or a DELETE, and the pod
+ * The name and value of the header that says where the body of a request ends. Node adds no such header to a GET or a DELETE, and the pod
  * would read the body as a second request.
  */
-function framingOf(request: Request): OutgoingHttpHeaders {
+function framingOf(request: Request): readonly [name: string, value: string] | readonly [] {
   const { 'content-length': length, 'transfer-encoding': encoding } = request.headers;
-  if (encoding === undefined && length !== undefined) return { 'content-length': length };
+  if (encoding === undefined && length !== undefined) return ['content-length', length];
   const isStreamed = 'stream' in request ? !request.stream.endAfterHeaders : encoding !== undefined;
-  return isStreamed ? { 'transfer-encoding': 'chunked' } : {};
+  if (isStreamed) return ['transfer-encoding', 'chunked'];
+  return bodilessMethods.has(request.method ?? '') ? [] : ['content-length', '0'];
 }
 
 /**
@@ -200,15 +221,15 @@ function mayRepeat(request: Request): boolean {
 }
 
 function hasBody(request: Request): boolean {
-  const framing = framingOf(request);
-  return 'transfer-encoding' in framing || Number(framing['content-length'] ?? 0) > 0;
+  const [name, value = '0'] = framingOf(request);
+  return name === 'transfer-encoding' || Number(value) > 0;
 }
 
 function passBack(answer: IncomingMessage, response: Response): void {
   // Both kinds of response take the same arguments, but have no common type.
-  (response as ServerResponse).writeHead(answer.statusCode ?? 502, passedOn(answer.headers));
-  answer.once('error', () => breakOff(response));
-  answer.pipe(response as ServerResponse);
+  (response as ServerResponse).writeHead(answer.statusCode ?? 502, responseHeaders(answer.headers));
+  answer.on('error', () => breakOff(response));
+  relayBody(answer, response as ServerResponse);
 }
 
 /** Without an error, HTTP/2 would tell the client that the answer is whole. */
@@ -234,31 +255,13 @@ function headOf(
   return [...lines, ...Object.entries(more).map(([name, value]) => `${name}: ${value}`), '', ''].join('\r\n');
 }
 
-/** An agent that connects through each target's `dial`, and reuses a connection only within the target's `pool`. */
-function createDialingAgent(clock: Clock): Agent {
-  return Object.assign(new Agent({ keepAlive: true }), {
-    getName: ({ pool, host, port }: ProxyTarget): string => `${pool} ${host}:${port}`,
-    createConnection(target: ProxyTarget, made: (error: Error | null, socket?: Socket) => void): void {
-      const over = new AbortController();
-      const timer = clock.after(connectTimeoutMs, () => over.abort(), { unref: true });
-      const dialing = target.dial({ host: target.host, port: Number(target.port) }, { signal: over.signal });
-      dialing
-        .finally(() => timer.cancel())
-        .then(
-          (socket) => made(null, socket),
-          (error: unknown) => made(error instanceof Error ? error : new Error(String(error))),
-        );
-    },
-  });
-}
-
-type OpenRequest = (target: ProxyTarget, request: Request, more: OutgoingHttpHeaders) => ClientRequest;
+type OpenRequest = (target: ProxyTarget) => ClientRequest;
 
 /** Passes an upgrade request to the first target that answers, and joins the two connections. */
 function passUpgrade(open: OpenRequest, [target, ...others]: readonly ProxyTarget[], upgrade: Upgrade): void {
-  const { request, socket, head } = upgrade;
+  const { socket, head } = upgrade;
   if (!target) return endWith(socket, '502 Bad Gateway');
-  const upstream = open(target, request, { connection: 'Upgrade', upgrade: request.headers.upgrade });
+  const upstream = open(target);
   let isAnswered = false;
   const abandon = (): void => void upstream.destroy();
   socket.once('close', abandon);

@@ -1,10 +1,11 @@
 /**
- * The two listeners: HTTP, and HTTPS with optional HTTP/2. A port that this user may not bind is served 8000 higher.
+ * The two servers, HTTP and HTTPS with optional HTTP/2, and the listeners that accept connections for them. They are separate because a
+ * connection may be served by another process. A port that this user may not bind is served 8000 higher.
  */
 import { once } from 'node:events';
 import { type Server as HttpServer, createServer } from 'node:http';
 import { type Http2SecureServer, type ServerHttp2Session, createSecureServer } from 'node:http2';
-import type { Socket } from 'node:net';
+import { type Server as Listener, type Socket, createServer as createListener } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import {
   type Clock,
@@ -25,17 +26,25 @@ export interface ListenOptions {
   readonly address: string;
   readonly httpPort: number;
   readonly httpsPort: number;
+}
+
+export interface ServerOptions {
   readonly proxy: HttpProxy;
   readonly clock: Clock;
   /** Undefined: the client gets a self-signed certificate. */
   certificateFor(serverName: string): SecureContext | undefined;
 }
 
-/** Serves a connection that another listener has accepted. */
+/** Serves a connection from which nothing has been read. */
 export type Accept = (socket: Socket, scheme: 'http' | 'https') => void;
 
-export interface Listening {
+export interface Servers {
   readonly accept: Accept;
+  /** Closes all connections. */
+  close(): void;
+}
+
+export interface Listening {
   /** The ports that are served. */
   readonly http: number;
   readonly https: number;
@@ -49,16 +58,10 @@ const substituteOffset = 8000;
 const idleTimeoutMs = 75_000;
 /** For each HTTP/2 connection, as in nginx. Node's default is no limit. */
 const maxConcurrentStreams = 128;
+/** For each HTTP/1.1 connection, as in nginx. A busy client then reconnects, and may get a process that has started meanwhile. */
+const maxRequestsPerSocket = 1000;
 
-/** Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
-export async function listen({
-  address,
-  httpPort,
-  httpsPort,
-  proxy,
-  clock,
-  certificateFor,
-}: ListenOptions): Promise<Listening> {
+export async function createServers({ proxy, clock, certificateFor }: ServerOptions): Promise<Servers> {
   const { certificate: cert, key } = await makeCertificate({
     subject: { commonName: 'Kubernetes Ingress Controller Fake Certificate' },
     purpose: { type: 'self-signed-server', hosts: [] },
@@ -79,31 +82,43 @@ export async function listen({
   Object.assign(secure, { keepAliveTimeout: plain.keepAliveTimeout });
   secure.on('session', (session) => endWhenIdle(session, clock));
   secure.on('session', limitStreams);
-  const endings: EndStep[] = [];
-  const open = async (server: Server, port: number): Promise<number> => {
+  const setUp = (server: Server): (() => void) => {
     server.on('request', proxy.serve);
     // Newer versions of Node ask this function. Older ones take every request that names `upgrade` away from the server.
-    Object.assign(server, { shouldUpgradeCallback: mayUpgrade });
+    Object.assign(server, { shouldUpgradeCallback: mayUpgrade, maxRequestsPerSocket });
     listenForUpgrades(server, proxy.upgrade, (socket) =>
       server.emit(server === secure ? 'secureConnection' : 'connection', socket),
     );
     const connections = limitConnections(server, { name: 'ingress', isProxy: true });
-    const bound = await bind(server, { address, port });
-    endings.push(async () => {
-      const closed = once(server, 'close');
+    // At this event Node starts to enforce its time limits for the headers and the body of a request.
+    server.emit('listening');
+    return () => {
       server.close();
       connections.destroyAll();
-      await closed;
-    });
+    };
+  };
+  const closers = [setUp(plain), setUp(secure)];
+  return {
+    accept(socket, scheme) {
+      socket.allowHalfOpen = scheme === 'http';
+      (scheme === 'http' ? plain : secure).emit('connection', socket.setNoDelay());
+      if (scheme === 'http') socket.resume();
+    },
+    close: () => closers.forEach((close) => close()),
+  };
+}
+
+/** Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
+export async function listen({ address, httpPort, httpsPort }: ListenOptions, accept: Accept): Promise<Listening> {
+  const endings: EndStep[] = [];
+  const open = async (scheme: 'http' | 'https', port: number): Promise<number> => {
+    const listener = createListener({ pauseOnConnect: true }, (socket) => accept(socket, scheme));
+    const bound = await bind(listener, { address, port });
+    endings.push(() => void listener.close());
     return bound;
   };
-  const accept: Accept = (socket, scheme) => {
-    socket.allowHalfOpen = scheme === 'http';
-    (scheme === 'http' ? plain : secure).emit('connection', socket.setNoDelay());
-  };
   try {
-    const ports = { http: await open(plain, httpPort), https: await open(secure, httpsPort) };
-    return { ...ports, accept, close: () => endAll(endings) };
+    return { http: await open('http', httpPort), https: await open('https', httpsPort), close: () => endAll(endings) };
   } catch (error) {
     return await endAfter(error, endings);
   }
@@ -138,7 +153,7 @@ interface Place {
   readonly port: number;
 }
 
-async function bind(server: Server, { address, port }: Place): Promise<number> {
+async function bind(server: Listener, { address, port }: Place): Promise<number> {
   const attempt = async (wanted: number): Promise<number> => {
     server.listen({ port: wanted, host: address });
     await once(server, 'listening');

@@ -11,49 +11,47 @@ export interface ServiceLookup {
 }
 
 export interface Destinations {
-  /** In the order to try them; empty when the Service does not exist or no endpoint is ready. */
-  readonly targets: readonly DialTarget[];
+  /** Both lists are empty when the Service does not exist or no endpoint is ready. */
+  readonly preferred: readonly DialTarget[];
+  /** The endpoints on nodes that do not answer. */
+  readonly suspected: readonly DialTarget[];
   /** False for the host of an ExternalName. */
   readonly areEndpoints: boolean;
 }
 
-export function resolveDestinations(
-  { namespace, backend }: Backend,
-  lookup: ServiceLookup,
-  turn: number,
-): Destinations {
+const nowhere: Destinations = { preferred: [], suspected: [], areEndpoints: true };
+
+export function resolveDestinations({ namespace, backend }: Backend, lookup: ServiceLookup): Destinations {
   const { name = '', port: wanted = {} } = backend.service ?? {};
   const service = lookup.service(namespace, name);
   const port = service?.spec.ports?.find((one) =>
     wanted.name ? one.name === wanted.name : one.port === wanted.number,
   );
-  if (service?.spec.type !== 'ExternalName')
-    return { targets: service && port ? endpointsOf(service, port, lookup, turn) : [], areEndpoints: true };
+  if (service?.spec.type !== 'ExternalName') return service && port ? endpointsOf(service, port, lookup) : nowhere;
   const { externalName: host = '' } = service.spec;
   const number = port?.port ?? wanted.number ?? 80;
   // The machine's resolver does not know the names of the cluster.
   const [, aliased = '', inNamespace] = /^([^.]+)\.([^.]+)\.svc(?:\.cluster\.local\.?)?$/u.exec(host) ?? [];
-  if (inNamespace !== namespace) return { targets: [{ host, port: number }], areEndpoints: false };
+  if (inNamespace !== namespace) return { preferred: [{ host, port: number }], suspected: [], areEndpoints: false };
   const own = lookup.service(namespace, aliased);
   const ownPort = own?.spec.ports?.find((one) => one.port === number);
-  return { targets: own && ownPort ? endpointsOf(own, ownPort, lookup, turn) : [], areEndpoints: true };
+  return own && ownPort ? endpointsOf(own, ownPort, lookup) : nowhere;
 }
 
-function endpointsOf(service: Service, port: ServicePort, lookup: ServiceLookup, turn: number): readonly DialTarget[] {
+function endpointsOf(service: Service, port: ServicePort, lookup: ServiceLookup): Destinations {
   const { namespace = '', name } = service.metadata;
   const family = service.spec.ipFamilies?.includes('IPv4') === false ? 'IPv6' : 'IPv4';
   const all = portEndpoints({ slices: lookup.slicesOf(namespace, name), port, family });
   const ready = all.filter(({ isReady }) => isReady);
   const usable = ready.length > 0 ? ready : all.filter(({ isServing }) => isServing);
-  const suspected = usable.filter(({ nodeName = '' }) => lookup.suspects?.()?.has(nodeName));
-  const trusted = usable.filter((endpoint) => !suspected.includes(endpoint));
-  return [...rotated(trusted, turn), ...rotated(suspected, turn)].map(({ address, port: number }) => ({
-    host: address,
-    port: number,
-  }));
-}
-
-function rotated<T>(items: readonly T[], turn: number): readonly T[] {
-  const start = items.length === 0 ? 0 : turn % items.length;
-  return [...items.slice(start), ...items.slice(0, start)];
+  const suspects = lookup.suspects?.() ?? new Set();
+  const targetsWhere = ({ isSuspected }: { readonly isSuspected: boolean }): readonly DialTarget[] =>
+    usable
+      .filter(({ nodeName = '' }) => suspects.has(nodeName) === isSuspected)
+      .map(({ address, port: number }) => ({ host: address, port: number }));
+  return {
+    preferred: targetsWhere({ isSuspected: false }),
+    suspected: targetsWhere({ isSuspected: true }),
+    areEndpoints: true,
+  };
 }

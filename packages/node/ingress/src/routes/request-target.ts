@@ -25,6 +25,7 @@ export function decodeUnreserved(path: string): string {
 }
 
 function withoutDots(path: string): string {
+  if (!/\/(?:\.|%2e)/iu.test(path)) return path;
   const [root = '', ...parts] = path.split('/');
   const kept: string[] = [];
   for (const [index, part] of parts.entries()) {

@@ -1,0 +1,72 @@
+/** Serves connections with the routes and certificates of the current Ingresses. */
+import type { Ingress } from '@flotilla/api';
+import { nameKey } from '@flotilla/api-client';
+import type { Clock, Logger } from '@flotilla/base';
+import type { Backends } from './backends.ts';
+import { type HostOwners, hostOwners } from './hosts/owners.ts';
+import { createHttpProxy } from './proxy/http-proxy.ts';
+import type { Accept, Servers } from './proxy/listeners.ts';
+import { routeTable } from './routes/table.ts';
+import type { Certificates } from './tls/certificates.ts';
+
+interface Router {
+  /** Replaces the routes and certificates. Calls must not overlap. */
+  update(ingresses: readonly Ingress[], owners: HostOwners): Promise<void>;
+  /** Resolves after the first update. */
+  readonly serving: Promise<void>;
+  /** Returns false, and leaves the connection untouched, before the first update and after `close`. */
+  accept(...connection: Parameters<Accept>): boolean;
+  /** Closes all connections. */
+  close(): void;
+}
+
+export function createRouter(
+  backends: Backends,
+  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+): Router {
+  let owners = hostOwners([]);
+  let table = routeTable([]);
+  let certificates: Certificates = new Map();
+  let servers: Servers | undefined;
+  let onServing: () => void;
+  const serving = new Promise<void>((resolve) => (onServing = resolve));
+  const proxy = createHttpProxy({
+    find(destination) {
+      const backend = table.find(destination);
+      return backend && backends.targetsOf(backend);
+    },
+    clock,
+    logger,
+  });
+
+  return {
+    serving,
+    async update(ingresses, currentOwners) {
+      owners = currentOwners;
+      table = routeTable(ingresses, owners);
+      // TLS and HTTP/2 are loaded only now: most clusters never need them.
+      const [{ createServers }, { certificateFor, collectCertificates }] = await Promise.all([
+        import('./proxy/listeners.ts'),
+        import('./tls/certificates.ts'),
+      ]);
+      const secret = (namespace: string, name: string) => backends.secrets.get(nameKey({ namespace, name }));
+      certificates = collectCertificates({ ingresses, secret, logger });
+      const certify = (name: string) =>
+        certificateFor(certificates, name, {
+          namespaces: table.namespacesOf(name),
+          suppliesDefaults: owners.suppliesDefaults,
+        });
+      servers ??= await createServers({ clock, proxy, certificateFor: certify });
+      onServing();
+    },
+    accept(socket, scheme) {
+      servers?.accept(socket, scheme);
+      return servers !== undefined;
+    },
+    close() {
+      servers?.close();
+      servers = undefined;
+      proxy.close();
+    },
+  };
+}
