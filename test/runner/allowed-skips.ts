@@ -117,6 +117,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'a firewall before a kubelet is named by status, and by the API server',
         'join names the port that the pod network lacks',
         'every server reaches every machine',
+        'a connection to the ingress controller survives a restart of the agent, and a killed controller comes back',
         'the ingress add-on is disabled and enabled on all machines',
         "a claim gets a directory on its pod's machine, which goes with the claim",
         'an image that a server has pulled with credentials is not shared',

@@ -1,11 +1,10 @@
 /** Pods, DNS, Services, policies, ingress and volumes across hosts. A further worker, `x`, runs containerd behind a router. */
-import { writeFileSync } from 'node:fs';
-import { events, ingresses, persistentVolumes, services } from '@flotilla/api';
-import { makeCertificate } from '@flotilla/base/certificate';
+import { events, persistentVolumes, services } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';
 import { internetAddress } from '../../hosts/network.ts';
+import { testIngress } from './ingress.ts';
 import {
   type Machine,
   type MachineCluster,
@@ -44,7 +43,7 @@ export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<v
   await testPods(t, bench);
   await t.test('every server reaches every machine', fullSizeOnly, (t) => testEveryServer(t, bench));
   await testLoadBalancers(t, bench);
-  await testIngress(t, bench);
+  await testIngress(t, { ...bench, addresses: allHosts(bench).map(({ address }) => address) });
   await testPolicies(t, bench);
   await testVolumes(t, bench);
   await testSilentNode(t, bench);
@@ -235,75 +234,6 @@ async function testLoadBalancers(t: Test, bench: Bench): Promise<void> {
       t.equal(await fetch(`${worker.host.address}:2222/hostname`), 'w');
     },
   );
-}
-
-async function testIngress(t: Test, bench: Bench): Promise<void> {
-  const { hosts, api, kubectl, fetch } = bench;
-  const backend = { service: { name: 'web', port: { number: webPort } } };
-  await t.test('every node serves Ingresses at port 80', async (t) => {
-    const spec = { defaultBackend: backend };
-    await kubectl.apply({ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata: { name: 'web' }, spec });
-    const addresses = allHosts(bench).map(({ address }) => address);
-    for (const address of addresses) t.match(await fetch(address), /^[awx]$/);
-    await eventually("the Ingress lists the nodes' addresses", async () => {
-      const { status } = await api.resource(ingresses).get({ namespace, name: 'web' });
-      return status?.loadBalancer?.ingress?.map(({ ip }) => ip).join() === addresses.join();
-    });
-  });
-
-  await t.test('every node serves Ingresses at port 443, with the certificate of their Secret', async (t) => {
-    const { certificate, key } = await makeCertificate({
-      subject: { commonName: 'web.test' },
-      purpose: { type: 'self-signed-server', hosts: ['web.test'] },
-      notBefore: new Date(0),
-      notAfter: new Date(Date.now() + 86_400_000),
-    });
-    const metadata = { name: 'secure' };
-    const spec = {
-      tls: [{ hosts: ['web.test'], secretName: 'secure' }],
-      rules: [{ host: 'web.test', http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
-    };
-    await kubectl.apply(
-      {
-        apiVersion: 'v1',
-        kind: 'Secret',
-        metadata,
-        type: 'kubernetes.io/tls',
-        stringData: { 'tls.crt': certificate, 'tls.key': key },
-      },
-      { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata, spec },
-    );
-    const authority = `${hosts.directory}/web.crt`;
-    writeFileSync(authority, certificate);
-    for (const { address } of allHosts(bench))
-      t.match(
-        await fetch('https://web.test', '--cacert', authority, '--resolve', `web.test:443:${address}`),
-        /^[awx]$/,
-      );
-    await kubectl('delete', '--ignore-not-found', 'ingress', 'secure');
-  });
-
-  await t.test('the ingress add-on is disabled and enabled on all machines', fullSizeOnly, async (t) => {
-    const [a, b] = bench.servers;
-    const untilPortIsFree = () =>
-      eventually('port 80 is free again', async () => {
-        const { items } = await api.resource(services).list({ namespace: 'kube-system' });
-        return !items.some(({ spec: { type } }) => type === 'LoadBalancer');
-      });
-    await a.host.sh('flotilla addons disable ingress');
-    t.match(await b.host.sh('flotilla addons list'), /^ingress +disabled/m);
-    await untilPortIsFree();
-    for (const { host } of bench.servers) {
-      await eventually(
-        `${host.name} has stopped listening`,
-        async () => (await host.sh('ss -Htln sport = :10080')) === '',
-      );
-    }
-    await b.host.sh('flotilla addons enable ingress');
-    for (const { address } of allHosts(bench)) t.match(await fetch(address), /^[awx]$/);
-    await kubectl('delete', '--ignore-not-found', 'ingress', 'web');
-    await untilPortIsFree();
-  });
 }
 
 async function testPolicies(t: Test, { webPods: [onA, onW, onX], kubectl, inPod }: Bench): Promise<void> {

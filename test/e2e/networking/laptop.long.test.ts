@@ -146,6 +146,16 @@ t.test('a laptop in an office', { skip: hostsMissing() || missingTools('kubectl'
     t.notMatch(moved, webUrl);
     t.match(await get(webUrl), /^10\.244\./);
     t.match(await get(await copy.sh('flotilla url web')), /^10\.245\./);
+    // The copy's Ingress has the original's address until the copy's ingress controller has started.
+    const ingressAddress = "kubectl get ingress shop -o 'jsonpath={..ip}'";
+    const original = await first.sh(ingressAddress);
+    await until(
+      'the copied Ingress has an address of its own',
+      async () => {
+        return (await copy.sh(`KUBECONFIG=$(flotilla kubeconfig --path) ${ingressAddress}`)) !== original;
+      },
+      500,
+    );
     t.match(await get(await copy.sh('flotilla url ingress/shop | head -1')), /^10\.245\./);
   });
 

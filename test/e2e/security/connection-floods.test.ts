@@ -40,8 +40,12 @@ async function flood(t: Test, file: string, args: readonly string[]): Promise<nu
   return Buffer.isBuffer(line) ? Number(line.toString()) : NaN;
 }
 
+/** The supervisor and the ingress controller. */
+const listeningPids = (cluster: Cluster): readonly number[] => [cluster.running().pid, cluster.pidOf('ingress')];
+
 async function assertServes(t: Test, cluster: Cluster, name: string): Promise<void> {
-  t.ok(readdirSync(`/proc/${cluster.running().pid}/fd`).length < descriptors, 'descriptors are left');
+  for (const pid of listeningPids(cluster))
+    t.ok(readdirSync(`/proc/${pid}/fd`).length < descriptors, 'descriptors are left');
   t.equal(await runScriptInPod(cluster, name, 'curl -sk https://kubernetes.default/healthz'), 'ok', 'a new pod runs');
   t.notMatch(cluster.printed(), 'EMFILE');
 }
@@ -74,7 +78,7 @@ t.test('no flood of connections takes the cluster down', { skip }, async (t) => 
   await t.test('a local user floods every port of the cluster', async (t) => {
     const urls = await openHttpListeners(cluster);
     const { stdout } = await runCommand('ss', ['--no-header', '--tcp', '--listening', '--numeric', '--processes']);
-    const own = stdout.split('\n').filter((line) => line.includes(`pid=${cluster.running().pid},`));
+    const own = stdout.split('\n').filter((line) => listeningPids(cluster).some((pid) => line.includes(`pid=${pid},`)));
     const targets = own.map((line) => `tcp:${line.split(/\s+/)[3]}`);
     t.ok(targets.length >= 7, targets.join(' '));
     for (const url of urls) t.ok(targets.includes(`tcp:${new URL(url).host}`), `${url} is among them`);

@@ -3,7 +3,7 @@ export { type Assembly, type AssemblyOptions, assembleCluster } from './assembly
 export { type LaunchContext, launch } from './assembly/launch.ts';
 export { createPlanManager } from './assembly/plan-manager.ts';
 export { runningRecord } from './assembly/running-record.ts';
-export { type AddonWatchOptions, addonInformer, isAddonOff } from './components/addon-watch.ts';
+export { addonInformer, isAddonOff } from './components/addon-watch.ts';
 export type { ComposeOptions } from './components/addons/compose.ts';
 export type { MulticlusterOptions } from './components/addons/multicluster.ts';
 export { hostEnvironment, tuneForBackup, tuneForKubelet, tuneForSupervisor } from './components/v8-flags.ts';
@@ -44,6 +44,7 @@ export {
   makeStoreCertificates,
   peerName,
 } from './pki/store-certificates.ts';
+export { createIngressDemand } from './components/ingress-demand.ts';
 export { addonControllers, addonEntries, addons } from './plan/addons.ts';
 export {
   type Addition,

@@ -51,7 +51,7 @@ function deferred() {
 }
 
 void t.test('outputs, shared objects, renewals and a new spec reach the components', async (t) => {
-  const [ready, renewed, stopped, steps, suspects] = [deferred(), deferred(), deferred(), [] as unknown[], {} as never];
+  const [ready, renewed, stopped, steps, admin] = [deferred(), deferred(), deferred(), [] as unknown[], {} as never];
   const directory = createDirectory(t, { 'logs/': '' });
   let acceptorFor: ((name: string) => unknown) | undefined;
   const { assembly, clock, events, spec } = assemble(
@@ -66,7 +66,7 @@ void t.test('outputs, shared objects, renewals and a new spec reach the componen
             renewed: renewed.promise,
             stopped: stopped.promise,
             outputs: { apiServerAddress: 'a:1' },
-            shared: { suspects },
+            shared: { admin },
           };
         },
         { summary: 'a daemon' },
@@ -91,7 +91,7 @@ void t.test('outputs, shared objects, renewals and a new spec reach the componen
   await assembly.ready();
   t.strictSame(
     [assembly.starting, assembly.shared, events],
-    [[], { suspects }, [[{ type: 'ready', name: 'server', restarts: 0 }, 'here']]],
+    [[], { admin }, [[{ type: 'ready', name: 'server', restarts: 0 }, 'here']]],
   );
   t.strictSame(assembly.processes, [
     { name: 'server', component: 'server', pid: process.pid, state: 'ready', restarts: 0 },
@@ -111,7 +111,7 @@ void t.test('outputs, shared objects, renewals and a new spec reach the componen
   await assembly.close();
   t.strictSame(
     steps,
-    ['flotilla', 'flotilla', 'other'].flatMap((name) => [[{ name, apiServerAddress: 'a:1' }, { suspects }], 'closed']),
+    ['flotilla', 'flotilla', 'other'].flatMap((name) => [[{ name, apiServerAddress: 'a:1' }, { admin }], 'closed']),
   );
   t.equal(assembly.processes[0]?.state, 'stopped');
 });
@@ -161,6 +161,30 @@ void t.test('an add-on runs only while it is enabled, is retried, and is not wai
   }
   await clock.advance(10_000);
   t.equal(attempts, 3);
+});
+
+void t.test('a component that runs on demand runs only while it is demanded, and is not waited for', async (t) => {
+  let setDemand: Parameters<Component<object>['start']>[1]['setDemand'];
+  const steps: string[] = [];
+  const neverReady = (): Started => {
+    steps.push('start');
+    return { ready: deferred().promise, close: () => Promise.resolve(void steps.push('close')) };
+  };
+  const { assembly, clock } = assemble([
+    part('watch', (_, context) => {
+      setDemand = context.setDemand;
+      return {};
+    }),
+    part('extra', neverReady, { runsOnDemand: true }),
+  ]);
+  await assembly.ready();
+  t.strictSame(steps, []);
+  for (const isNeeded of [true, true, false, true]) {
+    setDemand?.({ kind: 'extra', isNeeded });
+    await assembly.ready();
+    await clock.advance(0);
+  }
+  t.strictSame(steps, ['start', 'close', 'start']);
 });
 
 void t.test('flags override planned options, except that some lists add to them', async (t) => {

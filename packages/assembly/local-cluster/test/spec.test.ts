@@ -114,7 +114,7 @@ void t.test('a cluster has only the components that it needs', async (t) => {
     'certificate-renewal log-rotation admin default-objects node-settings',
   ];
   const addons =
-    'addon-watch capacity compose host-ingress(ingress) multicluster multicluster-agent image-registry(registry) storage-class(storage)';
+    'ingress addon-watch capacity compose host-ingress(ingress) multicluster multicluster-agent image-registry(registry) storage-class(storage)';
   t.equal(
     names('sandbox'),
     `${first} namespaces api-load-balancer brain-1 apiserver-1 scheduler-1 controllers-1 dns-1 dns-2 a late a-proxy late-proxy ${upkeep} late-networks csr-approver service-routes host-proxy ${addons}`,
@@ -131,15 +131,15 @@ void t.test('a cluster has only the components that it needs', async (t) => {
     plans('sandbox')
       .filter(({ waitsFor }) => waitsFor.includes('namespaces'))
       .map(({ name }) => name),
-    ['kubeconfigs', 'api-load-balancer', 'apiserver-1', 'late-networks'],
+    ['kubeconfigs', 'api-load-balancer', 'apiserver-1', 'late-networks', 'ingress'],
   );
   t.strictSame(
     ['a', 'late', 'a-proxy']
       .map((name) => find('sandbox', name))
       .map((plan) => `${plan?.waitsFor.slice(2).join()} | ${plan?.uses.join()} | ${plan?.enter?.join()}`),
     [
-      'late-networks,node-settings | apiserver,host-proxy,host-ingress | a',
-      'late-networks | apiserver,host-proxy,host-ingress | late',
+      'late-networks,node-settings | apiserver,host-proxy,ingress | a',
+      'late-networks | apiserver,host-proxy,ingress | late',
       'late-networks | apiserver | a',
     ],
   );
@@ -217,6 +217,18 @@ void t.test("the components of the user's machine get the addresses of all nodes
       'sandbox',
       'host-ingress',
       { ingressAddress: '127.12.255.254', podIngressAddress: '10.243.0.9', ingressPorts: { http: 18_012, https: 443 } },
+    ],
+    [
+      'sandbox',
+      'ingress',
+      {
+        kubeconfig: '/s/kubeconfig',
+        address: '127.12.255.254',
+        'localhost-http-port': 18_012,
+        'localhost-https-port': 443,
+        'pod-network': ['gateway'],
+        'pod-network-address': '10.243.0.9',
+      },
     ],
     ['sandbox', 'default-objects', { dns }],
     ['process', 'default-objects', { dns: undefined }],

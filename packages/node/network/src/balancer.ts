@@ -15,7 +15,14 @@ export interface Acceptor {
   /** Resolves to false if the server is gone. */
   ping(): Promise<boolean>;
   /** Resolves to false if the server has not taken the socket, which is then untouched. */
-  accept(socket: Socket, limits: { readonly maxPerClient?: number | undefined }): Promise<boolean>;
+  accept(socket: Socket, details: ConnectionDetails): Promise<boolean>;
+}
+
+interface ConnectionDetails {
+  /** The limit of the listener that has accepted the connection. */
+  readonly maxPerClient?: number | undefined;
+  /** Tells a server that also speaks plain HTTP that the connection came to a port for TLS. */
+  readonly isTls?: boolean;
 }
 
 export interface BalancerOptions {

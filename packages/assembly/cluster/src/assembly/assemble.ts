@@ -1,6 +1,6 @@
 /** The one way to run a cluster: plan the components of a spec, and hand them to the component manager. */
 import { OperatingError, markHandled } from '@flotilla/base';
-import type { Outputs, Shared } from '../manager/component.ts';
+import type { Demand, Outputs, Shared } from '../manager/component.ts';
 import type { ProcessControl, ProcessEvent } from '../manager/supervised-process.ts';
 import type { Catalog } from '../plan/catalog.ts';
 import { planComponents } from '../plan/planner.ts';
@@ -12,6 +12,8 @@ import { createPlanManager } from './plan-manager.ts';
 export interface AssemblyOptions extends Pick<LaunchContext, 'clock' | 'randomness' | 'env' | 'logger'> {
   /** Called when a daemon becomes ready or exits. `serves` is its `host:port`, if it has one. */
   readonly onEvent?: (event: ProcessEvent, serves: string | undefined) => void;
+  /** Called after the demand for a daemon has changed. A daemon that is no longer needed has left `processes` by then. */
+  readonly onDemandChanged?: () => void;
   /** Called with what a component of this process is stuck on, and with undefined when it no longer is. */
   readonly onProblem?: (component: string, problem: string | undefined) => void;
 }
@@ -47,11 +49,24 @@ export function assembleCluster<Spec extends ClusterSpec>(
   let outputs: Outputs = {};
   let shared: Shared = {};
   let renewals = 0;
+  let isClosing = false;
   let onFailure: LaunchContext['onFailure'];
   const failed = new Promise<never>((_, reject) => (onFailure = reject));
   markHandled(failed);
 
-  const reconcile = (): void => manager.apply(planComponents(spec, catalog, { outputs, renewals }));
+  /** The kinds of the daemons that run on demand and are needed now. */
+  const demanded = new Set<string>();
+  const reconcile = (): void => {
+    const plans = planComponents(spec, catalog, { outputs, renewals });
+    manager.apply(plans.filter(({ kind, runsOnDemand }) => !runsOnDemand || demanded.has(kind)));
+  };
+  const setDemand = ({ kind, isNeeded }: Demand): void => {
+    if (isClosing || isNeeded === demanded.has(kind)) return;
+    if (isNeeded) demanded.add(kind);
+    else demanded.delete(kind);
+    reconcile();
+    options.onDemandChanged?.();
+  };
   const acceptorOf: LaunchContext['acceptorOf'] = (name) =>
     manager.components.find(({ plan }) => plan.name === name)?.instance?.acceptor;
   const manager = createPlanManager({
@@ -61,7 +76,9 @@ export function assembleCluster<Spec extends ClusterSpec>(
       const onProblem = (problem: string | undefined): void => options.onProblem?.(plan.name, problem);
       const { restart } = spec.supervision;
       const retriesStart =
-        plan.addon !== undefined || (plan.placement === 'process' && spec.supervision.retriesStart === true);
+        plan.addon !== undefined ||
+        plan.runsOnDemand === true ||
+        (plan.placement === 'process' && spec.supervision.retriesStart === true);
       return launch(plan, {
         ...options,
         catalog,
@@ -72,6 +89,7 @@ export function assembleCluster<Spec extends ClusterSpec>(
         onProblem,
         onFailure,
         acceptorOf,
+        setDemand,
       });
     },
     onReady(_, instance) {
@@ -94,8 +112,10 @@ export function assembleCluster<Spec extends ClusterSpec>(
     ready: (kinds) => Promise.race([manager.ready(kinds), failed]),
     failed,
     get processes() {
-      return manager.components.flatMap(({ plan: { name, kind, isDaemon }, instance }) => {
+      return manager.components.flatMap(({ plan: { name, kind, isDaemon, runsOnDemand }, instance }) => {
         if (!isDaemon || !instance) return [];
+        // The cluster is not unhealthy while such a daemon starts for the first time.
+        if (runsOnDemand && instance.state === 'starting' && instance.restarts === 0) return [];
         return { name, component: kind, pid: instance.pid, state: instance.state, restarts: instance.restarts };
       });
     },
@@ -114,6 +134,9 @@ export function assembleCluster<Spec extends ClusterSpec>(
     get shared() {
       return shared;
     },
-    close: () => manager.close(),
+    close() {
+      isClosing = true;
+      return manager.close();
+    },
   };
 }

@@ -14,7 +14,7 @@ import {
 import { saveCodeCache } from '../code-cache.ts';
 import { type ComponentInput, type Daemon, type Started, startDaemon } from '../manager/component.ts';
 import { acceptFromSupervisor } from '../manager/hand-over.ts';
-import { tellSupervisor } from '../manager/supervised-process.ts';
+import { optionsFlag, tellSupervisor } from '../manager/supervised-process.ts';
 import type { CatalogEntry } from '../plan/catalog.ts';
 import { standardComponents } from '../plan/standard-components.ts';
 
@@ -31,9 +31,6 @@ export interface DaemonCommand {
 const standardEntries: readonly CatalogEntry[] = Object.values(standardComponents);
 export const daemons = standardEntries.filter((one): one is DaemonCommand => one.summary !== undefined);
 
-/** The supervisor passes a plan's options as JSON in this flag, so that no value needs quoting. Users' flags follow it. */
-export const optionsFlag = '--planned-options=';
-
 /** The process exits after this time even if the daemon has not closed: there may be no supervisor to kill it. */
 const closeDeadlineMs = 5000;
 
@@ -48,6 +45,7 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
       clock: systemClock,
       logger: (level = 'info') => createLogger({ component: name, level }),
       shared: {},
+      setDemand: (demand) => void tellSupervisor({ type: 'demand', ...demand }),
     });
     // A start may wait for other processes, as a member waits for its peers. A request to stop ends that wait too.
     const started = await Promise.race([starting, stopRequested.then(() => sleep(systemClock, closeDeadlineMs))]);

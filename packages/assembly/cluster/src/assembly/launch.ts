@@ -27,12 +27,11 @@ import {
   type ProcessControl,
   type ProcessEvent,
   type ProcessState,
+  daemonCommand,
   startSupervisedProcess,
 } from '../manager/supervised-process.ts';
-import { packageFiles } from '../package-files.ts';
 import { type Catalog, loadComponent } from '../plan/catalog.ts';
 import type { ComponentPlan } from '../plan/planning.ts';
-import { optionsFlag } from './daemon.ts';
 
 export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | 'shared' | 'renewed' | 'followAddons'> {
   readonly pid: number | undefined;
@@ -44,7 +43,7 @@ export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | '
   readonly acceptor: Acceptor | undefined;
 }
 
-export interface LaunchContext extends Pick<ComponentContext, 'onProblem' | 'acceptorOf'> {
+export interface LaunchContext extends Pick<ComponentContext, 'onProblem' | 'acceptorOf' | 'setDemand'> {
   /** Has the component's code. */
   readonly catalog: Catalog<never>;
   readonly clock: Clock;
@@ -69,7 +68,7 @@ export function launch(plan: ComponentPlan, context: LaunchContext): Instance {
 
 function launchProcess(plan: ComponentPlan, context: LaunchContext): Instance {
   const { name, kind, options, argv, enter, logFile = devNull } = plan;
-  const daemon = [process.execPath, packageFiles.command, kind, optionsFlag + JSON.stringify(options), ...argv];
+  const daemon = [...daemonCommand(kind, options), ...argv];
   const [command = '', ...args] = enter ? [findTool('nsenter') ?? 'nsenter', ...enter, ...daemon] : daemon;
   const spec = { name, command, args, env: sizedEnvironment(kind, daemonEnvironment(kind, context.env)), logFile };
   return startSupervisedProcess({ ...context, spec });
@@ -93,10 +92,11 @@ export function daemonEnvironment(kind: string, env: LaunchContext['env']): Laun
 
 function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance {
   const { name, kind, isDaemon, logFile } = plan;
-  const { env, clock, shared, onProblem, acceptorOf } = context;
+  const { env, clock, shared, onProblem, acceptorOf, setDemand } = context;
   const fd = logFile === undefined ? undefined : openSync(logFile, 'a', 0o600);
   const logger = (level: LogLevel = 'info'): Logger =>
     fd === undefined ? context.logger.child({ source: name }) : createLogger({ component: name, level, fd });
+  const componentContext = { env, clock, logger, shared, onProblem, acceptorOf, setDemand };
   const closing = new AbortController();
   const starting = loadComponent(context.catalog, kind).then(start);
   let started: Started | undefined;
@@ -110,7 +110,7 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
     const backoff = createBackoff({ initialMs: 200, maxMs: 5_000 }, context.randomness);
     for (let isRetry = false; ; isRetry = true) {
       try {
-        const running = await startComponent(component, plan, { env, clock, logger, shared, onProblem, acceptorOf });
+        const running = await startComponent(component, plan, componentContext);
         if (isRetry) onProblem?.(undefined);
         return running;
       } catch (error) {

@@ -8,7 +8,7 @@ import {
 import type { ComponentPlan } from '../plan/planning.ts';
 import type { Instance } from './launch.ts';
 
-/** Its `ready` never waits for an add-on, whose start may depend on what users have stored. */
+/** Its `ready` never waits for an add-on or a daemon that runs on demand, whose start may depend on what users have stored. */
 export function createPlanManager(
   options: ComponentManagerOptions<ComponentPlan, Instance>,
 ): ComponentManager<ComponentPlan, Instance> {
@@ -31,7 +31,11 @@ export function createPlanManager(
       reconcile();
     },
     ready: (kinds) =>
-      manager.ready(plans.flatMap(({ kind, addon }) => (addon || kinds?.includes(kind) === false ? [] : kind))),
+      manager.ready(
+        plans.flatMap(({ kind, addon, runsOnDemand }) =>
+          addon || runsOnDemand || kinds?.includes(kind) === false ? [] : kind,
+        ),
+      ),
     get components() {
       return manager.components;
     },

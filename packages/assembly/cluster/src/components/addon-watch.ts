@@ -2,35 +2,22 @@
 import { type ConfigMap, addonSettings, configMaps, isAddonEnabled } from '@flotilla/api';
 import { type ApiClient, type Informer, createInformer, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, type Logger, createTaskGroup, timeoutSignal } from '@flotilla/base';
-import { startWithClient } from './api-client.ts';
 import { type Component, type Started, adminApi } from '../manager/component.ts';
 
-export interface AddonWatchOptions {
-  /** Default: it uses the administrator's client. */
-  readonly kubeconfig?: string;
-}
-
-export const addonWatch: Component<AddonWatchOptions> = {
-  async start({ kubeconfig }, context) {
+export const addonWatch: Component<object> = {
+  start(_, context) {
     const group = createTaskGroup();
-    let followAddons: Started['followAddons'];
-    const watch = (client: ApiClient) => {
-      const informer = addonInformer(client, { clock: context.clock, logger: context.logger() });
-      followAddons = (listener) => {
-        const tell = (): void => listener((addon) => isAddonEnabled(addon, informer.list()[0]));
-        informer.start(group);
-        group.run('add-on settings', async (signal) => {
-          await informer.waitForSync(signal);
-          informer.onChange({ added: tell, updated: tell, deleted: tell });
-          tell();
-        });
-      };
-      return Promise.resolve({ stopped: group.stopped, close: () => group.close() });
+    const informer = addonInformer(adminApi(context), { clock: context.clock, logger: context.logger() });
+    const followAddons: Started['followAddons'] = (listener) => {
+      const tell = (): void => listener((addon) => isAddonEnabled(addon, informer.list()[0]));
+      informer.start(group);
+      group.run('add-on settings', async (signal) => {
+        await informer.waitForSync(signal);
+        informer.onChange({ added: tell, updated: tell, deleted: tell });
+        tell();
+      });
     };
-    const running = await (kubeconfig === undefined
-      ? watch(adminApi(context))
-      : startWithClient({ kubeconfig, transport: 'grpc', fieldManager: 'flotilla' }, watch));
-    return { ...running, followAddons };
+    return Promise.resolve({ stopped: group.stopped, close: () => group.close(), followAddons });
   },
 };
 

@@ -118,9 +118,9 @@ export async function startOwning(
   start: (client: ApiClient) => Promise<StartedDaemon>,
 ): Promise<StartedDaemon> {
   const running = await start(client).catch((error: unknown) => endAfter(error, [() => client.close()]));
-  const { stopped, ready, shutdownMs, prepareToClose, shared } = running;
+  const { stopped, ready, shutdownMs, prepareToClose, accept, shared } = running;
   const close = (): Promise<void> => endAll([() => running.close(), () => client.close()]);
-  return { stopped, ready, shutdownMs, prepareToClose, shared, close };
+  return { stopped, ready, shutdownMs, prepareToClose, accept, shared, close };
 }
 
 /** The default identity in leader election. It is unique among the processes of a cluster. */

@@ -175,13 +175,19 @@ const semiSpaceMebibytes: Readonly<Record<string, number>> = {
   controllers: 8,
   brain: 4,
   scheduler: 4,
+  ingress: 4,
 };
 
-/** Adds the settings that a process of the control plane reads only at its start. The user's own settings win. */
+/** The ingress controller allocates and frees half a megabyte for each read of a download. glibc must not return it to the kernel each time. */
+const ingressMalloc = { MALLOC_TRIM_THRESHOLD_: String(16 * mebibyte) };
+
+/** Adds the settings that a process of the control plane, or the ingress controller, reads only at its start. The user's own settings win. */
 export function sizedEnvironment(kind: string, env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const size = semiSpaceMebibytes[kind];
   if (size === undefined) return env;
   const sized = { ...malloc, ...env, [clusterVariable]: String(size) };
+  if (kind === 'ingress' && sized.MALLOC_TRIM_THRESHOLD_ === malloc.MALLOC_TRIM_THRESHOLD_)
+    Object.assign(sized, ingressMalloc);
   // Before V8 13 the default is 16 MiB, and the flag would invalidate the compiled code of Node's own modules.
   // Node would refuse to start with an option that it no longer has.
   if (v8Major < 13 || !process.allowedNodeEnvironmentFlags.has('--max-semi-space-size')) return sized;

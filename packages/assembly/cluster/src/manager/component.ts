@@ -12,7 +12,6 @@ import {
   type OptionTable,
   type OptionValues,
   type Running,
-  type Suspects,
   logLevels,
   parseOptions,
 } from '@flotilla/base';
@@ -57,6 +56,14 @@ export interface ComponentContext {
   readonly acceptorOf?: ((name: string) => Acceptor | undefined) | undefined;
   /** Tells the user of a local cluster what is stuck, as a sentence without a full stop; undefined when it no longer is. */
   readonly onProblem?: ((problem: string | undefined) => void) | undefined;
+  /** Makes the supervisor start or stop a daemon that runs on demand. The demand outlives the component that has set it. */
+  readonly setDemand?: ((demand: Demand) => void) | undefined;
+}
+
+/** Whether the daemon of a catalog entry with `runsOnDemand` should run. */
+export interface Demand {
+  readonly kind: string;
+  readonly isNeeded: boolean;
 }
 
 /** A component that has started. One that only did a job has nothing to close. */
@@ -71,7 +78,7 @@ export interface Started extends Partial<Running> {
   readonly renewed?: Promise<void> | undefined;
   /** Calls the listener once the cluster's add-on settings are known, and after each change. Call it only once. */
   readonly followAddons?: ((listener: (isEnabled: (addon: AddonSwitch) => boolean) => void) => void) | undefined;
-  /** Present in a daemon to which the API load balancer hands connections. */
+  /** Present in a daemon to which its parent process hands connections. */
   readonly accept?: Accept | undefined;
   readonly outputs?: Outputs | undefined;
   readonly shared?: Shared | undefined;
@@ -104,8 +111,6 @@ export interface NamespacesOutput {
 /** Live objects that a component lends to those in its process that wait for it. */
 export interface Shared {
   readonly admin?: AdminClients;
-  /** The nodes that the proxy avoids. */
-  readonly suspects?: Suspects;
   readonly clusterNetwork?: {
     /** Dials pods and nodes. */
     readonly access: NetworkAccess;

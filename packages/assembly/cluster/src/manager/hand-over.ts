@@ -37,9 +37,9 @@ export function createChildAcceptor(child: ChildProcess, clock: Clock): Acceptor
   const ping = (): Promise<boolean> => ask({ type: 'ping' });
   return {
     ping,
-    async accept(socket, limits) {
+    async accept(socket, details) {
       const lossCheck = clock.after(lossCheckMs, () => void ping());
-      const isAccepted = await ask({ type: 'connection', ...limits }, socket);
+      const isAccepted = await ask({ type: 'connection', ...details }, socket);
       lossCheck.cancel();
       // This closes only our descriptor.
       if (isAccepted) socket.destroy();
@@ -52,10 +52,10 @@ export function createChildAcceptor(child: ChildProcess, clock: Clock): Acceptor
 export function acceptFromSupervisor(accept: Accept): void {
   process.on('message', (value, handle) => {
     if (!isRecord(value) || value['id'] === undefined) return;
-    const { type, id, maxPerClient } = value;
+    const { type, id, maxPerClient, isTls } = value;
     const socket = handle instanceof Socket ? handle : undefined;
-    const limits = typeof maxPerClient === 'number' ? { maxPerClient } : {};
-    const isAccepted = socket ? accept(socket, limits) : type === 'ping';
+    const details = { ...(typeof maxPerClient === 'number' && { maxPerClient }), ...(isTls === true && { isTls }) };
+    const isAccepted = socket ? accept(socket, details) : type === 'ping';
     if (!isAccepted) socket?.destroy();
     // Errors are ignored: the `disconnect` event reports a supervisor that is gone.
     process.send?.({ type: 'answer', id, isAccepted }, undefined, {}, () => undefined);

@@ -24,16 +24,26 @@ import {
 } from '@flotilla/base';
 import { type ChildProcess, findNodeProgram, spawn } from '@flotilla/base/child-process';
 import type { Acceptor } from '@flotilla/network';
+import { packageFiles } from '../package-files.ts';
 import { makeDirectory } from '../state/state-directory.ts';
+import type { Demand } from './component.ts';
 import { createChildAcceptor } from './hand-over.ts';
+
+/** The supervisor passes a plan's options as JSON in this flag, so that no value needs quoting. Users' flags follow it. */
+export const optionsFlag = '--planned-options=';
+
+/** Returns the argv that runs a daemon with these options. */
+export function daemonCommand(kind: string, options: object): readonly string[] {
+  return [process.execPath, packageFiles.command, kind, optionsFlag + JSON.stringify(options)];
+}
 
 export interface ProcessSpec {
   readonly name: string;
   readonly command: string;
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Its stdout and stderr are appended to this file. */
-  readonly logFile: string;
+  /** Its stdout and stderr are appended to this file. Undefined: it shares those of this process. */
+  readonly logFile: string | undefined;
 }
 
 export type ProcessState = 'starting' | 'ready' | 'waiting' | 'ended' | 'failed' | 'stopped';
@@ -73,6 +83,8 @@ export interface SupervisedProcessOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly onEvent: (event: ProcessEvent) => void;
+  /** Called when a component in the process has called its `setDemand`. */
+  readonly setDemand?: ((demand: Demand) => void) | undefined;
   /** Whether it is restarted when it exits. Default: true. */
   readonly restart?: boolean;
   /** Whether it is restarted when it exits before it was ever ready. Default: false. */
@@ -117,7 +129,8 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     child = running;
     acceptor = createChildAcceptor(running, clock);
     running.on('message', (value) => {
-      const { type, message } = isRecord(value) ? value : {};
+      const { type, message, kind, isNeeded } = isRecord(value) ? value : {};
+      if (type === 'demand') options.setDemand?.({ kind: String(kind), isNeeded: isNeeded === true });
       if (type === 'failed') reason = String(message);
       if (type !== 'ready' || state !== 'starting') return;
       state = 'ready';
@@ -140,7 +153,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     if (state === 'stopped' || state === 'failed') return;
     if (!wasReady && !bySignal && options.retriesStart !== true) {
       state = 'failed';
-      const sentence = reason ?? `${how}; see ${spec.logFile}`;
+      const sentence = reason ?? `${how}; see ${spec.logFile ?? 'its output'}`;
       settle.reject(new OperatingError('COMPONENT_FAILED', `${spec.name}: ${sentence}`));
       return;
     }
@@ -209,15 +222,19 @@ function spawnLogged({ command, args, env, logFile }: ProcessSpec): ChildProcess
   const [program = '', ...rest] = [command, ...args].map((word) =>
     word === process.execPath ? findNodeProgram() : word,
   );
-  // Users delete logs to free their disk.
-  if (!existsSync(dirname(logFile)) && existsSync(dirname(dirname(logFile)))) makeDirectory(dirname(logFile));
-  const log = openSync(logFile, 'a', 0o600);
+  const log = logFile === undefined ? 'inherit' : openLog(logFile);
   try {
     // A process group of its own: Ctrl-C in the terminal reaches only the supervisor, which stops all in order.
     return spawn(program, rest, { env, stdio: ['ignore', log, log, 'ipc'], detached: true });
   } finally {
-    closeSync(log);
+    if (log !== 'inherit') closeSync(log);
   }
+}
+
+function openLog(logFile: string): number {
+  // Users delete logs to free their disk.
+  if (!existsSync(dirname(logFile)) && existsSync(dirname(dirname(logFile)))) makeDirectory(dirname(logFile));
+  return openSync(logFile, 'a', 0o600);
 }
 
 async function endChild(child: ChildProcess, { clock, graceMs }: { clock: Clock; graceMs: number }): Promise<void> {
@@ -232,7 +249,10 @@ async function endChild(child: ChildProcess, { clock, graceMs }: { clock: Clock;
 }
 
 /** `failed`: the child has failed and is about to exit; `message` is for the user. */
-type ChildMessage = { readonly type: 'ready' } | { readonly type: 'failed'; readonly message: string };
+type ChildMessage =
+  | { readonly type: 'ready' }
+  | { readonly type: 'failed'; readonly message: string }
+  | ({ readonly type: 'demand' } & Demand);
 
 /** The child's side: sends to the supervisor, if this process has one. Resolves when the message is sent. */
 export function tellSupervisor(message: ChildMessage): Promise<void> {

@@ -19,6 +19,8 @@ export interface CatalogEntry<Spec extends ClusterSpec = ClusterSpec, Options = 
   readonly group?: string;
   /** Whether it reads its certificates only when it starts. */
   readonly restartsOnRenewal?: true;
+  /** Whether this daemon runs only while another component demands it with `setDemand`. It then always has a process of its own. */
+  readonly runsOnDemand?: true;
   /** The add-on that it is part of. `addonEntries` sets it. */
   readonly addon?: AddonSwitch;
   readonly load: () => Promise<AnyComponent>;

@@ -28,13 +28,13 @@ export function planComponents<Spec extends ClusterSpec>(
   const certificates = entries.flatMap((one) => one.certificates?.(spec) ?? []);
   const machines = spec.machines.filter(({ name, absence }) => !absence && (names?.includes(name) ?? true));
   const { processes, logFiles } = spec.supervision;
-  const plans = entries.flatMap(({ kind, summary, group, restartsOnRenewal, addon, plan }) =>
+  const plans = entries.flatMap(({ kind, summary, group, restartsOnRenewal, runsOnDemand, addon, plan }) =>
     machines
       .flatMap((machine) => plan?.({ spec, state, outputs, machine, identities, certificates }) ?? [])
       .map(({ name = kind, ...planned }): ComponentPlan => {
         const isDaemon = summary !== undefined;
         const sharesProcess = processes === 'one' || (processes === 'grouped' && group !== undefined);
-        const hasProcess = isDaemon && (!sharesProcess || planned.enter !== undefined);
+        const hasProcess = isDaemon && (!sharesProcess || planned.enter !== undefined || runsOnDemand === true);
         return {
           waitsFor: [],
           uses: [],
@@ -45,6 +45,7 @@ export function planComponents<Spec extends ClusterSpec>(
           kind,
           isDaemon,
           addon,
+          ...(runsOnDemand && { runsOnDemand }),
           generation: restartsOnRenewal ? renewals : 0,
           placement: hasProcess ? 'process' : 'in-process',
           logFile: isDaemon && logFiles ? state.log(name) : undefined,

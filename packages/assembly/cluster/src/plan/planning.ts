@@ -57,6 +57,8 @@ export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, '
   readonly isDaemon: boolean;
   /** It runs only while this add-on is enabled, and no start waits for it. */
   readonly addon?: AddonSwitch | undefined;
+  /** It runs only while another component demands it, and no start waits for it. */
+  readonly runsOnDemand?: true;
   /** A plan that differs only in this restarts its component. */
   readonly generation: number;
   readonly placement: 'in-process' | 'process';

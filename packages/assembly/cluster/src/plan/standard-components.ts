@@ -2,7 +2,6 @@
  * The catalog entries that more than one kind of cluster uses. A daemon's module is named after its kind, because
  * `packages/cli/scripts/bundle.js` finds it so.
  */
-import type { AddonWatchOptions } from '../components/addon-watch.ts';
 import type { AdminOptions } from '../components/admin.ts';
 import type { LogRotationOptions } from '../components/log-rotation.ts';
 import { defineCatalogEntry } from './catalog.ts';
@@ -108,6 +107,7 @@ export const standardComponents = {
     kind: 'ingress',
     load: async () => (await import('../components/node/ingress.ts')).ingress,
     summary: 'run an ingress controller',
+    runsOnDemand: true,
   }),
   certificateRenewal: defineCatalogEntry({
     kind: 'certificate-renewal',
@@ -154,6 +154,6 @@ function planAdmin(input: PlanInput): readonly Planned<AdminOptions>[] {
   return [{ waitsFor: ['kubeconfigs'], uses: ['apiserver'], options }];
 }
 
-function planAddonWatch({ machine }: PlanInput): readonly Planned<AddonWatchOptions>[] {
+function planAddonWatch({ machine }: PlanInput): readonly Planned<object>[] {
   return machine.isAdmin ? [{ ...adminClient, options: {} }] : [];
 }

@@ -247,10 +247,7 @@ async function checkNode(t: Test, { start, state, admin, logger }: Cluster): Pro
     'proxy --hostname-override=n --proxy-mode=userspace --probe-nodes --health-address=127.0.0.1:9000',
   );
   const ingress = await start('ingress --address=127.0.0.1 --http-port=8000 --https-port=8443');
-  t.strictSame(
-    [Boolean(proxy.shared?.suspects), ingress.shared, await fetchText('http://127.0.0.1:9000/readyz')],
-    [true, undefined, 'ok'],
-  );
+  t.equal(await fetchText('http://127.0.0.1:9000/readyz'), 'ok');
   t.match(sh('ss -Hltn'), '127.41.0.77:8080');
   await Promise.all([proxy.close?.(), ingress.close?.()]);
   t.notMatch(sh('ss -Hltn'), /:8080\b/);

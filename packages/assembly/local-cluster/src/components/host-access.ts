@@ -4,13 +4,20 @@
  */
 import type { Server } from 'node:net';
 import { hostname } from 'node:os';
-import { serviceCidrs } from '@flotilla/api';
+import { ingresses, serviceCidrs } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
-import { createTaskGroup, endAfter, endAll, ownNetwork } from '@flotilla/base';
-import { type Component, type ComponentContext, type Shared, adminApi, requireProvided } from '@flotilla/cluster';
+import { createTaskGroup, endAfter, endAll, errorCodeOf, errorMessageOf, ownNetwork } from '@flotilla/base';
+import {
+  type Component,
+  type ComponentContext,
+  type Shared,
+  adminApi,
+  createIngressDemand,
+  requireProvided,
+} from '@flotilla/cluster';
 import { keepObjects } from '@flotilla/cluster/objects';
 import { type ListenAddress, defaultEgressLimits, startBalancer } from '@flotilla/network';
-import { type IngressAddresses, listenForPods } from '../sandbox/pod-ingress.ts';
+import type { LocalhostSpec } from '../spec.ts';
 
 export interface ApiLoadBalancerOptions {
   readonly listen: ListenAddress;
@@ -49,27 +56,58 @@ export const hostProxy: Component<HostProxyOptions> = {
   },
 };
 
+export type IngressAddresses = Pick<LocalhostSpec, 'ingressAddress' | 'podIngressAddress' | 'ingressPorts'>;
+
+/** Keeps the default IngressClass. Once there is an Ingress, it routes pods to the ingress controller and demands that controller's process. */
 export const hostIngress: Component<IngressAddresses> = {
   async start(options, context) {
-    const [{ startIngress }, { defaultIngressClass }] = await Promise.all([
-      import('@flotilla/ingress'),
-      import('@flotilla/cluster/ingress-class'),
-    ]);
-    const [network, logger] = [context.shared.clusterNetwork, context.logger()];
-    const ingress = await startIngress({
-      client: adminApi(context),
-      address: options.ingressAddress,
-      httpPort: 80,
-      httpsPort: 443,
-      localhostPorts: options.ingressPorts,
-      network: network?.access ?? ownNetwork,
-      listenForPods: network && ((accept) => listenForPods(accept, { ...options, network, logger })),
-      logger,
-    });
+    const { defaultIngressClass } = await import('@flotilla/cluster/ingress-class');
     const ingressClass = await keepObjects([defaultIngressClass], context);
-    return { close: () => endAll([() => ingressClass.close(), () => ingress.close()]) };
+    const [clock, logger, group] = [context.clock, context.logger(), createTaskGroup()];
+    const demand = createIngressDemand(context);
+    const queue = createWorkQueue({ clock });
+    const informer = createInformer(adminApi(context), ingresses, { clock, logger });
+    const enqueue = (): void => queue.add('all');
+    informer.onChange({ added: enqueue, deleted: enqueue });
+    informer.start(group);
+    let isRouted = false;
+    const reconcile = async () => {
+      const hasIngress = informer.list().length > 0;
+      // An Ingress gets its address only after this first attempt, so that pods can use the address at once.
+      if (hasIngress) isRouted ||= await routePodsToIngress(options, context);
+      demand.update(hasIngress ? 'has an Ingress' : 'has no Ingress');
+      return hasIngress && !isRouted ? { requeueAfterMs: routeRetryMs } : undefined;
+    };
+    group.run('Ingresses', (signal) => runWorkers(queue, { workers: 1, reconcile, signal, logger }));
+    const steps = [() => queue.close(), () => group.close(), () => demand.update('disabled')];
+    return { close: () => endAll([...steps, () => ingressClass.close()]) };
   },
 };
+
+const routeRetryMs = 10_000;
+
+/** Returns false, and reports the problem, if it should be tried again. */
+async function routePodsToIngress(
+  { ingressAddress, podIngressAddress, ingressPorts }: IngressAddresses,
+  { shared, logger, onProblem }: ComponentContext,
+): Promise<boolean> {
+  try {
+    await shared.clusterNetwork?.routeIngress({
+      clusterAddress: podIngressAddress,
+      machineAddress: ingressAddress,
+      localhostPorts: [ingressPorts.http, ingressPorts.https],
+    });
+  } catch (error) {
+    if (errorCodeOf(error) !== 'ROUTES_INCOMPLETE') {
+      onProblem?.(`Pods can't reach the ingress controller: ${errorMessageOf(error)}`);
+      return false;
+    }
+    // One pod's network must not cut the other pods off.
+    logger().warn("some pods can't reach Ingresses at their localhost URLs", { reason: errorMessageOf(error) });
+  }
+  onProblem?.(undefined);
+  return true;
+}
 
 /** Keeps a route on each node for every ServiceCIDR. */
 export const serviceRoutes: Component<object> = {

@@ -7,6 +7,7 @@ import {
   type PlanInput,
   type Planned,
   type PlannedDnsOptions,
+  type PlannedIngressOptions,
   adminClient,
   apiClient,
   listApiServers,
@@ -17,11 +18,10 @@ import {
 } from '@flotilla/cluster';
 import type { CsrApproverOptions } from '../components/csr-approver.ts';
 import type { DefaultObjectsOptions } from '../components/default-objects.ts';
-import type { ApiLoadBalancerOptions, HostProxyOptions } from '../components/host-access.ts';
+import type { ApiLoadBalancerOptions, HostProxyOptions, IngressAddresses } from '../components/host-access.ts';
 import type { ImageRegistryOptions } from '../components/image-registry.ts';
 import type { LateNetworksOptions, NamespacesOptions } from '../components/namespaces.ts';
 import type { NodeSettingsOptions } from '../components/node-settings.ts';
-import type { IngressAddresses } from '../sandbox/pod-ingress.ts';
 import type { LocalSpec } from '../spec.ts';
 
 export type LocalInput = PlanInput<LocalSpec>;
@@ -119,6 +119,20 @@ export const planHostIngress = withAdminClient<IngressAddresses>(({ spec: { loca
   podIngressAddress: localhost.podIngressAddress,
   ingressPorts: localhost.ingressPorts,
 }));
+
+/** The ingress controller stays on the machine, where its ports are, and reaches pods through the network between the nodes. */
+export const planIngress = onLocalhost<PlannedIngressOptions>(
+  ({ spec: { localhost }, state, outputs: { namespaces } }) => {
+    const options = {
+      kubeconfig: state.kubeconfig,
+      address: localhost.ingressAddress,
+      'localhost-http-port': localhost.ingressPorts.http,
+      'localhost-https-port': localhost.ingressPorts.https,
+      ...(namespaces && { 'pod-network': namespaces.enterGateway, 'pod-network-address': localhost.podIngressAddress }),
+    };
+    return [{ ...apiClient, waitsFor: [...apiClient.waitsFor, 'namespaces'], options }];
+  },
+);
 
 export const planDefaultObjects = withAdminClient<DefaultObjectsOptions>(({ spec }) => ({ dns: spec.sandbox?.dns }));
 

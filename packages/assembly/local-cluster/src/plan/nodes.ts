@@ -63,7 +63,7 @@ export function extendKubelet(input: LocalInput): Addition<PlannedKubeletOptions
     // No pod may be scheduled to the node before it has its taints.
     waitsFor: ['late-networks', ...(machine.worker?.settings ? ['node-settings'] : [])],
     // Pods finish their requests while they terminate.
-    uses: ['host-proxy', 'host-ingress'],
+    uses: ['host-proxy', 'ingress'],
   };
 }
 

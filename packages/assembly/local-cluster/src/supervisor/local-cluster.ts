@@ -169,6 +169,7 @@ async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): 
     logger: createLogger({ component: 'supervisor', level: 'info', fd }),
     onEvent: (event, serves) => status.report({ type: 'process', event, serves }),
     onProblem: status.onProblem,
+    onDemandChanged: status.save,
   });
   const change = (changed: Partial<Layout>): void => {
     layout = { ...layout, ...changed };

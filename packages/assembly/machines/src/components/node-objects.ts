@@ -1,4 +1,4 @@
-/** Keeps the default StorageClass, the allow list for `externalIPs` and the objects of `data-plane-objects.ts`. It runs on every server; all of them write the same. */
+/** Keeps the default StorageClass, the allow list for `externalIPs` and the objects of `data-plane-objects.ts`. It runs on every server; all of them write the same. It also tells its server's supervisor when to run the ingress controller. */
 import {
   endpointSlices,
   ingressClasses,
@@ -10,7 +10,7 @@ import {
 } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, createTaskGroup, endAll } from '@flotilla/base';
-import { type Component, addonInformer, adminApi } from '@flotilla/cluster';
+import { type Component, addonInformer, adminApi, createIngressDemand } from '@flotilla/cluster';
 import { defaultStorageClass, ensureObject } from '@flotilla/cluster/objects';
 import { ownIngresses } from '@flotilla/ingress';
 import { placeOnly } from '@flotilla/network';
@@ -79,11 +79,19 @@ export const nodeObjects: Component<NodeObjectsOptions> = {
     }
     const enqueueClasses = (): void => queue.add('classes');
     informers.addons.onChange({ added: enqueueClasses, updated: enqueueClasses, deleted: enqueueClasses });
+    const demand = createIngressDemand(context);
+    const updateDemand = (): void => {
+      if (!isEnabled('ingress')) demand.update('disabled');
+      else demand.update(informers.ingresses.list().length > 0 ? 'has an Ingress' : 'has no Ingress');
+    };
     group.run('node objects', async (signal) => {
       await Promise.all(Object.values(informers).map((informer) => informer.waitForSync(signal)));
+      for (const informer of [informers.ingresses, informers.addons])
+        informer.onChange({ added: updateDemand, updated: updateDemand, deleted: updateDemand });
+      updateDemand();
       for (const key of ['classes', 'services', 'external IPs']) queue.add(key);
       await runWorkers(queue, { workers: 1, reconcile, signal, logger });
     });
-    return Promise.resolve({ close: () => endAll([() => queue.close(), () => group.close()]) });
+    return Promise.resolve({ close: () => endAll([() => queue.close(), () => group.close(), () => demand.close()]) });
   },
 };

@@ -20,11 +20,10 @@ type Entry = CatalogEntry<MachineSpec>;
 const standard = standardComponents;
 
 const addons = addonEntries<MachineSpec>({
-  ingress: { ...standard.ingress, identities: () => [dataPlane.ingressIdentity], plan: dataPlane.planIngress },
   multicluster: extendEntry(addonControllers.multicluster, server.extendMulticluster),
 });
 
-/** These run in the supervisor's process, except the member. */
+/** These run in the supervisor's process, except the member and the ingress controller. */
 const ungrouped: readonly Entry[] = [
   standard.memberCertificates,
   standard.certificates,
@@ -43,6 +42,7 @@ const ungrouped: readonly Entry[] = [
   }),
   standard.certificateRenewal,
   standard.logRotation,
+  { ...standard.ingress, identities: () => [dataPlane.ingressIdentity], plan: dataPlane.planIngress },
 ];
 
 const controlPlane: readonly Entry[] = [
@@ -94,7 +94,7 @@ const controlPlane: readonly Entry[] = [
     plan: server.planManifests,
   }),
   standard.addonWatch,
-  ...addons.filter(({ kind }) => kind !== 'ingress'),
+  ...addons,
 ];
 
 const agent: readonly Entry[] = [
@@ -117,8 +117,6 @@ const agent: readonly Entry[] = [
     load: async () => (await import('../components/node-report.ts')).nodeReporter,
     plan: dataPlane.planNodeReport,
   }),
-  { ...standard.addonWatch, kind: 'node-addon-watch', plan: dataPlane.planNodeAddonWatch },
-  ...addons.filter(({ kind }) => kind === 'ingress'),
 ];
 
 export const machineCatalog: Catalog<MachineSpec> = {

@@ -1,7 +1,6 @@
 /** Plans the node of a machine: its credential, its API load balancer, and its kubelet, proxy, DNS server and ingress controller. */
 import {
   type Addition,
-  type AddonWatchOptions,
   type Identity,
   type Machine,
   type PlanInput,
@@ -72,10 +71,6 @@ export function planNodeCredential(input: MachineInput): readonly Planned<NodeCr
 
 export function planServerList(input: MachineInput): readonly Planned<ServerListOptions>[] {
   return [{ ...nodeClient, options: { kubeconfig: nodeKubeconfig(input), serversFile: input.state.apiServers } }];
-}
-
-export function planNodeAddonWatch(input: MachineInput): readonly Planned<AddonWatchOptions>[] {
-  return [{ ...nodeClient, options: { kubeconfig: nodeKubeconfig(input) } }];
 }
 
 export function planNodeReport(input: MachineInput): readonly Planned<NodeReportOptions>[] {
@@ -166,6 +161,7 @@ export function planIngress(input: MachineInput): readonly Planned<PlannedIngres
     'publish-service': `${ingressService.namespace}/${ingressService.name}`,
     'probe-nodes': true,
   };
-  // It shares the proxy's probes.
-  return server ? [{ ...nodeClient, waitsFor: [...nodeClient.waitsFor, 'proxy'], options }] : [];
+  // The controller has its own credential, and needs nothing from the agent. `node-objects` demands it.
+  const dependencies = { ...apiClient, waitsFor: ['kubeconfigs', 'loopback-balancer'], uses: ['control-plane'] };
+  return server ? [{ ...dependencies, options }] : [];
 }

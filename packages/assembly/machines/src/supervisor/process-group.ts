@@ -19,7 +19,7 @@ const table = {
 export function processGroup(name: string): Daemon<typeof table> {
   return {
     flags: table,
-    start(flags, { env, clock, logger }) {
+    start(flags, { env, clock, logger, setDemand }) {
       // The supervisor has written them.
       const plans = JSON.parse(flags.plans) as readonly ComponentPlan[];
       let shared: Shared = {};
@@ -33,6 +33,7 @@ export function processGroup(name: string): Daemon<typeof table> {
         randomness: systemRandomness,
         logger: logger(),
         restart: false,
+        setDemand,
       };
       const manager = createPlanManager({
         clock,

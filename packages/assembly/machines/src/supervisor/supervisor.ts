@@ -107,6 +107,7 @@ async function runAtAddress(record: MachineRecord, context: SupervisorContext): 
     logger,
     randomness: systemRandomness,
     onEvent,
+    onDemandChanged: publish,
   });
   const over = new AbortController();
   try {

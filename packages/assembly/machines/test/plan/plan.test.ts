@@ -20,13 +20,12 @@ function planMachine(record: MachineRecord, options: Partial<MachineSpecOptions>
       (top.find(({ kind }) => kind === group)?.options as { plans?: string } | undefined)?.plans ?? '[]',
     ) as ComponentPlan[];
   const all = [...top, ...inGroup('control-plane'), ...inGroup('agent')];
-  const kindsIn = (group: string) =>
-    inGroup(group).flatMap(({ kind, addon }) => (addon && kind !== 'ingress' ? [] : kind));
+  const kindsIn = (group: string) => inGroup(group).flatMap(({ kind, addon }) => (addon ? [] : kind));
   return { spec, top, all, kindsIn, find: (wanted: string) => all.find(({ kind }) => kind === wanted) };
 }
 
 const [server, worker] = [planMachine(serverRecord), planMachine(workerRecord)];
-const agentKinds = ['node-credential', 'server-list', 'dns', 'kubelet', 'proxy', 'node-report', 'node-addon-watch'];
+const agentKinds = ['node-credential', 'server-list', 'dns', 'kubelet', 'proxy', 'node-report'];
 const kubeconfig = '/s/kubeconfigs/node';
 const tls = { authority: '/s/pki/store/ca.crt', certificate: '/s/pki/store/admin.crt', key: '/s/pki/store/admin.key' };
 const nodePorts = ['10250/TCP', '4789/UDP', '10053/UDP', '10053/TCP'];
@@ -43,7 +42,7 @@ const serverPorts = [
   '10257/TCP',
 ];
 
-t.test('a server has three processes, and a worker only the agent', async (t) => {
+t.test('a server has three processes and the ingress controller on demand, and a worker only the agent', async (t) => {
   const processes = ({ top }: typeof server) =>
     top
       .filter(({ placement }) => placement === 'process')
@@ -51,6 +50,7 @@ t.test('a server has three processes, and a worker only the agent', async (t) =>
   const agent = ['agent', ['kubeconfigs', 'loopback-balancer'], ['control-plane'], '/s/logs/agent.log'];
   t.strictSame(processes(server), [
     ['one', ['member-certificates'], [], '/s/logs/one.log'],
+    ['ingress', ['kubeconfigs', 'loopback-balancer'], ['control-plane'], '/s/logs/ingress.log'],
     ['control-plane', ['kubeconfigs', 'brain'], [], '/s/logs/control-plane.log'],
     agent,
   ]);
@@ -70,7 +70,8 @@ t.test('a server has three processes, and a worker only the agent', async (t) =>
     'manifests',
     'addon-watch',
   ]);
-  t.strictSame([server.kindsIn('agent'), worker.kindsIn('agent')], [[...agentKinds, 'ingress'], agentKinds]);
+  t.strictSame([server.kindsIn('agent'), worker.kindsIn('agent')], [agentKinds, agentKinds]);
+  t.equal(server.find('ingress')?.runsOnDemand, true);
   t.strictSame(server.spec.supervision, { processes: 'grouped', restart: true, retriesStart: true, logFiles: true });
   t.equal(machineCatalog.entries.find(({ kind }) => kind === 'node-credential')?.restartsOnRenewal, true);
 });
@@ -108,7 +109,6 @@ t.test("the machine's own components get their files and addresses, and wait for
     ['server-list', node, { kubeconfig, serversFile }],
     ['manifests', api, { nodeName, folder: '/etc/flotilla/manifests', isRequired: false }],
     ['node-report', node, { nodeName, kubeconfig, stateDirectory, annotations }],
-    ['node-addon-watch', node, { kubeconfig }],
     [
       'dns',
       node,
@@ -123,7 +123,7 @@ t.test("the machine's own components get their files and addresses, and wait for
     ],
     [
       'ingress',
-      [...node, 'proxy'],
+      ['kubeconfigs', 'loopback-balancer'],
       {
         kubeconfig: '/s/kubeconfigs/ingress',
         address: '192.0.2.1',

@@ -1,29 +1,130 @@
-import type { OptionTable } from '@flotilla/base';
-import { ingressOptions, startIngress } from '@flotilla/ingress';
+/** The daemon `flotilla ingress`: the ingress controller with its workers, or one of those workers. */
+import { availableParallelism } from 'node:os';
+import { OperatingError, type OptionTable, type OptionValues, endAll, systemRandomness } from '@flotilla/base';
+import { type IngressOptions, ingressOptions, startIngress } from '@flotilla/ingress';
+import { createSocketFactory } from '@flotilla/linux';
+import { type ComponentContext, type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/component.ts';
+import { daemonCommand, startSupervisedProcess } from '../../manager/supervised-process.ts';
 import { clientFlags, startWithClient } from '../api-client.ts';
-import { type Daemon, parseLogLevel } from '../../manager/component.ts';
+import { tuneForServer } from '../v8-flags.ts';
+import { listenForPods } from './ingress-for-pods.ts';
+import { type IngressWorkers, createIngressWorkers } from './ingress-workers.ts';
 import { withSuspects } from './suspects.ts';
 
-const table = { ...ingressOptions, ...clientFlags } as const satisfies OptionTable;
+/** Each process keeps its own caches and watches, so a large machine does not get one for every core by default. */
+const defaultMaxProcesses = 8;
+
+const table = {
+  ...ingressOptions,
+  'max-processes': {
+    kind: 'integer',
+    min: 1,
+    max: 256,
+    help: `The most processes that serve connections under load. Default: one for each core, up to ${defaultMaxProcesses}`,
+  },
+  'pod-network': {
+    kind: 'list',
+    placeholder: 'ARG',
+    help: "The arguments with which nsenter enters a network that has routes to the pods. Default: this machine's has",
+  },
+  'pod-network-address': {
+    kind: 'string',
+    placeholder: 'IP',
+    help: 'An address in --pod-network at which pods reach Ingresses',
+  },
+  worker: {
+    kind: 'boolean',
+    default: false,
+    help: 'Only serve the connections that the parent process passes on; a busy controller starts such workers itself',
+  },
+  ...clientFlags,
+} as const satisfies OptionTable;
+
+type Flags = OptionValues<typeof table>;
 
 export const ingress: Daemon<typeof table> = {
   flags: table,
-  start(flags, { logger, clock, shared }) {
-    const log = logger(parseLogLevel(flags['log-level']));
-    const { kubeconfig, address } = flags;
+  tuneProcess: tuneForServer,
+  start(flags, context) {
+    const { clock } = context;
+    const logger = context.logger(parseLogLevel(flags['log-level']));
+    const { kubeconfig } = flags;
     const clientOptions = { kubeconfig, transport: flags['api-transport'], fieldManager: 'ingress-controller' };
     return startWithClient(clientOptions, (client) =>
-      withSuspects({ isEnabled: flags['probe-nodes'], client, shared, clock, logger: log }, (suspects) =>
-        startIngress({
-          client,
-          address,
-          httpPort: flags['http-port'],
-          httpsPort: flags['https-port'],
-          publishService: flags['publish-service'],
-          suspects,
-          logger: log,
-        }),
+      withSuspects({ isEnabled: flags['probe-nodes'], client, clock, logger }, (suspects) =>
+        startController(flags, context, { client, suspects, logger }),
       ),
     );
   },
 };
+
+async function startController(
+  flags: Flags,
+  context: ComponentContext,
+  common: Pick<IngressOptions, 'client' | 'suspects' | 'logger'>,
+): Promise<StartedDaemon> {
+  const { worker: isWorker, 'pod-network': enter = [], 'pod-network-address': host } = flags;
+  const { logger } = common;
+  const localhostPorts = localhostPortsOf(flags);
+  const network = enter.length > 0 ? createSocketFactory(enter) : undefined;
+  const workers = isWorker ? undefined : createWorkers(flags, context, logger);
+  const controller = await startIngress({
+    ...common,
+    address: flags.address,
+    httpPort: flags['http-port'],
+    httpsPort: flags['https-port'],
+    localhostPorts,
+    publishService: flags['publish-service'],
+    ...(network && { network }),
+    ...(network &&
+      host !== undefined && {
+        listenForPods: (accept) => listenForPods(accept, { network, host, localhostPorts, logger }),
+      }),
+    handOver: workers?.handOver,
+    isWorker,
+  });
+  const close = () => endAll([() => controller.close(), () => workers?.close(), () => network?.close()]);
+  if (!isWorker) return { stopped: controller.stopped, close };
+  return {
+    stopped: controller.stopped,
+    close,
+    ready: controller.serving,
+    accept: (socket, { isTls = false }) => controller.accept(socket, isTls ? 'https' : 'http'),
+  };
+}
+
+/** @throws OperatingError `INVALID_OPTIONS` if only one of the two ports is given */
+function localhostPortsOf(flags: Flags): IngressOptions['localhostPorts'] {
+  const { 'localhost-http-port': http, 'localhost-https-port': https } = flags;
+  if (http !== undefined && https !== undefined) return { http, https };
+  if (http === undefined && https === undefined) return undefined;
+  throw new OperatingError('INVALID_OPTIONS', 'give both --localhost-http-port and --localhost-https-port, or neither');
+}
+
+function createWorkers(
+  flags: Flags,
+  { env, clock }: ComponentContext,
+  logger: IngressOptions['logger'],
+): IngressWorkers {
+  const [command = '', ...args] = daemonCommand('ingress', { ...flags, worker: true });
+  return createIngressWorkers({
+    maxWorkers: (flags['max-processes'] ?? Math.min(availableParallelism(), defaultMaxProcesses)) - 1,
+    startWorker: (name) =>
+      startSupervisedProcess({
+        spec: { name, command, args, env, logFile: undefined },
+        retriesStart: true,
+        onEvent(event) {
+          if (event.type === 'ready') logger.info('a worker is ready', { name });
+          else logger.warn('a worker has exited; restarting it', { name, how: event.how });
+        },
+        clock,
+        randomness: systemRandomness,
+      }),
+    cpuMs() {
+      const { user, system } = process.cpuUsage();
+      return (user + system) / 1000;
+    },
+    clock,
+    logger,
+  });
+}

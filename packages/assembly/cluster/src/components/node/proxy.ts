@@ -15,11 +15,11 @@ const table = { ...proxyOptions, ...clientFlags, ...monitoringFlags } as const s
 
 export const proxy: Daemon<typeof table> = {
   flags: table,
-  start(flags, { logger, clock, shared }) {
+  start(flags, { logger, clock }) {
     const log = logger(parseLogLevel(flags['log-level']));
     const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.proxy);
     const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
-    const probing = { isEnabled: flags['probe-nodes'], nodeName, shared, clock, logger: log };
+    const probing = { isEnabled: flags['probe-nodes'], nodeName, clock, logger: log };
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
       transport: flags['api-transport'],

@@ -1,0 +1,45 @@
+/** The ingress controller's listeners in the cluster network, at which pods reach Ingresses. */
+import type { Server, Socket } from 'node:net';
+import { type EndStep, type Logger, endAfter, errorMessageOf } from '@flotilla/base';
+import type { Accept, IngressOptions } from '@flotilla/ingress';
+import type { createSocketFactory } from '@flotilla/linux';
+
+/** Port → its scheme, for every port that the URL of an Ingress may have. 8080 and 8443 replace 80 and 443 for an ordinary user. */
+function podIngressPorts({ http = 80, https = 443 } = {}): ReadonlyMap<number, 'http' | 'https'> {
+  return new Map([
+    [80, 'http'],
+    [8080, 'http'],
+    [443, 'https'],
+    [8443, 'https'],
+    [http, 'http'],
+    [https, 'https'],
+  ]);
+}
+
+interface PodIngressOptions extends Pick<IngressOptions, 'localhostPorts'> {
+  readonly network: ReturnType<typeof createSocketFactory>;
+  /** The controller's address in that network. */
+  readonly host: string;
+  readonly logger: Logger;
+}
+
+/** Passes the pods' connections to `accept`, until the result is called. */
+export async function listenForPods(accept: Accept, options: PodIngressOptions): Promise<EndStep> {
+  const { network, host, localhostPorts, logger } = options;
+  const servers: Server[] = [];
+  const close = (): void => servers.forEach((server) => server.close());
+  try {
+    for (const [port, scheme] of podIngressPorts(localhostPorts)) {
+      const server = await network.listen({ host, port });
+      // A connection can be passed to a worker only if nothing has been read from it.
+      servers.push(Object.assign(server, { pauseOnConnect: true }));
+      server.on('error', (error) =>
+        logger.warn('failed to accept a connection', { port, reason: errorMessageOf(error) }),
+      );
+      server.on('connection', (socket: Socket) => accept(socket, scheme));
+    }
+    return close;
+  } catch (error) {
+    return await endAfter(error, [close]);
+  }
+}

@@ -1,0 +1,76 @@
+/**
+ * Spreads the ingress controller's connections over several processes. The first process holds the ports. While it is busy it starts
+ * workers, one at a time, and passes new connections to them in turn. A worker reads the routes from the API server itself.
+ */
+import type { Socket } from 'node:net';
+import { type Clock, type Logger, type Timer, allEnded, errorMessageOf } from '@flotilla/base';
+import type { SupervisedProcess } from '../../manager/supervised-process.ts';
+
+export interface IngressWorkerOptions {
+  readonly maxWorkers: number;
+  /** Starts a worker, which is restarted whenever it exits. */
+  readonly startWorker: (name: string) => Pick<SupervisedProcess, 'acceptor' | 'close'>;
+  /** Returns the CPU time that this process has used, in milliseconds. */
+  readonly cpuMs: () => number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface IngressWorkers {
+  /** Resolves to true if a worker has taken the connection. Otherwise the connection is untouched, and this process serves it. */
+  handOver(socket: Socket, scheme: 'http' | 'https'): Promise<boolean>;
+  close(): Promise<void>;
+}
+
+const loadPeriodMs = 2_000;
+/** This process counts as busy if it has used more than this share of a core for one period. */
+const busyShare = 0.6;
+/** A worker that has not confirmed this many connections is stuck, and gets no more until it does. */
+const maxUnconfirmed = 128;
+const stopGraceMs = 1_000;
+
+export function createIngressWorkers(options: IngressWorkerOptions): IngressWorkers {
+  const { maxWorkers, startWorker, cpuMs, clock, logger } = options;
+  const workers: { readonly process: ReturnType<typeof startWorker>; unconfirmed: number }[] = [];
+  let turn = 0;
+  let timer: Timer | undefined;
+
+  const watchLoad = (): void => {
+    if (workers.length >= maxWorkers) return;
+    const before = { cpuMs: cpuMs(), atMs: clock.monotonicMs(), turn };
+    const check = (): void => {
+      const share = (cpuMs() - before.cpuMs) / (clock.monotonicMs() - before.atMs);
+      // Until the first connection the process is busy only with its start.
+      if (share > busyShare && before.turn > 0 && workers.every(({ process }) => process.acceptor)) addWorker();
+      watchLoad();
+    };
+    timer = clock.after(loadPeriodMs, check, { unref: true });
+  };
+  const addWorker = (): void => {
+    const name = `ingress-worker-${workers.length + 1}`;
+    try {
+      workers.push({ process: startWorker(name), unconfirmed: 0 });
+      logger.info('the ingress controller is busy; starting a worker', { name });
+    } catch (error) {
+      logger.warn('failed to start a worker', { name, reason: errorMessageOf(error) });
+    }
+  };
+  watchLoad();
+
+  return {
+    async handOver(socket, scheme) {
+      // The turn after that of the last worker is this process's own.
+      const worker = workers[turn++ % (workers.length + 1)];
+      const acceptor = worker?.process.acceptor;
+      if (!worker || !acceptor || worker.unconfirmed >= maxUnconfirmed) return false;
+      worker.unconfirmed++;
+      const isTaken = await acceptor.accept(socket, { isTls: scheme === 'https' });
+      worker.unconfirmed--;
+      return isTaken;
+    },
+    async close() {
+      timer?.cancel();
+      await allEnded(workers.map(({ process }) => process.close(stopGraceMs)));
+    },
+  };
+}
