@@ -47,7 +47,10 @@ async function measureApiLatency({ host, kubeconfig, directory }: Site, seconds:
   writeFileSync(credential, `${String(tls?.cert)}\n${String(tls?.key)}`);
   const times = await host.sh(
     'curl --silent --show-error --fail --insecure --output /dev/null --write-out "%{time_total} " "$@"',
-    ...['--cert', credential, '--rate', `${apiRequestsPerSecond}/s`],
+    '--cert',
+    credential,
+    '--rate',
+    `${apiRequestsPerSecond}/s`,
     `${server}/api/v1/namespaces/default/pods/web?request=[1-${Math.ceil(seconds * apiRequestsPerSecond)}]`,
   );
   return 1000 * summarizeSamples(times.split(' ').map(Number)).median;

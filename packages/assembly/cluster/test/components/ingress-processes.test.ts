@@ -40,7 +40,7 @@ void t.test('the ingress process is demanded from the first Ingress until a minu
 function openController() {
   const clock = createManualClock();
   const started: { acceptor: Acceptor | undefined; isClosed: boolean }[] = [];
-  let cpuMs = 0;
+  let [cpuMs, busyPeriods] = [0, 0];
   const startWorker = () => {
     const worker = {
       acceptor: undefined,
@@ -50,9 +50,17 @@ function openController() {
     started.push(worker);
     return worker;
   };
-  const workers = createIngressWorkers({ maxWorkers: 2, startWorker, cpuMs: () => cpuMs, clock, logger: silentLogger });
+  const workers = createIngressWorkers({
+    maxWorkers: 2,
+    startWorker,
+    cpuMs: () => cpuMs,
+    onBusy: () => busyPeriods++,
+    clock,
+    logger: silentLogger,
+  });
   return {
     started,
+    busyPeriods: () => busyPeriods,
     close: workers.close,
     connect: () => workers.handOver(new Socket(), 'https'),
     /** Spends two seconds with this share of a core, and returns the number of workers. */
@@ -67,7 +75,7 @@ function openController() {
 }
 
 void t.test('a busy ingress controller starts one worker at a time, up to its limit', async (t) => {
-  const { started, connect, work, makeReady, close } = openController();
+  const { started, busyPeriods, connect, work, makeReady, close } = openController();
   t.equal(await work(1), 0, 'its own start is no load');
   await connect();
   t.same([await work(0.5), await work(0.5), await work(0.9), await work(0.9)], [0, 0, 1, 1]);
@@ -75,6 +83,7 @@ void t.test('a busy ingress controller starts one worker at a time, up to its li
   t.equal(await work(0.9), 2);
   makeReady(1, () => Promise.resolve(true));
   t.equal(await work(1), 2);
+  t.equal(busyPeriods(), 4);
   await close();
   t.same(
     started.map(({ isClosed }) => isClosed),

@@ -12,6 +12,8 @@ export interface IngressWorkerOptions {
   readonly startWorker: (name: string) => Pick<SupervisedProcess, 'acceptor' | 'close'>;
   /** Returns the CPU time that this process has used, in milliseconds. */
   readonly cpuMs: () => number;
+  /** Called for each period in which this process was busy. */
+  readonly onBusy: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -30,18 +32,20 @@ const maxUnconfirmed = 128;
 const stopGraceMs = 1_000;
 
 export function createIngressWorkers(options: IngressWorkerOptions): IngressWorkers {
-  const { maxWorkers, startWorker, cpuMs, clock, logger } = options;
+  const { maxWorkers, startWorker, cpuMs, onBusy, clock, logger } = options;
   const workers: { readonly process: ReturnType<typeof startWorker>; unconfirmed: number }[] = [];
   let turn = 0;
   let timer: Timer | undefined;
 
   const watchLoad = (): void => {
-    if (workers.length >= maxWorkers) return;
     const before = { cpuMs: cpuMs(), atMs: clock.monotonicMs(), turn };
     const check = (): void => {
       const share = (cpuMs() - before.cpuMs) / (clock.monotonicMs() - before.atMs);
       // Until the first connection the process is busy only with its start.
-      if (share > busyShare && before.turn > 0 && workers.every(({ process }) => process.acceptor)) addWorker();
+      if (share > busyShare && before.turn > 0) {
+        onBusy();
+        if (workers.length < maxWorkers && workers.every(({ process }) => process.acceptor)) addWorker();
+      }
       watchLoad();
     };
     timer = clock.after(loadPeriodMs, check, { unref: true });

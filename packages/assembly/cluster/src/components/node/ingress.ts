@@ -1,6 +1,13 @@
 /** The daemon `flotilla ingress`: the ingress controller with its workers, or one of those workers. */
-import { availableParallelism } from 'node:os';
-import { OperatingError, type OptionTable, type OptionValues, endAll, systemRandomness } from '@flotilla/base';
+import { availableParallelism, getPriority, setPriority } from 'node:os';
+import {
+  OperatingError,
+  type OptionTable,
+  type OptionValues,
+  endAll,
+  errorMessageOf,
+  systemRandomness,
+} from '@flotilla/base';
 import { type IngressOptions, ingressOptions, startIngress } from '@flotilla/ingress';
 import { createSocketFactory } from '@flotilla/linux';
 import { type ComponentContext, type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/component.ts';
@@ -13,6 +20,8 @@ import { withSuspects } from './suspects.ts';
 
 /** Each process keeps its own caches and watches, so a large machine does not get one for every core by default. */
 const defaultMaxProcesses = 8;
+/** The `nice` value of a controller that has been busy, and of its workers: about a tenth of the weight of a normal process. */
+const busyNiceness = 10;
 
 const table = {
   ...ingressOptions,
@@ -120,6 +129,14 @@ function createWorkers(
         clock,
         randomness: systemRandomness,
       }),
+    // When the cores are full, the API server and the kubelet come before users' traffic. Workers inherit the value.
+    onBusy() {
+      try {
+        if (getPriority() < busyNiceness) setPriority(busyNiceness);
+      } catch (error) {
+        logger.debug('failed to lower the priority of the process', { reason: errorMessageOf(error) });
+      }
+    },
     cpuMs() {
       const { user, system } = process.cpuUsage();
       return (user + system) / 1000;
