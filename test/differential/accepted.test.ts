@@ -92,7 +92,7 @@ t.test('a pattern may not cover more than its share of the random requests', asy
   t.equal(excessesAfter(6, 30).length, 1);
 });
 
-t.test('all patterns of docs/divergence.md are narrow', async (t) => {
+t.test('all patterns of docs/divergence/accepted.md are narrow', async (t) => {
   for (const subject of ['requests', 'histories'])
     t.ok(readPatterns(`Accepted differences in ${subject}`).length > 0, subject);
 });

@@ -1,5 +1,5 @@
 /**
- * The differences from Kubernetes that docs/divergence.md accepts, and the checks that keep that list narrow: each pattern names a field
+ * The differences from Kubernetes that docs/divergence/accepted.md accepts, and the checks that keep that list narrow: each pattern names a field
  * or a message, is shown by a fixed witness in every run, and covers at most its share of the random sample.
  */
 import { readFileSync } from 'node:fs';
@@ -42,7 +42,7 @@ function parseRow(row: string): Pattern {
     .split('|')
     .map((cell) => cell.trim());
   const text = [kindsCell, differenceCell, onCell && `on ${onCell}`].filter(Boolean).join(' ');
-  const invalid = (problem: string): Error => new Error(`docs/divergence.md: the pattern ${text} ${problem}`);
+  const invalid = (problem: string): Error => new Error(`docs/divergence/accepted.md: the pattern ${text} ${problem}`);
   if (!/^\w+(?:, \w+)*$/u.test(kindsCell)) throw invalid('must list its kinds, or say "any"');
   const kinds = kindsCell.split(', ').flatMap((name) => kindGroups[name] ?? name);
   const [glob, ...others] = codeSpansIn(differenceCell);
@@ -68,7 +68,7 @@ function parseRow(row: string): Pattern {
  */
 export function parsePatterns(document: string, heading: string): readonly Pattern[] {
   const section = document.split(/^#+ /mu).find((text) => text.startsWith(`${heading}\n`));
-  if (section === undefined) throw new Error(`docs/divergence.md has no section "${heading}"`);
+  if (section === undefined) throw new Error(`docs/divergence/accepted.md has no section "${heading}"`);
   return section
     .split('\n')
     .filter((line) => line.startsWith('|') && !/^\| (?:kinds |-)/u.test(line))
@@ -76,7 +76,7 @@ export function parsePatterns(document: string, heading: string): readonly Patte
 }
 
 export function readPatterns(heading: string): readonly Pattern[] {
-  return parsePatterns(readFileSync(new URL('../../docs/divergence.md', import.meta.url), 'utf8'), heading);
+  return parsePatterns(readFileSync(new URL('../../docs/divergence/accepted.md', import.meta.url), 'utf8'), heading);
 }
 
 /** The place of a difference in a run: a witness, or one step of a random case. A history counts as a case of one step. */
@@ -123,7 +123,7 @@ export function createTally(patterns: readonly Pattern[]): Tally {
         .filter(({ isWitnessed }) => !isWitnessed)
         .map(
           ({ pattern }) =>
-            `No witness matches the pattern ${pattern.text}: delete it from docs/divergence.md, or add a witness.`,
+            `No witness matches the pattern ${pattern.text}: delete it from docs/divergence/accepted.md, or add a witness.`,
         ),
     describeExcesses: (sampleSize) =>
       rows.flatMap(({ pattern, stepsByCase }) => {

@@ -70,7 +70,7 @@ export async function drawCase({ seed, seeds, writes, published, send }: CaseSou
     await write({ ...common, verb: 'merge patch', base: {}, edits });
   }
   for (let left = writes; left > 0 && stored(); left--) await change(stored() as JsonObject);
-  // It comes last, because the managers mostly differ after it: see docs/divergence.md.
+  // It comes last, because the managers mostly differ after it: see docs/divergence/accepted.md.
   if (stored() && subresources.includes('scale') && chance(0.5)) await scale();
   if (life === 'own')
     await writer.delete(pick([{}, { propagationPolicy: pick(['Orphan', 'Foreground']) }, { gracePeriodSeconds: 0 }]));

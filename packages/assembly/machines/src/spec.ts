@@ -32,7 +32,7 @@ export const machinePorts = {
 } as const;
 
 /**
- * The profile of `init`. docs/divergence.md compares it with Kubernetes' defaults.
+ * The profile of `init`. docs/divergence/machines.md compares it with Kubernetes' defaults.
  *
  * A node that is paused for 10 s is silent for at most 14 s, because it renews its Lease four times a grace period. When the machine of
  * all leaders dies, the store elects in 2 s and the controllers in 7 s more; a full grace period follows, and pods move after 25 s.

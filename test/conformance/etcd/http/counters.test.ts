@@ -22,7 +22,7 @@ const countedNames = [
 /** These count steps that took 100 ms or more. A busy machine makes any step slow, so only a count that the time can't explain is compared. */
 const slowSteps = { names: /^etcd_server_slow_(apply|read_indexes)_total /, minMs: 100 };
 
-/** Names that etcd 3.4 used. Later versions dropped them, and they count as messages what is none (docs/divergence.md). */
+/** Names that etcd 3.4 used. Later versions dropped them, and they count as messages what is none (docs/divergence/etcd.md). */
 const oldNames = [
   /^etcd_debugging_mvcc_(put|delete|range|txn)_total /,
   /^grpc_server_msg_(received|sent)_total.*(KV|Lease|Watch|Auth|Maintenance)/,

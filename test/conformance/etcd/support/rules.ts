@@ -25,7 +25,7 @@ export interface Setting {
 export interface RuleOptions {
   /** The first release that the rule holds in. Default: all of them. */
   readonly since?: Level;
-  /** We differ from etcd here: what the row of `docs/divergence.md` that says so begins with. */
+  /** We differ from etcd here: the bold title, without its period, of the entry in `docs/divergence/etcd.md`. */
   readonly divergence?: string;
   /** The first release that differs there, where those before do as we do. */
   readonly differsSince?: Level;
@@ -75,11 +75,11 @@ export function conformance(
   }
 }
 
-const divergences = readFileSync(new URL('../../../../docs/divergence.md', import.meta.url), 'utf8');
+const divergences = readFileSync(new URL('../../../../docs/divergence/etcd.md', import.meta.url), 'utf8');
 
 function holdsIn({ since, cluster, divergence, differsSince }: Rule, { level, isOurs, targets }: Server): boolean {
   if (divergence !== undefined) {
-    if (!divergences.includes(`\n| ${divergence} `)) throw new Error(`no divergence begins with "${divergence}"`);
+    if (!divergences.includes(`\n- **${divergence}.**`)) throw new Error(`no divergence has the title "${divergence}"`);
     if (!isOurs && (differsSince === undefined || differsSince <= level)) return false;
   }
   if (cluster === true && targets.length === 1) return false;

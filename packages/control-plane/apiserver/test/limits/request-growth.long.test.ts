@@ -111,7 +111,7 @@ function protobufBody(kind: string, message: Uint8Array): Buffer {
   return Buffer.concat([Buffer.from('k8s\0'), field(1, typeMeta), field(2, message)]);
 }
 
-/** As docs/divergence.md has it. */
+/** As docs/divergence/api-server.md has it. */
 const protobufMaxFields = 250_000;
 
 const readProtobuf = (body: Buffer): Promise<string> =>

@@ -2,7 +2,7 @@
  * A client that takes leases, keeps them alive for a while, and lets them end or revokes them. A lease must live at
  * least its TTL from the call of each renewal that was acknowledged, as the fastest clock of a member counts. It must
  * not live longer than its TTL, the time that a leader needs to end it, and what each change of leader may give it
- * (docs/divergence.md).
+ * (docs/divergence/etcd.md).
  */
 import { createAsyncQueue } from '@flotilla/base';
 import { checkpointStepMs } from '@flotilla/store';
