@@ -9,7 +9,7 @@ import type { Clients } from '../scheduler/copies.ts';
 
 export const modelNamespace = 'model-namespace';
 
-export interface StoredEntry {
+interface StoredEntry {
   readonly key: string;
   readonly value: string;
 }

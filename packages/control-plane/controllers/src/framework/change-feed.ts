@@ -12,7 +12,7 @@ import type { ResourceType, WorkQueue } from '@flotilla/api-client';
 import { type Caches, qualifiedResourceName } from '../caches/caches.ts';
 import type { Change, Concerns, ControllerContext } from './controller.ts';
 
-export interface ChangeFeed {
+interface ChangeFeed {
   readonly enqueueOn: ControllerContext['enqueueOn'];
   /**
    * Starts the first resync. Call it after the last `enqueueOn`.
