@@ -152,8 +152,10 @@ void t.test('three machines of the previous release are upgraded one at a time, 
     await switchAll(t, builds.current);
     const isHealthy = async (): Promise<boolean> => {
       const status = await first.sh('flotilla status 2>&1 || true');
-      if (!status.includes('All is well.')) t.comment(status);
-      return status.includes('All is well.');
+      // A lack of CPU time is a property of the machine that runs the test, and says nothing about the upgrade.
+      const findings = status.split('\n').filter((line) => /^[!?] /.test(line) && !line.includes('starved of CPU'));
+      for (const finding of findings) t.comment(finding);
+      return findings.length === 0 && status.includes('MEMBER');
     };
     await until('flotilla status finds no problem', isHealthy, 5_000);
   });
