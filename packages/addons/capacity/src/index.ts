@@ -1,4 +1,7 @@
-/** The add-on `capacity`: right-sizing (VerticalPodAutoscaler) and resource reclamation (batch resources). */
+/**
+ * The public API of the `capacity` add-on, which provides right-sizing of pods (VerticalPodAutoscaler) and reclamation
+ * of unused resources for batch pods.
+ */
 export { readUsage } from './controller/caches.ts';
 export { type CapacityControllerOptions, startCapacityController } from './controller/controller.ts';
 export { batchAmountsIn, withdrawOffers } from './controller/reclaim.ts';

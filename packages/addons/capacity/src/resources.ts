@@ -1,4 +1,7 @@
-/** CPU and memory as numbers: millicores and bytes. */
+/**
+ * Represents CPU and memory amounts as plain numbers (millicores and bytes), and converts them from and to Kubernetes
+ * quantities.
+ */
 import { type ResourceList, formatQuantity, quantityMillis, quantityUnits } from '@flotilla/api';
 
 export const resourceNames = ['cpu', 'memory'] as const;
@@ -27,7 +30,7 @@ export function sumResources(all: readonly PerResource[]): PerResource {
   return perResource((name) => all.reduce((sum, one) => sum + one[name], 0));
 }
 
-/** Rounds down. */
+/** Formats an amount in millicores or bytes as a Kubernetes quantity, rounding down to a whole unit. */
 export function formatResourceQuantity(name: ResourceName, amount: number): string {
   const whole = BigInt(Math.floor(amount));
   return name === 'cpu'

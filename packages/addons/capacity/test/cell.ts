@@ -1,4 +1,8 @@
-/** The controller on the in-memory API server, with one node. It has only the rights of its role. The test plays kubelet, metrics API and disruption budget. */
+/**
+ * A test fixture that runs the capacity controller against the in-memory API server, with one node. It fails the test
+ * if the controller makes a request that its RBAC rules do not allow. The test itself simulates the kubelet, the
+ * metrics API and PodDisruptionBudgets.
+ */
 import {
   type Container,
   type CustomResourceDefinition,
@@ -35,14 +39,17 @@ async function autoscalerKinds() {
 }
 const kinds = await autoscalerKinds();
 
-/** The controller's rights, each as `VERB RESOURCE[.GROUP]`. */
+/** The permissions that the controller's RBAC rules grant, each in the form `VERB RESOURCE[.GROUP]`. */
 export const rights = controllerRules.flatMap(({ verbs, apiGroups = [], resources = [] }) =>
   verbs.flatMap((verb) =>
     resources.flatMap((resource) => apiGroups.map((group) => `${verb} ${resource}${group && `.${group}`}`)),
   ),
 );
 
-/** Calls `before` with the right that each call needs, followed by ` (dry run)` for one. An error that it returns fails the call. */
+/**
+ * Wraps a transport so that `before` is called before each request. Its argument is the permission that the request
+ * needs, followed by ` (dry run)` for a dry run. If `before` returns an error, the request fails with that error.
+ */
 function observed(transport: Transport, before: (call: string) => Error | undefined): Transport {
   const verbs = ['get', 'list', 'watch', 'create', 'update', 'patch', 'delete'] as const;
   const methods = verbs.map((verb) => {
@@ -67,7 +74,7 @@ export async function startCell(t: Test) {
   const [podClient, autoscalers] = [client.resource(pods), client.resource(verticalPodAutoscalers)];
   const usage = new Map<string, ResourceList>();
   const budget = { isExhausted: false };
-  /** The names of the objects that can't be patched. */
+  /** The names of objects for which patch requests fail. Tests add names to inject failures. */
   const locked = new Set<string | undefined>();
   const real = client.transport;
   const transport: Transport = {
@@ -90,7 +97,7 @@ export async function startCell(t: Test) {
     update: async (ref, object, options) => (options.dryRun ? object : real.update(ref, object, options)),
   };
   const calls: string[] = [];
-  /** A call → the error that it fails with. */
+  /** Injected failures: maps a request, such as `update pods/resize`, to the error that it fails with. */
   const faults = new Map<string, Error>();
   const warnings: unknown[] = [];
   const guarded = observed(transport, (call) => {
@@ -130,7 +137,7 @@ export async function startCell(t: Test) {
     pod,
     setStatus,
     minutes: (count: number) => clock.advance(count * 60_000),
-    /** A ready pod, by default of the DaemonSet `web`. */
+    /** Creates a Running and Ready pod. By default its owner is the DaemonSet `web`. */
     async addPod(
       name: string,
       container: Partial<Container>,

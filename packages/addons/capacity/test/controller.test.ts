@@ -1,4 +1,7 @@
-/** These tests check what the controller writes and reports, and how it meets the API server's refusals. `capacity.test.ts` has the features as a whole. */
+/**
+ * Tests the capacity controller's API requests and Events in detail, and how it handles requests that the API server
+ * rejects. `capacity.test.ts` tests the add-on's features at a higher level.
+ */
 import t from 'tap';
 import {
   conflict,
@@ -32,55 +35,61 @@ async function listEvents({ client }: Cell): Promise<readonly string[]> {
 
 const podWrites = ({ calls }: Cell) => calls.filter((call) => /^(create|update|patch|delete) pods/.test(call));
 
-await t.test('the role can change a pod only by resizing, evicting or deleting it', async (t) => {
-  const scales = ['deployments', 'statefulsets', 'replicasets', 'replicationcontrollers'].flatMap((kind) => [
-    `get ${kind}/scale`,
-    `get ${kind}/scale.apps`,
-  ]);
-  const watched = ['verticalpodautoscalers.autoscaling.k8s.io', 'limitranges', 'nodes', 'pods'].flatMap((kind) => [
-    `list ${kind}`,
-    `watch ${kind}`,
-  ]);
-  const writes = [
-    'update verticalpodautoscalers/status.autoscaling.k8s.io',
-    'patch nodes/status',
-    'create events',
-    'patch events',
-    'update events',
-  ];
-  const ofPods = [
-    'list pods.metrics.k8s.io',
-    'update pods/resize',
-    'create pods/eviction',
-    'patch pods/status',
-    'delete pods',
-  ];
-  t.strictSame(rights.toSorted(), [...scales, ...watched, ...writes, ...ofPods].toSorted());
-});
-
-await t.test('a disruption is first tried as a dry run, and each update is an event of its pod', async (t) => {
-  const resized = 'InPlaceResizedByVPA: Pod was resized in place';
-  const [resize, evict] = ['update pods/resize', 'create pods/eviction'];
-  const cases = [
-    [small, [resize], resized],
-    [restarting, [`${evict} (dry run)`, `${resize} (dry run)`, resize], resized],
-    [{}, [`${resize} (dry run)`, `${evict} (dry run)`, evict], 'EvictedByVPA: Pod was evicted'],
-  ] as const;
-  for (const [container, calls, event] of cases) {
-    const cell = await startCell(t);
-    await cell.addPod('a', container);
-    await cell.addAutoscaler(alone);
-    cell.usage.set('a', busy);
-    await cell.minutes(0.5);
-    t.strictSame(
-      [podWrites(cell), await listEvents(cell)],
-      [calls, [`capacity-controller on a: Normal ${event} to apply the recommendation of web`]],
-    );
-  }
-});
+await t.test(
+  "the capacity controller's RBAC rules allow it to change pods only by resize, eviction, status patch or deletion",
+  async (t) => {
+    const scales = ['deployments', 'statefulsets', 'replicasets', 'replicationcontrollers'].flatMap((kind) => [
+      `get ${kind}/scale`,
+      `get ${kind}/scale.apps`,
+    ]);
+    const watched = ['verticalpodautoscalers.autoscaling.k8s.io', 'limitranges', 'nodes', 'pods'].flatMap((kind) => [
+      `list ${kind}`,
+      `watch ${kind}`,
+    ]);
+    const writes = [
+      'update verticalpodautoscalers/status.autoscaling.k8s.io',
+      'patch nodes/status',
+      'create events',
+      'patch events',
+      'update events',
+    ];
+    const ofPods = [
+      'list pods.metrics.k8s.io',
+      'update pods/resize',
+      'create pods/eviction',
+      'patch pods/status',
+      'delete pods',
+    ];
+    t.strictSame(rights.toSorted(), [...scales, ...watched, ...writes, ...ofPods].toSorted());
+  },
+);
 
 await t.test(
-  'a refusal becomes an event, a lost race is ignored, and a pod is not evicted for a size that is denied',
+  'the capacity controller dry-runs a disruptive update first, and records an Event on each pod that it updates',
+  async (t) => {
+    const resized = 'InPlaceResizedByVPA: Pod was resized in place';
+    const [resize, evict] = ['update pods/resize', 'create pods/eviction'];
+    const cases = [
+      [small, [resize], resized],
+      [restarting, [`${evict} (dry run)`, `${resize} (dry run)`, resize], resized],
+      [{}, [`${resize} (dry run)`, `${evict} (dry run)`, evict], 'EvictedByVPA: Pod was evicted'],
+    ] as const;
+    for (const [container, calls, event] of cases) {
+      const cell = await startCell(t);
+      await cell.addPod('a', container);
+      await cell.addAutoscaler(alone);
+      cell.usage.set('a', busy);
+      await cell.minutes(0.5);
+      t.strictSame(
+        [podWrites(cell), await listEvents(cell)],
+        [calls, [`capacity-controller on a: Normal ${event} to apply the recommendation of web`]],
+      );
+    }
+  },
+);
+
+await t.test(
+  'the capacity controller reports rejected resizes as Events, ignores conflicts, and does not evict for a size that a quota denies',
   async (t) => {
     const pod = { group: '', resource: 'pods' };
     const [quota, invalid] = [
@@ -115,39 +124,42 @@ await t.test(
   },
 );
 
-await t.test("a Deployment's pods are evicted only while it has all its replicas, and one a minute", async (t) => {
-  const cell = await startCell(t);
-  const labels = { app: 'web' };
-  const spec = {
-    replicas: 4,
-    selector: { matchLabels: labels },
-    template: { metadata: { labels }, spec: { containers: [{ name: 'main', image: 'none' }] } },
-  };
-  await cell.client
-    .resource(deployments)
-    .create({ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { namespace: 'default', name: 'web' }, spec });
-  const addReplica = (name: string, container = {}) =>
-    cell.addPod(name, container, {}, { kind: 'ReplicaSet', name: 'web-1' });
-  for (const name of ['a', 'b', 'c']) await addReplica(name);
-  await cell.addAutoscaler({ targetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' } });
-  cell.usage.set('b', busy);
-  await cell.minutes(0.25);
-  t.strictSame(await listEvents(cell), [
-    'capacity-controller on web: Warning UpdateDeferred: Pods must be restarted to be resized, but not all replicas are ready',
-  ]);
-  await addReplica('d');
-  await cell.minutes(0.25);
-  t.strictSame(await cell.terminating(), ['a']);
-  await cell.removePod('a');
-  await addReplica('e');
-  await cell.minutes(0.75);
-  t.strictSame(await cell.terminating(), []);
-  await cell.minutes(0.25);
-  t.strictSame(await cell.terminating(), ['b']);
-});
+await t.test(
+  "a VerticalPodAutoscaler evicts a Deployment's pods only while all replicas are ready, and at most one per minute",
+  async (t) => {
+    const cell = await startCell(t);
+    const labels = { app: 'web' };
+    const spec = {
+      replicas: 4,
+      selector: { matchLabels: labels },
+      template: { metadata: { labels }, spec: { containers: [{ name: 'main', image: 'none' }] } },
+    };
+    await cell.client
+      .resource(deployments)
+      .create({ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { namespace: 'default', name: 'web' }, spec });
+    const addReplica = (name: string, container = {}) =>
+      cell.addPod(name, container, {}, { kind: 'ReplicaSet', name: 'web-1' });
+    for (const name of ['a', 'b', 'c']) await addReplica(name);
+    await cell.addAutoscaler({ targetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' } });
+    cell.usage.set('b', busy);
+    await cell.minutes(0.25);
+    t.strictSame(await listEvents(cell), [
+      'capacity-controller on web: Warning UpdateDeferred: Pods must be restarted to be resized, but not all replicas are ready',
+    ]);
+    await addReplica('d');
+    await cell.minutes(0.25);
+    t.strictSame(await cell.terminating(), ['a']);
+    await cell.removePod('a');
+    await addReplica('e');
+    await cell.minutes(0.75);
+    t.strictSame(await cell.terminating(), []);
+    await cell.minutes(0.25);
+    t.strictSame(await cell.terminating(), ['b']);
+  },
+);
 
 await t.test(
-  "evictions of two workloads need no pause between them, and another group's kind has no replica count",
+  'the capacity controller evicts pods of two workloads without a pause, and needs no replica count for custom workload kinds',
   async (t) => {
     const cell = await startCell(t);
     for (const name of ['a', 'b']) {
@@ -163,38 +175,41 @@ await t.test(
   },
 );
 
-await t.test('a new spec takes effect at once, and only autoscalers that update pods are rivals', async (t) => {
-  const cell = await startCell(t);
-  const off = { updatePolicy: { updateMode: 'Off' } } as const;
-  const capped = (memory: string) => ({
-    resourcePolicy: { containerPolicies: [{ containerName: '*', maxAllowed: { memory } }] },
-  });
-  await cell.addPod('a', small);
-  cell.usage.set('a', busy);
-  await cell.addAutoscaler(off, 'first');
-  await cell.addAutoscaler({ ...capped('110Mi'), recommenders: [] }, 'second');
-  await cell.addAutoscaler({ ...off, recommenders: [{ name: 'default' }] }, 'third');
-  await cell.addAutoscaler({ recommenders: [{ name: 'mine' }] }, 'within');
-  const recommendation = { containerRecommendations: [{ containerName: 'main', target: { memory: '9Gi' } }] };
-  await cell.client
-    .resource(verticalPodAutoscalers)
-    .updateStatus({ ...(await cell.autoscaler('within')), status: { recommendation } });
-  await cell.minutes(0.25);
-  t.ok((await cell.autoscaler('third')).status?.recommendation);
-  t.equal((await cell.resourcesOf('a'))?.requests?.['memory'], '110Mi');
-  await cell.client
-    .resource(verticalPodAutoscalers)
-    .patch({ namespace: 'default', name: 'second' }, merge({ spec: capped('120Mi') }));
-  await cell.minutes(0);
-  t.equal((await cell.resourcesOf('a'))?.requests?.['memory'], '120Mi');
-  cell.calls.length = 0;
-  await cell.minutes(0.5);
-  t.strictSame(
-    cell.calls,
-    ['list pods.metrics.k8s.io', 'list pods.metrics.k8s.io'],
-    'a round that changes nothing writes nothing',
-  );
-});
+await t.test(
+  'a VerticalPodAutoscaler spec change takes effect immediately, and autoscalers in mode Off do not conflict with others',
+  async (t) => {
+    const cell = await startCell(t);
+    const off = { updatePolicy: { updateMode: 'Off' } } as const;
+    const capped = (memory: string) => ({
+      resourcePolicy: { containerPolicies: [{ containerName: '*', maxAllowed: { memory } }] },
+    });
+    await cell.addPod('a', small);
+    cell.usage.set('a', busy);
+    await cell.addAutoscaler(off, 'first');
+    await cell.addAutoscaler({ ...capped('110Mi'), recommenders: [] }, 'second');
+    await cell.addAutoscaler({ ...off, recommenders: [{ name: 'default' }] }, 'third');
+    await cell.addAutoscaler({ recommenders: [{ name: 'mine' }] }, 'within');
+    const recommendation = { containerRecommendations: [{ containerName: 'main', target: { memory: '9Gi' } }] };
+    await cell.client
+      .resource(verticalPodAutoscalers)
+      .updateStatus({ ...(await cell.autoscaler('within')), status: { recommendation } });
+    await cell.minutes(0.25);
+    t.ok((await cell.autoscaler('third')).status?.recommendation);
+    t.equal((await cell.resourcesOf('a'))?.requests?.['memory'], '110Mi');
+    await cell.client
+      .resource(verticalPodAutoscalers)
+      .patch({ namespace: 'default', name: 'second' }, merge({ spec: capped('120Mi') }));
+    await cell.minutes(0);
+    t.equal((await cell.resourcesOf('a'))?.requests?.['memory'], '120Mi');
+    cell.calls.length = 0;
+    await cell.minutes(0.5);
+    t.strictSame(
+      cell.calls,
+      ['list pods.metrics.k8s.io', 'list pods.metrics.k8s.io'],
+      'a round that changes nothing writes nothing',
+    );
+  },
+);
 
 const offered = (cpu: string, memory: string) => ({
   'kubernetes.io/batch-cpu': cpu,
@@ -202,7 +217,7 @@ const offered = (cpu: string, memory: string) => ({
 });
 
 await t.test(
-  'an offer is published in steps of 1 % of the node and whole mebibytes, and can be withdrawn',
+  "a node's batch resources are published in steps of 1 % of the node and in whole MiB, and withdrawOffers sets them to zero",
   async (t) => {
     const cell = await startCell(t);
     const resource = cell.client.resource(nodes);
@@ -232,45 +247,54 @@ await t.test(
   },
 );
 
-await t.test('without metrics the controller warns, and offers only what is not requested', async (t) => {
-  const cell = await startCell(t);
-  await cell.addPod('a', small);
-  cell.usage.set('a', busy);
-  await cell.minutes(0.25);
-  cell.faults.set('list pods.metrics.k8s.io', new Error('no metrics'));
-  await cell.addPod('b', { resources: { requests: { cpu: '5' } } });
-  await cell.minutes(0.25);
-  t.strictSame(cell.warnings, [['failed to read the usage of pods', { reason: 'no metrics' }]]);
-  t.hasStrict(await cell.offer(), offered('4400', '94Gi'));
-});
+await t.test(
+  'when the metrics API fails, the capacity controller logs a warning and offers only unrequested capacity to batch pods',
+  async (t) => {
+    const cell = await startCell(t);
+    await cell.addPod('a', small);
+    cell.usage.set('a', busy);
+    await cell.minutes(0.25);
+    cell.faults.set('list pods.metrics.k8s.io', new Error('no metrics'));
+    await cell.addPod('b', { resources: { requests: { cpu: '5' } } });
+    await cell.minutes(0.25);
+    t.strictSame(cell.warnings, [['failed to read the usage of pods', { reason: 'no metrics' }]]);
+    t.hasStrict(await cell.offer(), offered('4400', '94Gi'));
+  },
+);
 
-await t.test('a victim is told why, keeps a shorter grace period, and is evicted once', async (t) => {
-  const cell = await startCell(t);
-  const batch = { resources: { limits: offered('1', '20Gi') } };
-  await cell.addPod('production', small);
-  await cell.addPod('starting', batch, { terminationGracePeriodSeconds: 3 });
-  await cell.setStatus('starting', { phase: 'Pending', startTime: '2026-01-01T00:00:00Z' });
-  for (const name of ['running', 'lingering']) await cell.addPod(name, batch);
-  await cell.client.resource(pods).delete({ namespace: 'default', name: 'lingering' }, { gracePeriodSeconds: 11 });
-  cell.usage.set('production', { cpu: '1', memory: '90Gi' });
-  await cell.minutes(1);
-  const message = 'Other pods on node node need the memory that this batch pod was lent';
-  // The API server leaves one second to a pod whose shortened grace period is already over.
-  for (const [name, seconds] of [
-    ['starting', 3],
-    ['running', 10],
-    ['lingering', 1],
-  ] as const) {
-    const { metadata, status } = await cell.pod(name);
-    t.equal(metadata.deletionGracePeriodSeconds, seconds);
-    t.match(
-      status?.conditions?.find(({ type }) => type === 'DisruptionTarget'),
-      { status: 'True', reason: 'Reclaimed', message, lastTransitionTime: /Z$/ },
+await t.test(
+  'a reclaimed batch pod gets a DisruptionTarget condition and an Event, has at most 10 s of grace, and is evicted only once',
+  async (t) => {
+    const cell = await startCell(t);
+    const batch = { resources: { limits: offered('1', '20Gi') } };
+    await cell.addPod('production', small);
+    await cell.addPod('starting', batch, { terminationGracePeriodSeconds: 3 });
+    await cell.setStatus('starting', { phase: 'Pending', startTime: '2026-01-01T00:00:00Z' });
+    for (const name of ['running', 'lingering']) await cell.addPod(name, batch);
+    await cell.client.resource(pods).delete({ namespace: 'default', name: 'lingering' }, { gracePeriodSeconds: 11 });
+    cell.usage.set('production', { cpu: '1', memory: '90Gi' });
+    await cell.minutes(1);
+    const message = 'Other pods on node node need the memory that this batch pod was lent';
+    // The grace period of `lingering` is 1 s because its deletion began earlier. When a shortened grace period has
+    // already elapsed, the API server sets it to one second.
+    for (const [name, seconds] of [
+      ['starting', 3],
+      ['running', 10],
+      ['lingering', 1],
+    ] as const) {
+      const { metadata, status } = await cell.pod(name);
+      t.equal(metadata.deletionGracePeriodSeconds, seconds);
+      t.match(
+        status?.conditions?.find(({ type }) => type === 'DisruptionTarget'),
+        { status: 'True', reason: 'Reclaimed', message, lastTransitionTime: /Z$/ },
+      );
+    }
+    t.strictSame(
+      (await listEvents(cell)).toSorted(),
+      ['lingering', 'running', 'starting'].map(
+        (name) => `capacity-controller on ${name}: Warning Reclaimed: ${message}`,
+      ),
     );
-  }
-  t.strictSame(
-    (await listEvents(cell)).toSorted(),
-    ['lingering', 'running', 'starting'].map((name) => `capacity-controller on ${name}: Warning Reclaimed: ${message}`),
-  );
-  t.equal(podWrites(cell).length, 6);
-});
+    t.equal(podWrites(cell).length, 6);
+  },
+);

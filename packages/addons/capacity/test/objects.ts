@@ -1,4 +1,4 @@
-/** Builds the pods and autoscalers that the pure functions take. */
+/** Builders for the pods, autoscalers and usage histories that the capacity add-on's unit tests use. */
 import { type Container, type ContainerStatus, type Pod, type PodStatus, timestamp } from '@flotilla/api';
 import type { UsageHistory, VerticalPodAutoscaler } from '@flotilla/capacity';
 
@@ -6,7 +6,7 @@ export const [minuteMs, hourMs, dayMs, mebibyte] = [60_000, 3_600_000, 86_400_00
 export const nowMs = Date.parse('2026-01-01T12:00:00Z');
 export const minutesAgo = (minutes: number): string => timestamp(nowMs - minutes * minuteMs);
 
-/** Returns the value as it is stored, with each number rounded to two decimals. */
+/** Returns a copy of the value after a JSON round trip, with every number rounded to two decimals. */
 export function rounded(value: unknown): unknown {
   const round = (_: string, one: unknown) => (typeof one === 'number' ? Math.round(one * 100) / 100 : one);
   return value === undefined ? undefined : JSON.parse(JSON.stringify(value, round));
@@ -43,7 +43,7 @@ export const exit = (reason: string, minutes: number) => ({
   terminated: { reason, exitCode: 137, finishedAt: minutesAgo(minutes) },
 });
 
-/** Returns an autoscaler of the Deployment `web` that is a day old. */
+/** Returns a VerticalPodAutoscaler that was created a day ago and targets the Deployment `web`. */
 export function autoscaler(
   spec: Partial<VerticalPodAutoscaler['spec']> = {},
   status?: VerticalPodAutoscaler['status'],
@@ -57,7 +57,10 @@ export function autoscaler(
   };
 }
 
-/** Returns a history of ten years, last sampled now. CPU has a mean of 100m and a deviation of 10m, and memory peaks at 1,000 MiB. */
+/**
+ * Returns a usage history that covers ten years and was last sampled at `nowMs`. CPU has a mean of 100m and a standard
+ * deviation of 10m, and the memory peak is 1,000 MiB.
+ */
 export function history(fields: Partial<UsageHistory> = {}): UsageHistory {
   const memoryPeak = { value: 1000 * mebibyte, heldUntilMs: nowMs + dayMs };
   return {

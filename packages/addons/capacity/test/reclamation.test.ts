@@ -1,4 +1,7 @@
-/** These tests check what a node offers to batch pods, and which of them it evicts. The node has 1,000 of each resource. */
+/**
+ * Tests `planNode`: how much capacity a node offers to batch pods, and which batch pods are evicted. The test node has
+ * 1,000 units each of CPU and memory.
+ */
 import t from 'tap';
 import { type BatchPod, type NodeState, type PerResource, planNode } from '@flotilla/capacity';
 import { minuteMs, rounded } from './objects.ts';
@@ -6,7 +9,10 @@ import { minuteMs, rounded } from './objects.ts';
 const both = (amount: number): PerResource => ({ cpu: amount, memory: amount });
 const allocatable = both(1000);
 
-/** A request, and the usage that is measured once a minute for that many minutes. */
+/**
+ * A period in a pod's life: its request, its usage (undefined if there are no metrics), and the number of minutes.
+ * Usage is sampled once a minute.
+ */
 type Period = readonly [request: number, usage: number | undefined, minutes: number];
 
 function offerAfter(...periods: readonly Period[]): unknown {
@@ -23,31 +29,34 @@ function offerAfter(...periods: readonly Period[]): unknown {
   return rounded(offer);
 }
 
-await t.test("the offer is 95 % of the node, less a reservation that follows each pod's usage", async (t) => {
-  const settled: Period = [510, 100, 1000];
-  const cases: readonly (readonly [string, readonly Period[], number])[] = [
-    ['the request is reserved for five minutes', [[510, 100, 6]], 440],
-    ['half an hour later, half the distance is gone', [[510, 100, 36]], 640],
-    ['in the end the usage plus 10 % is reserved', [settled], 840],
-    ['a higher usage counts at once', [settled, [510, 200, 1]], 730],
-    ['the margin ends at the request', [settled, [510, 500, 1]], 440],
-    ['usage beyond the request has no margin', [settled, [510, 600, 1]], 350],
-    ['the offer is never negative', [[510, 990, 1]], 0],
-    ['without metrics the request counts', [settled, [510, undefined, 1]], 440],
-    [
-      'or a higher usage that was seen',
+await t.test(
+  "planNode offers batch pods 95 % of the node, minus a reservation for each ordinary pod that follows the pod's usage",
+  async (t) => {
+    const settled: Period = [510, 100, 1000];
+    const cases: readonly (readonly [string, readonly Period[], number])[] = [
+      ['the request is reserved for five minutes', [[510, 100, 6]], 440],
+      ['half an hour later, half the distance is gone', [[510, 100, 36]], 640],
+      ['in the end the usage plus 10 % is reserved', [settled], 840],
+      ['a higher usage counts at once', [settled, [510, 200, 1]], 730],
+      ['the margin ends at the request', [settled, [510, 500, 1]], 440],
+      ['usage beyond the request has no margin', [settled, [510, 600, 1]], 350],
+      ['the offer is never negative', [[510, 990, 1]], 0],
+      ['without metrics the request counts', [settled, [510, undefined, 1]], 440],
       [
-        [510, 600, 1],
-        [510, undefined, 100],
+        'or a higher usage that was seen',
+        [
+          [510, 600, 1],
+          [510, undefined, 100],
+        ],
+        350,
       ],
-      350,
-    ],
-    ['the reservation survives a gap in the metrics', [settled, [510, undefined, 1], [510, 100, 1]], 840],
-    ['a pod that is resized upwards starts again', [settled, [511, 100, 6]], 439],
-    ['a pod that is resized downwards does not', [settled, [509, 100, 1]], 840],
-  ];
-  for (const [title, periods, offer] of cases) t.equal(offerAfter(...periods), offer, title);
-});
+      ['the reservation survives a gap in the metrics', [settled, [510, undefined, 1], [510, 100, 1]], 840],
+      ['a pod that is resized upwards starts again', [settled, [511, 100, 6]], 439],
+      ['a pod that is resized downwards does not', [settled, [509, 100, 1]], 840],
+    ];
+    for (const [title, periods, offer] of cases) t.equal(offerAfter(...periods), offer, title);
+  },
+);
 
 type Named = BatchPod & { readonly name: string };
 
@@ -65,7 +74,10 @@ const four = [
   batchPod('useful', { priority: 1 }),
 ];
 
-/** Returns the victims after the last sample of a pod that requests 800. Each sample is its usage at a minute. */
+/**
+ * Runs `planNode` for each usage sample of one ordinary pod that requests 800, and returns the batch pods that the last
+ * plan evicts, as text.
+ */
 function victimsAfter(
   samples: readonly (readonly [minute: number, usage: PerResource | undefined])[],
   batch = four,
@@ -80,7 +92,7 @@ function victimsAfter(
 }
 
 await t.test(
-  'batch pods are evicted until the node is large enough, the lowest priority and the youngest first',
+  'planNode evicts batch pods until the shortage is covered, starting with the lowest priority and the youngest pod',
   async (t) => {
     const memory = (amount: number) => ({ cpu: 0, memory: amount });
     const cpu = (amount: number) => ({ cpu: amount, memory: 0 });

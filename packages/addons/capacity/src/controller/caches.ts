@@ -1,4 +1,7 @@
-/** The leader's informers, and the latest usage of all pods. */
+/**
+ * Creates the informers that the capacity controller uses while it is leader, and reads the current resource usage of
+ * pods from the metrics API.
+ */
 import { type Pod, limitRanges, nodes, podMetrics, pods } from '@flotilla/api';
 import { type ApiClient, type EventRecorder, keyOf } from '@flotilla/api-client';
 import type { ControllerTerm } from '@flotilla/api-client/controller';
@@ -9,7 +12,7 @@ import { autoscalerTargetKey, podTargetKeys, verticalPodAutoscalers } from '../r
 export const byNode = 'node';
 export const byTarget = 'target';
 
-/** The key of a pod → the name of a container → its usage. */
+/** The resource usage of containers, keyed first by the pod's `namespace/name` and then by container name. */
 export type Usage = ReadonlyMap<string, ReadonlyMap<string, PerResource>>;
 
 export interface Dependencies {

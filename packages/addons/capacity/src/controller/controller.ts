@@ -1,4 +1,7 @@
-/** The controller of the add-on. Several may run; one leads, and its writes carry the fence of its term. */
+/**
+ * Runs the controller of the `capacity` add-on. Several replicas may run, but only the elected leader reconciles. Its
+ * writes are fenced, so they fail once it has lost leadership.
+ */
 import type { KubeObject, Pod } from '@flotilla/api';
 import { type ApiClient, keyOf, type Replication } from '@flotilla/api-client';
 import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
@@ -12,19 +15,25 @@ import { rightSizer } from './right-size.ts';
 import { electionName } from './rights.ts';
 
 export interface CapacityControllerOptions {
-  /** The caller owns the client, and must close it. */
+  /** The API client. The caller owns it and must close it. */
   readonly client: ApiClient;
-  /** The candidate's name in leader election; unique per process. */
+  /** This replica's identity in leader election. It must be unique per process. */
   readonly identity: string;
-  /** Default: 15. */
+  /** The duration of the leader election lease, in seconds. Default: 15. */
   readonly leaseTtlSeconds?: number | undefined;
-  /** Lets a sole replica hold a long lease, and a restarted one take over at once: see `LeaderElectorOptions`. */
+  /**
+   * Tells leader election how the controller is replicated. A sole replica can then hold a long lease, and take over
+   * immediately after a restart. See `LeaderElectorOptions`.
+   */
   readonly replication?: Replication | undefined;
   readonly logger?: Logger;
   readonly clock?: Clock;
 }
 
-/** Each round reads the usage of all pods, and reconciles all nodes and autoscalers. */
+/**
+ * The interval between rounds. In each round, the controller reads the usage of all pods and reconciles all nodes and
+ * VerticalPodAutoscalers.
+ */
 const roundMs = 15_000;
 
 export function startCapacityController(options: CapacityControllerOptions): Running {
@@ -43,7 +52,8 @@ async function setup(term: ControllerTerm): Promise<void> {
   let usage: Usage = new Map();
   let largestNode: PerResource = { cpu: 0, memory: 0 };
   const dependencies = { client, caches, recorder, clock, usageOf: (pod: Pod) => usage.get(keyOf(pod)) };
-  // Two queues, so that no number of autoscalers can delay an eviction.
+  // Nodes and autoscalers have separate work queues, so that a large number of autoscalers cannot delay the eviction of
+  // batch pods from a node.
   const nodeQueue = term.queue({ name: 'nodes', workers: 4, reconcile: createReclaimer(dependencies) });
   const rightSize = rightSizer(dependencies, () => largestNode);
   const autoscalerQueue = term.queue({ name: 'autoscalers', workers: 4, reconcile: rightSize });
@@ -73,7 +83,8 @@ async function setup(term: ControllerTerm): Promise<void> {
     caches.autoscalers.list().forEach(enqueue);
   };
 
-  // The workers need the usage and the node sizes of a first round.
+  // Run the first round before setup returns, because the queue workers need the pod usage and node sizes that it
+  // reads.
   await term.waitForSync();
   await startRound();
   term.tasks.run('rounds', async () => {

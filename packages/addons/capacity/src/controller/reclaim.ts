@@ -1,4 +1,7 @@
-/** Reconciles one node: publishes its batch resources, and evicts the batch pods whose resources are needed back. */
+/**
+ * Reconciles resource reclamation for one node. It publishes the node's unused capacity as batch resources in the Node
+ * status, and evicts batch pods when other pods need that capacity back.
+ */
 import {
   type Node,
   type Pod,
@@ -27,9 +30,15 @@ import {
 } from '../resources.ts';
 import { type Dependencies, byNode } from './caches.ts';
 
-/** A batch pod's own grace period can only be shorter. */
+/**
+ * The maximum termination grace period for an evicted batch pod. The pod's own `terminationGracePeriodSeconds` applies
+ * if it is shorter.
+ */
 const graceSeconds = 10;
-/** An offer changes in steps of this share of the node, which bounds the writes. */
+/**
+ * The batch resources offered on a node are rounded down to a multiple of this fraction of its allocatable resources,
+ * which limits the number of Node status writes.
+ */
 const offerStep = 0.01;
 
 export function createReclaimer(dependencies: Dependencies): Reconcile {
@@ -64,7 +73,8 @@ export function createReclaimer(dependencies: Dependencies): Reconcile {
     states.set(name, state);
     const steps = perResource((one) => Math.max(1, allocatable[one] * offerStep));
     const rounded = perResource((one) => Math.floor(offer[one] / steps[one]) * steps[one]);
-    // The offer falls first, so that the scheduler does not put a victim's replacement here. No failed write holds up an eviction.
+    // Publish the lower offer before evicting, so that the scheduler does not place an evicted pod's replacement on
+    // this node. The evictions are in `finally` so that they happen even if that write fails.
     try {
       await publish(client, node, rounded, signal);
     } finally {
@@ -75,12 +85,15 @@ export function createReclaimer(dependencies: Dependencies): Reconcile {
   };
 }
 
-/** A pod that names its node may request any amount. Until the kubelet has admitted it, it must not push other pods out. */
+/**
+ * Returns true if the kubelet has admitted the pod. A pod that sets `nodeName` bypasses the scheduler and can request
+ * any amount, so it must not cause evictions of other pods before it is admitted.
+ */
 function isAdmitted({ status }: Pod): boolean {
   return status?.startTime !== undefined || status?.phase === 'Running';
 }
 
-/** Sets the batch resources of all nodes to zero. For when the add-on is disabled. */
+/** Sets the batch resources of all nodes to zero. Called when the add-on is disabled. */
 export async function withdrawOffers(client: ApiClient): Promise<void> {
   const { items } = await client.resource(nodes).list();
   for (const node of items) await unlessNotFound(publish(client, node, { cpu: 0, memory: 0 }));
@@ -110,7 +123,10 @@ async function publish(
   await client.resource(nodes).patch(metadata, patch, { subresource: 'status', signal });
 }
 
-/** Like a preemption, this ignores disruption budgets: they would let a batch pod keep what production needs. */
+/**
+ * Evicts a batch pod: adds the DisruptionTarget condition, deletes the pod and records an Event. Like preemption, it
+ * ignores PodDisruptionBudgets, which would let a batch pod keep resources that production pods need.
+ */
 async function evict(
   { client, recorder, clock }: Dependencies,
   pod: Pod,

@@ -1,4 +1,7 @@
-/** Reconciles one VerticalPodAutoscaler: stores its next status, and then updates its pods. */
+/**
+ * Reconciles one VerticalPodAutoscaler: computes and writes its status, and then resizes or evicts its pods to apply
+ * the recommendation.
+ */
 import {
   type KubeObject,
   deployments,
@@ -34,7 +37,10 @@ import { type Update, isDisruptive, reasonToWait, decidePodUpdate } from '../rig
 import { type Dependencies, byTarget } from './caches.ts';
 
 export const scaledKinds: readonly ResourceType[] = [deployments, statefulSets, replicaSets, replicationControllers];
-/** Long enough for the caches to show the last disruption. */
+/**
+ * The minimum time between two disruptive pod updates (evictions or restarts). It is long enough for the informer
+ * caches to reflect the previous disruption.
+ */
 const disruptionIntervalMs = minuteMs;
 
 export function rightSizer(dependencies: Dependencies, largestNode: () => PerResource): Reconcile {
@@ -79,7 +85,8 @@ export function rightSizer(dependencies: Dependencies, largestNode: () => PerRes
       const message = `Pods must be restarted to be resized, but ${reason}`;
       return recorder.record(current, { type: 'Warning', reason: 'UpdateDeferred', message });
     }
-    // This write fails if the cache is behind, so two disruptions never follow from the same view.
+    // Record the disruption before performing it. This write fails with a conflict if the cached autoscaler is stale,
+    // so the same cached state can never cause two disruptions.
     await resource.updateStatus(
       { ...current, status: { ...current.status, lastDisruptionTime: timestamp(nowMs) } },
       { signal },
@@ -88,12 +95,15 @@ export function rightSizer(dependencies: Dependencies, largestNode: () => PerRes
   };
 }
 
-/** Returns false if the disruption must wait. */
+/**
+ * A function that reserves the right to perform a disruptive pod update now. It returns false if the update must wait.
+ */
 type Claim = (update: Update) => boolean;
 
 /**
- * A restart counts against a budget only once its pod is unready, and one budget may cover several workloads. So no other disruption
- * in a namespace comes close to a restart.
+ * Returns a `Claim` function that keeps a container restart at least `disruptionIntervalMs` apart from any other
+ * disruption in the same namespace. This is needed because a restart counts against a PodDisruptionBudget only once the
+ * pod is unready, and one budget may cover several workloads.
  */
 function disruptionClaims(clock: Clock): Claim {
   const recent = new Map<string | undefined, { readonly method: Update['method']; readonly atMs: number }>();
@@ -107,7 +117,11 @@ function disruptionClaims(clock: Clock): Claim {
   };
 }
 
-/** If several autoscalers would update the same pods, only the oldest does. */
+/**
+ * Returns the name of an older autoscaler in `all` that takes precedence over `autoscaler`, or undefined if there is
+ * none. When several autoscalers would update the same pods, only the oldest does. Autoscalers with update mode `Off`
+ * never conflict.
+ */
 function rivalOf(autoscaler: VerticalPodAutoscaler, all: readonly VerticalPodAutoscaler[]): string | undefined {
   const updates = ({ spec }: VerticalPodAutoscaler): boolean => spec.updatePolicy?.updateMode !== 'Off';
   const rank = ({ metadata }: KubeObject): string => `${metadata.creationTimestamp} ${metadata.name}`;
@@ -115,7 +129,10 @@ function rivalOf(autoscaler: VerticalPodAutoscaler, all: readonly VerticalPodAut
   return updates(autoscaler) ? older?.metadata.name : undefined;
 }
 
-/** 0 for a target without a replica count. */
+/**
+ * Returns the desired replica count of the autoscaler's target, from its scale subresource. Returns 0 if the target is
+ * not one of `scaledKinds`.
+ */
 async function replicasOf(
   { client }: Dependencies,
   { metadata, spec }: VerticalPodAutoscaler,
@@ -129,7 +146,10 @@ async function replicasOf(
   );
 }
 
-/** A rejection by a quota, a LimitRange or a disruption budget becomes an event. The next round tries again. */
+/**
+ * Applies an update to a pod by resizing or evicting it. If a ResourceQuota, a LimitRange or a PodDisruptionBudget
+ * rejects the update, it records an `UpdateFailed` Event, and the next round retries.
+ */
 async function applyUpdate(
   { client, recorder }: Dependencies,
   {
@@ -147,13 +167,15 @@ async function applyUpdate(
   const evict = (dryRun: boolean) =>
     evictPod(client, { namespace, name }, { deleteOptions: { preconditions: { uid } }, dryRun, signal });
   try {
-    // A pod is not evicted for a size that its replacement would be denied. A change of the QoS class is invalid only in place.
+    // Dry-run the resize before evicting, so that a pod is not evicted for a size at which its replacement would be
+    // rejected. Ignore Invalid errors, because a change of QoS class is invalid only for an in-place resize.
     if (method === 'evict')
       await resize(true).catch((error: unknown) => {
         if (!isInvalid(error)) throw error;
       });
     if (method !== 'resize') await evict(true);
-    // A quota's rejection must not use up the claim that other workloads wait for.
+    // Dry-run the resize before claiming the disruption. Otherwise a resize that a ResourceQuota rejects would use up
+    // the claim and block other workloads in the namespace.
     if (method === 'restart') await resize(true);
     if (isDisruptive(update) && !claim(update)) return;
     await (method === 'evict' ? evict(false) : resize(false));

@@ -1,4 +1,4 @@
-/** The controller's rights, apart from those for its election. */
+/** Defines the RBAC rules that the capacity controller needs, apart from those for leader election. */
 import type { rbacV1 } from '@flotilla/api';
 import { verticalPodAutoscalers } from '../right-sizing/autoscaler.ts';
 import { scaledKinds } from './right-size.ts';

@@ -1,12 +1,12 @@
 /**
- * A ValidatingAdmissionPolicy for pods with batch resources. It keeps them in the QoS class BestEffort, which the kernel throttles
- * and kills first, and within what they were lent.
+ * Defines a ValidatingAdmissionPolicy for pods that request batch resources. It keeps those pods in the BestEffort QoS
+ * class, which the kernel throttles and OOM-kills first, and requires limits that equal their batch requests.
  */
 import { batchResources, productionPriority } from '@flotilla/api';
 
 const names = `['${batchResources.cpu}', '${batchResources.memory}']`;
 const containers = '(object.spec.containers + object.spec.?initContainers.orValue([]))';
-// The API server copies a limit to a missing request, so the requests have all names.
+// Checking only the requests is enough, because the API server defaults a missing request to the limit.
 const requestsAnyOf = (list: string): string =>
   `${containers}.exists(c, ${list}.exists(name, c.?resources.?requests[?name].hasValue()))`;
 const metadata = { name: 'batch-pods.flotilla.dev' };
@@ -23,11 +23,11 @@ export const batchPolicy = {
       {
         expression: `${containers}.all(c, ${names}.all(name, c.?resources.?limits[?name].hasValue()
           && sign(quantity(c.resources.limits[name])) > 0 && quantity(c.resources.limits[name]) == quantity(c.resources.requests[name])))`,
-        message: `each container of a batch pod needs positive limits of ${batchResources.cpu} and ${batchResources.memory}, and no other requests of them`,
+        message: `each container of a batch pod must have positive limits for ${batchResources.cpu} and ${batchResources.memory}, and any requests for them must equal the limits`,
       },
       {
         expression: `${containers}.all(c, !c.?resources.?limits[?'${batchResources.cpu}'].orValue('').endsWith('m'))`,
-        message: `${batchResources.cpu} counts millicores: half a core is 500, not 500m`,
+        message: `${batchResources.cpu} is measured in millicores: half a core is 500, not 500m`,
       },
       {
         expression: `!has(object.spec.resources) && !${requestsAnyOf("['cpu', 'memory']")}`,

@@ -1,9 +1,9 @@
 /**
- * Borg's resource reclamation on one node. Each ordinary pod has a reservation: it starts at the request, and then follows the usage
- * with a margin. What is not reserved is offered to batch pods.
+ * Plans resource reclamation on one node, as Borg does. Each ordinary (non-batch) pod has a reservation, which starts
+ * at its request and then follows its usage plus a margin. The unreserved capacity is offered to batch pods.
  *
- * Evictions depend on the current usage, not on reservations. So a new leader, which starts from the requests again, offers less for a
- * while but evicts nobody.
+ * Evictions depend on current usage, not on reservations. So a new leader, whose reservations start from the requests
+ * again, offers less for a while but does not evict any pods because of that.
  */
 import { type Peak, nextPeak } from '../peak.ts';
 import { type PerResource, type ResourceName, minuteMs, perResource, sumResources } from '../resources.ts';
@@ -11,7 +11,7 @@ import { type PerResource, type ResourceName, minuteMs, perResource, sumResource
 export interface OrdinaryPod {
   readonly uid: string;
   readonly request: PerResource;
-  /** Undefined if it was not measured. */
+  /** The pod's current usage. Undefined if the metrics API has no sample for the pod. */
   readonly usage: PerResource | undefined;
 }
 
@@ -29,9 +29,12 @@ export interface NodeLoad<Batch extends BatchPod> {
 }
 
 export interface NodeState {
-  /** Keyed by UID. */
+  /** The CPU and memory reservations of each ordinary pod, keyed by pod UID. */
   readonly reservations: ReadonlyMap<string, PerResource<Reservation>>;
-  /** Since when batch pods have had less CPU than they requested. */
+  /**
+   * The time since which the node has continuously had too little CPU for the requests of its batch pods. Undefined if
+   * it has enough.
+   */
   readonly throttledSinceMs: number | undefined;
 }
 
@@ -41,16 +44,22 @@ interface Reservation extends Peak {
 
 export interface NodePlan<Batch extends BatchPod> {
   readonly state: NodeState;
-  /** The node's allocatable batch resources. */
+  /** The amounts to publish as the node's allocatable batch resources. */
   readonly offer: PerResource;
   readonly victims: readonly { readonly pod: Batch; readonly resource: ResourceName }[];
 }
 
 const pace = { waitMs: 5 * minuteMs, halfLifeMs: 30 * minuteMs };
 const margin = 1.1;
-/** The rest is left to the system, and to usage that rises between two samples. */
+/**
+ * The fraction of a node's allocatable resources that can be reserved or offered to batch pods. The rest is headroom
+ * for the system and for usage that rises between two samples.
+ */
 const offeredShare = 0.95;
-/** The kernel throttles batch pods at once, by their CPU weight. They are evicted if that goes on. */
+/**
+ * How long a CPU shortage may last before batch pods are evicted. Until then, the kernel protects other pods by
+ * throttling the batch pods through their low CPU weight.
+ */
 const throttledMaxMs = 5 * minuteMs;
 
 export function planNode<Batch extends BatchPod>(load: NodeLoad<Batch>, last: NodeState | undefined): NodePlan<Batch> {
@@ -66,7 +75,8 @@ export function planNode<Batch extends BatchPod>(load: NodeLoad<Batch>, last: No
       return perResource((name) => Math.max(next[name].value, usage ? 0 : request[name]));
     }),
   );
-  // A pod has no claim to CPU beyond its request, but memory that it has taken is gone.
+  // Count an ordinary pod's CPU usage only up to its request, since it is not entitled to more. Count its memory usage
+  // in full, because memory in use cannot be given to batch pods.
   const needed = sumResources(
     ordinary.flatMap(({ request, usage }) => (usage ? [{ ...usage, cpu: Math.min(usage.cpu, request.cpu) }] : [])),
   );
@@ -85,13 +95,17 @@ function nextReservation(
   known: Reservation | undefined,
   { request, usage, atMs }: { readonly request: number; readonly usage: number | undefined; readonly atMs: number },
 ): Reservation {
-  // A pod that was resized upwards is expected to use more, like a new one.
+  // Reset the reservation to the request if the pod is new or its request was increased, because its usage is then
+  // expected to grow.
   const peak = known && request <= known.request ? known : { value: request, heldUntilMs: atMs + pace.waitMs };
   if (usage === undefined) return { ...peak, request };
   return { ...nextPeak(peak, { usage: Math.min(usage * margin, Math.max(usage, request)), atMs }, pace), request };
 }
 
-/** The lowest priority goes first, and then the youngest, which loses the least work. */
+/**
+ * Selects batch pods to evict until the shortage is covered. Pods with the lowest priority are chosen first, and among
+ * those the youngest, because evicting them loses the least work.
+ */
 function victimsFor<Batch extends BatchPod>(
   batch: readonly Batch[],
   shortage: PerResource,

@@ -1,6 +1,8 @@
 /**
- * A MutatingAdmissionPolicy that gives a new pod its recommendation, in place of upstream's webhook. Its parameters are the
- * VerticalPodAutoscalers of the pod's namespace. Quotas and LimitRanges judge the pod afterwards. It is `podTargetKeys` and `sizedTo` in CEL.
+ * Defines a MutatingAdmissionPolicy that applies the recommended resources to each new pod, replacing the admission
+ * webhook of the upstream Vertical Pod Autoscaler. Its parameters are the VerticalPodAutoscalers in the pod's
+ * namespace. ResourceQuotas and LimitRanges validate the pod after this mutation. The CEL expressions mirror the
+ * functions `podTargetKeys` and `sizedTo`.
  */
 import { batchResources } from '@flotilla/api';
 import { mebibyte } from '../resources.ts';
@@ -23,7 +25,8 @@ const conditions = {
 
 const variables = {
   policies: 'params.spec.?resourcePolicy.?containerPolicies.orValue([])',
-  // `ratios` has limit ÷ request for each limit that is scaled.
+  // One entry per container that has a recommendation. `ratios` holds limit ÷ request for each resource whose limit is
+  // scaled along with its request.
   containers: `object.spec.containers.map(c, params.status.recommendation.containerRecommendations.filter(r, r.containerName == c.name).map(r, {
     'name': dyn(c.name),
     'target': dyn(r.target.transformMap(name, amount, string(amount))),
@@ -55,7 +58,7 @@ const metadata = { name: `${plural}.${group}` };
 export const sizingPolicy = {
   metadata,
   spec: {
-    // A pod of the template's size is better than no pod.
+    // Ignore policy failures, because creating the pod with its template's resources is better than rejecting it.
     failurePolicy: 'Ignore',
     reinvocationPolicy: 'Never',
     paramKind: { apiVersion, kind },

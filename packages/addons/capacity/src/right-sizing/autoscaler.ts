@@ -1,4 +1,7 @@
-/** The VerticalPodAutoscaler of `autoscaling.k8s.io/v1`, with the fields that are honored, and the pods that one controls. */
+/**
+ * Defines the VerticalPodAutoscaler type of `autoscaling.k8s.io/v1`, limited to the fields that Flotilla supports, and
+ * the functions that match an autoscaler to its pods.
+ */
 import { type KubeObject, type Pod, type ResourceList, controllerOf, isBatchPod } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 import type { ResourceName } from '../resources.ts';
@@ -17,7 +20,7 @@ export interface VerticalPodAutoscaler extends KubeObject {
 }
 
 export interface ContainerPolicy {
-  /** `*` stands for the containers without a policy of their own. */
+  /** The name of the container that this policy applies to. `*` matches all containers that no other policy names. */
   readonly containerName: string;
   readonly mode?: 'Auto' | 'Off';
   readonly minAllowed?: ResourceList;
@@ -30,9 +33,12 @@ export interface AutoscalerStatus {
   readonly observedGeneration?: number | undefined;
   readonly recommendation?: { readonly containerRecommendations?: readonly Recommendation[] } | undefined;
   readonly conditions?: readonly Condition[];
-  /** Not upstream: all that the recommender remembers, in place of a VerticalPodAutoscalerCheckpoint. */
+  /**
+   * A Flotilla extension: the recommender's complete usage history for each container. It replaces upstream's
+   * VerticalPodAutoscalerCheckpoint objects.
+   */
   readonly history?: readonly ContainerHistory[] | undefined;
-  /** Not upstream: when a pod was last due to be evicted or restarted. */
+  /** A Flotilla extension: the time of the controller's last attempt to evict or restart one of the pods. */
   readonly lastDisruptionTime?: string | undefined;
 }
 
@@ -54,7 +60,7 @@ export interface Condition {
 export interface ContainerHistory {
   readonly containerName: string;
   readonly usage: UsageHistory;
-  /** The time of the last OOM kill that has been counted. */
+  /** The time of the most recent OOM kill that is already included in `usage`, so that it is not counted twice. */
   readonly oomKilledAtMs?: number | undefined;
 }
 
@@ -81,7 +87,8 @@ export function autoscalerTargetKey({ metadata, spec: { targetRef } }: VerticalP
 }
 
 /**
- * The targets that a pod belongs to: its controller, and the Deployment or CronJob that this is named after. `admission.ts` has the
+ * Returns the `namespace/kind/name` keys of the workloads through which an autoscaler can target a pod: the pod's
+ * controller and, judging by that controller's name, its parent Deployment or CronJob. `admission.ts` implements the
  * same rule in CEL.
  */
 export function podTargetKeys(pod: Pod): readonly string[] {

@@ -1,4 +1,7 @@
-/** The CustomResourceDefinition. It has only the fields that are honored, so the API server reports any other as unknown. */
+/**
+ * Defines the CustomResourceDefinition of VerticalPodAutoscaler. Its schema has only the supported fields, so the API
+ * server reports any other field as unknown.
+ */
 import { resourceNames } from '../resources.ts';
 import { updateModes, verticalPodAutoscalers } from './autoscaler.ts';
 
@@ -20,7 +23,10 @@ const quantity = {
 };
 const amounts = objectOf({ cpu: quantity, memory: quantity });
 
-/** More than a kubelet runs in a pod. */
+/**
+ * The maximum length of the per-container lists in a VerticalPodAutoscaler. It is more than the number of containers
+ * that a kubelet runs in one pod.
+ */
 export const maxContainers = 100;
 
 const containerPolicy = {
@@ -49,7 +55,8 @@ const spec = objectOf(
       ...objectOf({ apiVersion: text, kind: text, name: text }, 'kind', 'name'),
       ...rules({
         rule: 'self.kind == oldSelf.kind && self.name == oldSelf.name',
-        message: 'the usage history belongs to the old target: create another VerticalPodAutoscaler',
+        message:
+          'the target cannot be changed, because the usage history belongs to the old target: create another VerticalPodAutoscaler',
       }),
     },
     updatePolicy: objectOf({ updateMode: oneOf(...updateModes), minReplicas: { type: 'integer', minimum: 1 } }),

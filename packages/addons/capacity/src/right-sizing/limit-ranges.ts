@@ -1,4 +1,7 @@
-/** The requests that LimitRanges admit for a container. A recommendation outside them would keep all new pods from being created. */
+/**
+ * Computes the range of requests that a namespace's LimitRanges allow for a container. A recommendation outside that
+ * range would cause all new pods of the workload to be rejected.
+ */
 import { type LimitRange, type Pod, podResources, quantityMillis } from '@flotilla/api';
 import { memoizedWeakly } from '@flotilla/base';
 import { type ResourceName, amountIn } from '../resources.ts';
@@ -12,7 +15,7 @@ interface Sizing {
   readonly pods: readonly Pod[];
   readonly containerName: string;
   readonly name: ResourceName;
-  /** True if the limit keeps its ratio to the request. */
+  /** True if the container's limit is scaled along with its request, keeping their ratio. */
   readonly scalesLimit: boolean;
   readonly lastTarget: number | undefined;
 }
@@ -26,7 +29,8 @@ export function admittedRequests(limitRanges: readonly LimitRange[], sizing: Siz
     .filter(({ min, max, maxLimitRequestRatio }) => min?.[name] ?? max?.[name] ?? maxLimitRequestRatio?.[name])
     .flatMap((item) => {
       const bounds = item.type === 'Container' ? boundsOf(item, name) : { min: 0, max: Infinity };
-      // Without pods the limits are unknown, so the target stays where it was admitted.
+      // With no pods, the container's limits are unknown and the allowed range cannot be computed. Keep the previous
+      // target, which is known to be allowed.
       if (pods.length === 0 && lastTarget !== undefined)
         return [bounds, { min: lastTarget, max: Math.max(lastTarget, bounds.min) }];
       return [bounds, ...pods.flatMap((pod) => rangeIn(pod, item, sizing) ?? [])];
@@ -41,7 +45,11 @@ function boundsOf({ min, max }: Item, name: ResourceName): Range {
   return { min: amountIn(min, name) ?? 0, max: amountIn(max, name) ?? Infinity };
 }
 
-/** The containers share the bounds of a whole pod in proportion to their present sizes. */
+/**
+ * Returns the range of requests that one LimitRange item allows for a container of the given pod, or undefined if the
+ * container has no request. Bounds of type `Pod` are divided among the containers in proportion to their current
+ * requests.
+ */
 function rangeIn({ spec }: Pod, item: Item, { containerName, name, scalesLimit }: Sizing): Range | undefined {
   const { resources } = resourcesIn(spec).containers.get(containerName) ?? {};
   const own = amountIn(resources?.requests, name);
@@ -56,7 +64,10 @@ function rangeIn({ spec }: Pod, item: Item, { containerName, name, scalesLimit }
   return { min: Math.max(min, forRatio) * (own / request), max: max * (own / request) };
 }
 
-/** Each container of a pod asks for these, for each resource and each limit. */
+/**
+ * Returns a pod's containers by name, and its total requests and limits. It is memoized because it is called for every
+ * combination of container, resource and LimitRange item.
+ */
 const resourcesIn = memoizedWeakly((spec: Pod['spec']) => ({
   containers: new Map(spec.containers.map((container) => [container.name, container])),
   requests: podResources(spec, 'requests'),

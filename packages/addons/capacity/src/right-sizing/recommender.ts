@@ -1,4 +1,7 @@
-/** The next status of a VerticalPodAutoscaler. Its history is all the state there is, so a new leader carries on where the last one stopped. */
+/**
+ * Computes the next status of a VerticalPodAutoscaler. The usage history in the status is the recommender's only state,
+ * so a new leader continues where the previous one stopped.
+ */
 import { type ContainerStatus, type LimitRange, type Pod, timestamp } from '@flotilla/api';
 import {
   type PerResource,
@@ -25,12 +28,12 @@ import { type Range, admittedRequests } from './limit-ranges.ts';
 
 export interface Observation {
   readonly autoscaler: VerticalPodAutoscaler;
-  /** The pods of its target, including finished ones. */
+  /** The pods of the autoscaler's target workload, including finished pods. */
   readonly pods: readonly Pod[];
-  /** The name of an older autoscaler that updates the same pods. */
+  /** The name of an older autoscaler that already updates the same pods, if there is one. */
   readonly rival: string | undefined;
   readonly limitRanges: readonly LimitRange[];
-  /** The largest allocatable amounts of any node. */
+  /** For each resource, the largest allocatable amount on any node. Recommendations are capped at these amounts. */
   readonly largestNode: PerResource;
   readonly nowMs: number;
   usageOf(pod: Pod, containerName: string): PerResource | undefined;
@@ -43,7 +46,7 @@ export function nextStatus(observation: Observation): AutoscalerStatus {
   const { autoscaler, pods, rival } = observation;
   const { status, metadata } = autoscaler;
   const names = new Set(pods.flatMap(({ spec }) => spec.containers.map(({ name }) => name)));
-  // A workload that is scaled to zero keeps its history.
+  // If there are no pods, keep the existing history, so that a workload that is scaled to zero does not lose it.
   const history =
     pods.length === 0
       ? (status?.history ?? [])
@@ -64,7 +67,7 @@ export function nextStatus(observation: Observation): AutoscalerStatus {
   };
 }
 
-/** The time of the container's latest exit, if that was an OOM kill. */
+/** Returns the time of the container's most recent termination if it was an OOM kill, and otherwise undefined. */
 export function oomKilledAtMs({ state, lastState }: ContainerStatus): number | undefined {
   const exit = state?.terminated ?? lastState?.terminated;
   return exit?.reason === 'OOMKilled' && exit.finishedAt ? Date.parse(exit.finishedAt) : undefined;
@@ -74,7 +77,7 @@ function nextHistory(observation: Observation, containerName: string): Container
   const { autoscaler, pods, nowMs } = observation;
   const known = autoscaler.status?.history?.find((one) => one.containerName === containerName);
   let { usage, oomKilledAtMs: lastKillMs } = known ?? {};
-  // All replicas get the same size, so the busiest one counts.
+  // Sample the highest usage among the replicas, because all replicas get the same recommendation.
   const samples = pods.flatMap((pod) => observation.usageOf(pod, containerName) ?? []);
   if (samples.length > 0 && Math.abs(nowMs - (usage?.sampledAtMs ?? -Infinity)) >= sampleIntervalMs) {
     usage = withSample(
@@ -86,7 +89,8 @@ function nextHistory(observation: Observation, containerName: string): Container
   for (const { spec, status } of pods) {
     const container = status?.containerStatuses?.find(({ name }) => name === containerName);
     const killMs = container && oomKilledAtMs(container);
-    // A time from a node whose clock is far ahead would hide all later kills.
+    // Skip OOM kills that were already counted or are dated more than a minute in the future. Recording a time from a
+    // node whose clock is far ahead would make all later kills look already counted.
     if (!killMs || killMs <= (known?.oomKilledAtMs ?? 0) || killMs > nowMs + minuteMs) continue;
     const { requests } =
       container.resources ?? spec.containers.find(({ name }) => name === containerName)?.resources ?? {};
@@ -118,7 +122,10 @@ function recommend(observation: Observation, { containerName, usage }: Container
   };
 }
 
-/** The requests that the container's policy and the LimitRanges allow, and that some node can hold. */
+/**
+ * Returns the range of requests that the container policy and the LimitRanges allow, capped at the size of the largest
+ * node.
+ */
 function allowedRange(observation: Observation, containerName: string, name: ResourceName): Range {
   const { autoscaler, pods, limitRanges, largestNode } = observation;
   const { minAllowed, maxAllowed, controlledValues } = findContainerPolicy(autoscaler, containerName);

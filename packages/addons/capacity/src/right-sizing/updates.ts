@@ -1,4 +1,7 @@
-/** Decides how running pods get to their recommendation: in place if possible, and otherwise one disruption at a time. */
+/**
+ * Decides how to apply a recommendation to running pods: by an in-place resize if possible, and otherwise by restarting
+ * or evicting one pod at a time.
+ */
 import { type Container, type Pod, isFinished, isReady, isTerminating, qosClassOf } from '@flotilla/api';
 import { type ResourceName, amountIn, minuteMs, formatResourceQuantity, resourceNames } from '../resources.ts';
 import {
@@ -13,12 +16,18 @@ export interface Update {
   readonly pod: Pod;
   /** All containers of the pod, with their new resources. */
   readonly containers: readonly Container[];
-  /** `restart` is a resize that a container's `resizePolicy` makes it restart for. */
+  /**
+   * How the update is applied. `restart` is an in-place resize that restarts a container, because the container's
+   * `resizePolicy` requires it.
+   */
   readonly method: 'resize' | 'restart' | 'evict';
 }
 
 const deferredMaxMs = 5 * minuteMs;
-/** Slows the churn if something keeps new pods from getting their recommendation. */
+/**
+ * The minimum age at which a pod that was created after its autoscaler may be evicted, unless it was OOM-killed. This
+ * slows down an eviction loop if new pods keep starting without the recommended resources.
+ */
 const evictableAfterMs = 10 * minuteMs;
 
 export function decidePodUpdate(autoscaler: VerticalPodAutoscaler, pod: Pod, nowMs: number): Update | undefined {
@@ -36,12 +45,18 @@ export function decidePodUpdate(autoscaler: VerticalPodAutoscaler, pod: Pod, now
   return wantsEviction && isEvictable(autoscaler, pod, nowMs) ? { pod, containers, method: 'evict' } : undefined;
 }
 
-/** Restarting a pod disrupts nothing if it has no node, or is down for lack of memory. */
+/**
+ * Returns true if the update interrupts a pod that may be serving. A plain resize does not, nor does restarting or
+ * evicting a pod that is unscheduled, or unready after an OOM kill.
+ */
 export function isDisruptive({ pod, method }: Update): boolean {
   return method !== 'resize' && !!pod.spec.nodeName && (isReady(pod) || !wasOomKilled(pod));
 }
 
-/** Why none of the pods may be disrupted now; undefined if one may. @param replicas how many the target wants */
+/**
+ * Returns the reason why none of the workload's pods may be disrupted now, or undefined if one pod may be.
+ * @param replicas the desired replica count of the workload
+ */
 export function reasonToWait(
   { spec }: VerticalPodAutoscaler,
   pods: readonly Pod[],
@@ -80,7 +95,10 @@ function changeOf(autoscaler: VerticalPodAutoscaler, old: Container): Change {
   return { container, changed, isLarge };
 }
 
-/** A limit keeps its ratio to the request. One that is not scaled caps the request. */
+/**
+ * Returns the container with its request for one resource set to `target`. The limit is scaled to keep its ratio to the
+ * request. If the limit is not scaled, as with `RequestsOnly`, the request is capped at the limit.
+ */
 function sizedTo(
   container: Container,
   { name, target }: { readonly name: ResourceName; readonly target: number },
@@ -108,7 +126,10 @@ function needsRestart({ container: { resizePolicy = [] }, changed }: Omit<Change
   );
 }
 
-/** True while a container waits for the restart that its resize needs. */
+/**
+ * Returns true if a container of the pod has been resized in the spec, but has not yet had the restart that its
+ * `resizePolicy` requires.
+ */
 function isRestarting({ spec, status }: Pod): boolean {
   return spec.containers.some((container) => {
     const actual = status?.containerStatuses?.find(({ name }) => name === container.name)?.resources;
@@ -123,7 +144,7 @@ function pendingResize({ status }: Pick<Pod, 'status'>) {
   return status?.conditions?.find(({ type }) => type === 'PodResizePending');
 }
 
-/** True if the pod's node can't give it the new size. */
+/** Returns true if the pod's resize is infeasible on its node, or has been pending for at least `deferredMaxMs`. */
 function isStuck(pod: Pod, nowMs: number): boolean {
   const { reason, lastTransitionTime } = pendingResize(pod) ?? {};
   return reason === 'Infeasible' || nowMs - Date.parse(lastTransitionTime ?? '') >= deferredMaxMs;
