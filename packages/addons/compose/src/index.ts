@@ -1,4 +1,4 @@
-/** The add-on `compose`: Compose projects and Swarm services on a cluster. */
+/** The public API of the `compose` add-on, which runs Docker Compose projects and Swarm services on a cluster. */
 export { enableCompose } from './controller/installation.ts';
 export { type Manifests, buildManifests } from './plan/manifests.ts';
 export { findSpecProblems } from './plan/problems.ts';

@@ -1,4 +1,7 @@
-/** The caches of the controller, and the view of one StackService that its plans get. */
+/**
+ * Creates the informer caches of the Compose controller, and collects from them the input for planning one
+ * StackService.
+ */
 import {
   type KubeObject,
   type Service,
@@ -40,10 +43,13 @@ export const byPort = 'port';
 const byObject = 'object';
 const byNamespace = 'namespace';
 const byNetwork = 'network';
-/** The namespace of a StackService that has the other services' names in /etc/hosts. */
+/** The name of the index, by namespace, of StackServices whose pods resolve other services through /etc/hosts. */
 const byHostsNamespace = 'hosts namespace';
 
-/** The key of the StackService that an object is part of. */
+/**
+ * Returns the `namespace/name` key of the StackService that an object belongs to, taken from the object's service
+ * label.
+ */
 export function stackServiceKeyOf({ metadata }: KubeObject): string {
   return nameKey({ namespace: metadata.namespace, name: metadata.labels?.[serviceLabel] ?? '' });
 }
@@ -52,7 +58,10 @@ export function balancedPorts({ spec }: Service): readonly string[] {
   return spec.type === 'LoadBalancer' ? (spec.ports ?? []).map(({ port, protocol }) => `${port}/${protocol}`) : [];
 }
 
-/** The ports that the Service's load balancer has got, in the form of `balancedPorts`. */
+/**
+ * Returns the ports that have actually been assigned to the Service's load balancer, according to its status, as
+ * `port/protocol` strings.
+ */
 const servedPorts = memoizedWeakly(({ status }: Service): ReadonlySet<string> => {
   const [first] = status?.loadBalancer?.ingress ?? [];
   return new Set(first?.ports?.map(({ port, protocol }) => `${port}/${protocol}`));
@@ -82,7 +91,7 @@ export function createCaches(term: ControllerTerm) {
       indexers: { [byObject]: ({ involvedObject }) => [involvedObject.uid ?? ''] },
     }),
     pods: parts(pods),
-    /** The kinds that the controller writes, by name. */
+    /** The informers for the kinds of objects that the controller creates and updates, keyed by kind. */
     owned: {
       NetworkPolicy: parts(networkPolicies),
       Service: parts(services, {
@@ -100,7 +109,10 @@ export function ownedBy<T extends KubeObject>(informer: Informer<T>, service: St
   return informer.byIndex(byService, keyOf(service)).filter((object) => isControlledBy(object, service));
 }
 
-/** Returns the StackServices whose /etc/hosts may have the address of this Service or pod. */
+/**
+ * Returns the StackServices whose /etc/hosts may contain the address of the given Service or pod, so that they can be
+ * reconciled when it changes.
+ */
 export function findHostsReaders(
   caches: Caches,
   { metadata: { namespace = '' } }: KubeObject,
@@ -125,7 +137,8 @@ export function observeService(
   ];
   const own = ownedBy(owned.Service, service);
   const all = caches.nodes.list();
-  // A load balancer keeps its status while it asks for a port that it does not get.
+  // `isPortTaken` below checks the ports in the other Service's status. A LoadBalancer Service keeps its old status
+  // while it requests a new port that it cannot get, so its spec does not prove that it has the port.
   return {
     service,
     cluster: {

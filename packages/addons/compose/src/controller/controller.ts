@@ -1,4 +1,7 @@
-/** The controller of StackServices. Several may run; one leads, and its writes carry the fence of its term. */
+/**
+ * Runs the StackService controller. Several replicas may run, but only the elected leader reconciles. Its writes are
+ * fenced, so they fail once it has lost leadership.
+ */
 import { type KubeObject, type Namespace, type Node, type Service, deepEqual, listDockerNetworks } from '@flotilla/api';
 import { type ApiClient, type Informer, type WorkQueue, keyOf, nameKey, type Replication } from '@flotilla/api-client';
 import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
@@ -17,15 +20,18 @@ import { electionName } from './installation.ts';
 import { createReconciler } from './reconcile.ts';
 
 export interface ComposeControllerOptions {
-  /** The caller owns the client, and must close it. */
+  /** The API client. The caller owns it and must close it. */
   readonly client: ApiClient;
-  /** The candidate's name in leader election; unique per process. */
+  /** This replica's identity in leader election. It must be unique per process. */
   readonly identity: string;
-  /** Default: 15. */
+  /** The duration of the leader election lease, in seconds. Default: 15. */
   readonly leaseTtlSeconds?: number | undefined;
-  /** Lets a sole replica hold a long lease, and a restarted one take over at once: see `LeaderElectorOptions`. */
+  /**
+   * Tells leader election how the controller is replicated. A sole replica can then hold a long lease, and take over
+   * immediately after a restart. See `LeaderElectorOptions`.
+   */
   readonly replication?: Replication | undefined;
-  /** Default: the nodes are machines of their own. */
+  /** Describes the machine on which all nodes of a local cluster run. Omit it if each node is a separate machine. */
   readonly host?: LocalHost | undefined;
   readonly logger?: Logger;
   readonly clock?: Clock;

@@ -1,4 +1,7 @@
-/** The cluster's side of the add-on. It has an entry point of its own, so that a control plane does not load the commands' side. */
+/**
+ * The entry point for the part of the Compose add-on that runs in the cluster. It is separate from the package's main
+ * entry point, so that the control plane does not load the code of the CLI commands.
+ */
 export { stackServiceDefinition } from '../stack-service/definition.ts';
 export { stackServices } from '../stack-service/stack-service.ts';
 export { type ComposeControllerOptions, startComposeController } from './controller.ts';

@@ -1,4 +1,7 @@
-/** The rights and the policy of the add-on, and how a command enables it. */
+/**
+ * Defines the RBAC rules and the admission policy of the Compose add-on, and the function with which CLI commands
+ * enable the add-on.
+ */
 import { type KubeObject, addonSettings, configMaps, isAddonEnabled, type rbacV1 } from '@flotilla/api';
 import { type ApiClient, isForbidden, isNotFound, setAddons, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, OperatingError, sleep, systemClock } from '@flotilla/base';
@@ -17,12 +20,18 @@ const written = [
   ['networking.k8s.io', 'networkpolicies'],
 ] as const;
 
-/** The controller creates the claims of anonymous volumes, and can neither change nor delete one. */
+/**
+ * The API group and resource of PersistentVolumeClaims. The controller creates them for anonymous volumes, but is not
+ * allowed to update or delete them.
+ */
 const claims = ['', 'persistentvolumeclaims'] as const;
 
 const reads = ['get', 'list', 'watch'];
 
-/** The controller's ClusterRole. It can't read Secrets, and can't change a StackService's spec. It deletes those of `run --rm`. */
+/**
+ * The rules of the controller's ClusterRole. The controller cannot read Secrets or change a StackService's spec. It can
+ * delete StackServices, in order to clean up after `compose run --rm`.
+ */
 export const controllerRules: readonly rbacV1.PolicyRule[] = [
   { verbs: ['list', 'watch', 'delete'], apiGroups: [group], resources: [plural] },
   { verbs: ['update'], apiGroups: [group], resources: [`${plural}/status`] },
@@ -36,8 +45,9 @@ export const controllerRules: readonly rbacV1.PolicyRule[] = [
 ];
 
 /**
- * A ValidatingAdmissionPolicy: the controller does nothing for a user that the user could not do directly. It covers the status too,
- * which holds the spec that runs.
+ * A ValidatingAdmissionPolicy that prevents privilege escalation through the controller: to write a StackService, a
+ * user must be allowed to create every kind of object that the controller creates for it. The policy also covers the
+ * status subresource, because the status contains the spec that actually runs.
  */
 export const writersPolicy: Pick<KubeObject, 'metadata'> & { readonly spec: unknown } = {
   metadata: { name: `${plural}.${group}` },
@@ -53,7 +63,8 @@ export const writersPolicy: Pick<KubeObject, 'metadata'> & { readonly spec: unkn
         },
       ],
     },
-    // The garbage collector removes finalizers.
+    // Skip updates that change only metadata, so that the garbage collector can remove finalizers without having these
+    // permissions.
     matchConditions: [
       {
         name: 'changes-what-runs',
@@ -70,10 +81,10 @@ export const writersPolicy: Pick<KubeObject, 'metadata'> & { readonly spec: unkn
 };
 
 /**
- * Enables the add-on unless it is, and waits until StackServices are served. A user who may not see the settings relies on an
- * administrator having done that.
- * @param enableTimeoutMs how long the add-on may take to start
- * @throws OperatingError `ADDON_DISABLED`
+ * Enables the Compose add-on if it is disabled, and waits until the API server serves StackServices. If the user is not
+ * allowed to access the add-on settings, an administrator must have enabled the add-on already.
+ * @param enableTimeoutMs how long to wait for the add-on to start
+ * @throws OperatingError `ADDON_DISABLED` if StackServices are not served in time
  */
 export async function enableCompose(
   client: ApiClient,
@@ -111,7 +122,8 @@ async function isServed(client: ApiClient, signal: AbortSignal | undefined): Pro
     await client.resource(stackServices).list({ namespace: 'default', limit: 1, signal });
     return true;
   } catch (error) {
-    // A user with rights in other namespaces gets the answer with the first write.
+    // Treat Forbidden as served: the user may have permissions only in other namespaces. If the add-on is in fact
+    // disabled, the user's first write will fail.
     if (isForbidden(error)) return true;
     if (isNotFound(error)) return false;
     throw error;

@@ -1,10 +1,11 @@
 /**
- * Carries out the plan of one StackService.
+ * Reconciles one StackService by writing the objects and the status that its plan calls for.
  *
- * - A step of the rollout is stored before anything follows from it, and each write is awaited in its cache. So no decision is made
- *   twice from a stale view, and a rolled-back spec never comes back.
- * - The only StackServices that it deletes are one-off containers that ask for it.
- * - It writes only in the StackService's namespace, and only objects that it has created for this StackService.
+ * - Each rollout step is saved in the status before it is acted on, and after each write the reconciler waits for the
+ *   informer cache to catch up. So no decision is repeated on stale data, and a spec that was rolled back is never
+ *   applied again.
+ * - The only StackServices that the reconciler deletes are one-off containers that request removal.
+ * - It writes only in the StackService's namespace, and only to objects that it created for that StackService.
  */
 import {
   type KubeObject,
@@ -48,9 +49,12 @@ interface Writer extends ReconcilerOptions {
   readonly signal: AbortSignal;
 }
 
-/** A hash of what the plan wanted when the object was last written. */
+/**
+ * The annotation that holds a hash of the desired object as of the last write. If the hash is unchanged, the update is
+ * skipped.
+ */
 const planAnnotation = 'compose.flotilla.dev/plan';
-/** A write that was rejected is tried again after this long. */
+/** The delay before the controller retries a write that the API server rejected. */
 const retryMs = 5_000;
 
 export function createReconciler(options: ReconcilerOptions): Reconcile {
@@ -73,7 +77,8 @@ export function createReconciler(options: ReconcilerOptions): Reconcile {
     const writeFailure = await writeObjects(writer, planStackService(view(service)));
     const input = { ...view(service), writeFailure };
     const { status, expiresAtMs } = planStackService(input);
-    // After another step, the status describes what is no longer current. The write brings the key back.
+    // If the rollout has advanced another step in the meantime, the planned status is already outdated, so write only
+    // the new rollout state. That write triggers another reconcile.
     const next = advanceRollout(input);
     await writeStatus(writer, deepEqual(next, readRolloutState(service)) ? status : { ...service.status, ...next });
     const waitMs = Math.min(
@@ -94,7 +99,11 @@ async function writeStatus(
   return written;
 }
 
-/** @returns why an object was rejected. The objects after it are then left as they are. */
+/**
+ * Creates, updates and deletes the service's objects so that they match the plan. It stops at the first object that is
+ * rejected, leaving the remaining ones unchanged.
+ * @returns the reason for the rejection, or undefined if all writes succeeded
+ */
 async function writeObjects(writer: Writer, { objects, kept, claims }: Plan): Promise<string | undefined> {
   const { client, caches, service, signal } = writer;
   for (const informer of Object.values(caches.owned) as readonly Informer<KubeObject>[]) {
@@ -149,7 +158,8 @@ async function writeObject(
   } catch (error) {
     if (isInvalid(error) || (isForbidden(error) && !isNamespaceTerminating(error))) return errorMessageOf(error);
     if (!isAlreadyExists(error)) throw error;
-    // The garbage collector is about to delete the object of an earlier StackService of this name.
+    // If the existing object belongs to a deleted StackService of the same name, the garbage collector will remove it
+    // soon, so rethrow to retry.
     const owner = controllerOf(await resource.get(metadata, { signal }));
     if (owner?.kind === service.kind && owner.name === service.metadata.name) throw error;
     return `${wanted.kind} ${metadata.name} exists, and is not part of this service`;
@@ -174,12 +184,18 @@ function specOf(object: KubeObject): Readonly<Record<string, unknown>> {
   return 'spec' in object && isRecord(object.spec) ? object.spec : {};
 }
 
-/** `kubectl scale` changes this without the annotation. */
+/**
+ * Returns an object's `spec.replicas`. It is compared separately because `kubectl scale` changes it without updating
+ * the plan annotation.
+ */
 function replicasOf(object: KubeObject): unknown {
   return specOf(object)['replicas'];
 }
 
-/** Only the parallelism of a Job changes under one name. The API server has added to the rest. */
+/**
+ * Returns the existing Job with the parallelism of the wanted Job. Parallelism is the only field that changes without
+ * the Job being renamed, and the rest of the spec must keep the fields that the API server added.
+ */
 function resized(present: KubeObject, wanted: KubeObject): KubeObject & { readonly spec: unknown } {
   return { ...present, spec: { ...specOf(present), parallelism: specOf(wanted)['parallelism'] ?? 1 } };
 }

@@ -1,4 +1,7 @@
-/** Plain manifests for any Kubernetes: the objects that the controller would make, and what is lost without it. */
+/**
+ * Converts StackServices to plain manifests for any Kubernetes cluster. It returns the objects that the Compose
+ * controller would create, and warnings about features that do not work without Flotilla.
+ */
 import type { KubeObject } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import { toObjectName } from '../stack-service/names.ts';
@@ -11,11 +14,15 @@ import { buildWorkloads } from './workloads.ts';
 
 export interface Manifests {
   readonly objects: readonly KubeObject[];
-  /** Each begins with the name of its service. */
+  /** Warnings about features that the manifests cannot express. Each starts with the name of the affected service. */
   readonly warnings: readonly string[];
 }
 
-/** @throws OperatingError `COMPOSE_INVALID` for a service that would run outside the network which it asks for */
+/**
+ * Builds plain Kubernetes manifests for the given StackServices.
+ * @throws OperatingError `COMPOSE_INVALID` if a service shares another service's network namespace, which plain
+ *   manifests cannot express
+ */
 export function buildManifests(services: readonly StackService[]): Manifests {
   const taken = new Set(services.map(({ metadata }) => metadata.name));
   const objects: KubeObject[] = [];
@@ -23,7 +30,7 @@ export function buildManifests(services: readonly StackService[]): Manifests {
   for (const { metadata, spec } of services) {
     if (spec.task.networkMode === 'service') {
       const message = `${metadata.name} uses the network of ${spec.task.networkService}, which plain manifests can't express`;
-      throw new OperatingError('COMPOSE_INVALID', `${message}: convert the other services by their names`);
+      throw new OperatingError('COMPOSE_INVALID', `${message}: to convert the other services, list them by name`);
     }
     const subject: Subject = {
       namespace: metadata.namespace,
@@ -48,7 +55,7 @@ export function buildManifests(services: readonly StackService[]): Manifests {
     const unnamed = [...aliases].filter((alias) => !named.includes(alias));
     warnings.push(...lossesOf(subject, unnamed).map((loss) => `${subject.name}: ${loss}`));
   }
-  // YAML has no `undefined`.
+  // The JSON round trip removes properties that are `undefined`, which YAML cannot represent.
   return { objects: JSON.parse(JSON.stringify(objects)) as KubeObject[], warnings };
 }
 
@@ -73,7 +80,8 @@ function lossesOf(subject: Subject, unnamed: readonly string[]): readonly string
     .filter(({ type, source }) => type === 'volume' && !source)
     .map(({ target }) => target);
   const losses = [
-    anonymous.length > 0 && `its anonymous volumes end with their pod (${anonymous.join(', ')}); give them names`,
+    anonymous.length > 0 &&
+      `its anonymous volumes are deleted with their pod (${anonymous.join(', ')}); give them names`,
     dependsOn.length > 0 && `it starts without waiting for ${dependsOn.map(({ service }) => service).join(', ')}`,
     spec.update?.failureAction === 'rollback' && 'a failed update is not rolled back',
     spec.mode === 'global-job' && 'Kubernetes has no global job, so its workload is left out',
@@ -82,7 +90,7 @@ function lossesOf(subject: Subject, unnamed: readonly string[]): readonly string
     filled.length > 0 && `only Flotilla fills an empty volume from the image (${filled.join(', ')})`,
     keys.length > 0 && `only Flotilla applies its ${keys.join(', ')}`,
     task.sysctls !== undefined && 'other kubelets set an unsafe sysctl only if their allow list has it',
-    hasNamesInHosts(task) && 'with name servers of its own, it does not resolve the other services',
+    hasNamesInHosts(task) && 'it has custom DNS servers, so it cannot resolve the names of the other services',
     task.networkMode === 'loopback' && 'on other clusters only its NetworkPolicy keeps it off the network',
     ...findUnservedAddresses(subject).map((address) => `it does not have the fixed address ${address}`),
   ];

@@ -1,8 +1,10 @@
 /**
- * How the replicas of a service resolve names: their hostname, /etc/hosts and /etc/resolv.conf.
+ * Configures name resolution for a service's replicas: their hostname, /etc/hosts and /etc/resolv.conf.
  *
- * A service with name servers of its own asks only those, from its own network, so that a VPN carries its queries too. They don't know the
- * other services. So the controller writes those names on the service's headless Service, and the kubelet keeps them in /etc/hosts.
+ * A service with custom DNS servers queries only those servers, from its own network namespace, so that its queries
+ * also go through a VPN that it uses. Those servers cannot resolve the other services. So the controller writes the
+ * other services' names and addresses into an annotation on the service's headless Service, and the kubelet copies them
+ * into /etc/hosts.
  */
 import {
   type DockerOptions,
@@ -22,12 +24,15 @@ import type { Task } from '../stack-service/stack-service.ts';
 import { aliasesOf, networkAttachmentsOf } from './network.ts';
 import type { Subject } from './subject.ts';
 
-/** The annotations of an object may have 256 KiB in all. */
+/**
+ * The maximum length of the hosts annotation. It stays well below the limit of 256 KiB for all annotations of an
+ * object.
+ */
 const hostsMaxLength = 100_000;
 
 const isDnsLabel = (name: string): boolean => /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/.test(name);
 
-/** Whether `hostAliases` allows the entry. */
+/** Returns true if the entry is valid in a pod's `hostAliases` field. */
 const isHostAlias = ({ name, address }: HostEntry): boolean =>
   address !== hostGateway && name.split('.').every(isDnsLabel);
 
@@ -59,7 +64,10 @@ export function nameFields(subject: Subject): Pick<PodSpec, 'hostname' | 'hostAl
   };
 }
 
-/** The settings for names that a pod's spec can't express. */
+/**
+ * Returns the hostname and /etc/hosts settings that a pod spec cannot express. They are passed to Flotilla's kubelet as
+ * Docker options.
+ */
 export function nameOptions(subject: Subject): DockerOptions {
   const { task } = subject.spec;
   const hosts = extraHostsOf(subject)?.filter((entry) => !isHostAlias(entry));
@@ -75,16 +83,22 @@ export function nameOptions(subject: Subject): DockerOptions {
 }
 
 export interface Neighborhood {
-  /** Returns the Services of all StackServices in a namespace. */
+  /** Returns the Services that belong to any StackService in the namespace. */
   readonly servicesIn: (namespace: string) => readonly Service[];
-  /** Returns the pods of the StackService that a Service is part of. */
+  /** Returns the pods of the StackService that the given Service belongs to. */
   readonly podsOf: (service: Service) => readonly Pod[];
 }
 
-/** Returns the annotation with the names of the other services. As in the cluster DNS, the first network that has a name decides. */
+/**
+ * Returns the annotation that lists the other services' addresses and names for /etc/hosts. If a name exists on several
+ * networks, the first network wins, as it does in cluster DNS.
+ */
 export function hostsAnnotation(subject: Subject, neighborhood: Neighborhood): StringMap {
   if (!hasNamesInHosts(subject.spec.task)) return {};
-  /** Name → the network that has given it its addresses. The service's own names are not taken from any. */
+  /**
+   * Maps each name to the network whose addresses are used for it. The service's own names map to `''`, so that no
+   * other service can claim them.
+   */
   const givenBy = new Map(aliasesOf(subject).map(({ alias }) => [alias, '']));
   const lines: string[] = [];
   let length = 0;
@@ -98,7 +112,10 @@ export function hostsAnnotation(subject: Subject, neighborhood: Neighborhood): S
   return { [dockerAnnotations.hosts]: lines.sort().join('\n') };
 }
 
-/** It is lazy, because a tenant's services may have millions of pairs of a name and an address. */
+/**
+ * Yields every name, address and network of the other services that share a network with this service. It is a
+ * generator because a tenant's services may have millions of name-address pairs.
+ */
 function* listNeighbors({ namespace = '', name, spec, cluster }: Subject, { servicesIn, podsOf }: Neighborhood) {
   const isOwn = ({ metadata }: Service): boolean =>
     metadata.namespace === namespace && metadata.labels?.[serviceLabel] === name;

@@ -1,11 +1,12 @@
 /**
- * The network of a service. A NetworkPolicy admits the services that share a network with it. Published ports are a LoadBalancer, a
- * NodePort or host ports. Its names work on every port, and are those of two Services:
+ * Builds the network objects of a service. A NetworkPolicy allows traffic from the services that share a Docker network
+ * with it. Published ports become a LoadBalancer Service, a NodePort Service or host ports. As in Docker, the service's
+ * DNS names work on every port. They resolve to two Services, shown here for a service `web`:
  *
- *     web-vip   a cluster IP for all ports   `web` and its aliases, for the other services
- *     web       headless                     `tasks.web`; `web` for its own replicas, and for all if there is no virtual IP
+ *     web-vip   a cluster IP for all ports   serves `web` and its aliases to the other services
+ *     web headless serves `tasks.web`, and `web` to its own replicas (to all, if there is no virtual IP)
  *
- * A fixed address on a network is a further Service like `web-vip`, which has the names on that network.
+ * Each fixed IP address on a network gets an additional Service like `web-vip`, which serves the names on that network.
  */
 import {
   type NetworkPolicy,
@@ -23,7 +24,10 @@ import { type Subject, isGlobal, serviceObjectMetadata, serviceSelector } from '
 export const publishedSuffix = '-published';
 const freeSuffix = '-node-ports';
 const virtualIpSuffix = '-vip';
-/** Free host ports come from here: below the node ports, and below those of outgoing connections. */
+/**
+ * The range from which a host port is chosen when the user does not specify one. It lies below the NodePort range and
+ * the kernel's ephemeral port range.
+ */
 const freeHostPorts = { first: 20_000, count: 10_000 };
 
 const inNamespace = (name: string) => ({ namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': name } } });
@@ -37,7 +41,10 @@ export function networkAttachmentsOf({ networks = [], networkMode }: Task): read
   return networkMode === undefined ? networks.toSorted((a, b) => (a.name < b.name ? -1 : 1)) : [];
 }
 
-/** The networks on which the replicas look up names. The first is theirs alone: a server may listen at the address of its own name. */
+/**
+ * Returns the networks on which a service's replicas look up DNS names, in search order. The first is private to the
+ * service and resolves its name to the pods' own addresses, because a server may bind to the address of its own name.
+ */
 export function searchedNetworks(subject: Subject): readonly string[] {
   const names = networkAttachmentsOf(subject.spec.task).map(({ name }) => name);
   return names.length === 0 ? [] : [ownNetworkOf(subject), ...names];
@@ -58,7 +65,10 @@ export function findHostPorts({ namespace, name, spec }: Subject): readonly Publ
   });
 }
 
-/** @param annotations those of the headless Service */
+/**
+ * Returns the NetworkPolicy and the Services for a service.
+ * @param annotations extra annotations for the headless Service
+ */
 export function networkObjects(subject: Subject, annotations: StringMap = {}): readonly (Service | NetworkPolicy)[] {
   const { task, ports = [] } = subject.spec;
   const everywhere = ports.filter((port) => !isOnHost(port));
@@ -71,7 +81,8 @@ export function networkObjects(subject: Subject, annotations: StringMap = {}): r
   };
   return [
     ...(task.networkMode === 'host' ? [] : [policyOf(subject)]),
-    // It comes first, or a client could look up a replica's address in between.
+    // The virtual IP Services must be written before the headless Service. Otherwise a client could resolve the name to
+    // a replica's address between the two writes.
     ...virtualIpServices(subject),
     headlessService(subject, annotations),
     ...(fixed.length > 0
@@ -81,7 +92,10 @@ export function networkObjects(subject: Subject, annotations: StringMap = {}): r
   ];
 }
 
-/** The ports of the spec, with the numbers that were chosen for them. */
+/**
+ * Returns the service's published ports, with the automatically assigned node port or host port filled in where the
+ * spec has none.
+ */
 export function publishedPorts(subject: Subject, services: readonly Service[]): readonly PublishedPort[] {
   const nodePorts = services.find(({ metadata }) => metadata.name === subject.name + freeSuffix)?.spec.ports;
   const byName = new Map(nodePorts?.map(({ name, nodePort }) => [name, nodePort]));
@@ -98,7 +112,8 @@ function hasVirtualIp({ spec, cluster }: Subject): boolean {
 }
 
 export function aliasesOf({ name, spec: { task, oneOff } }: Subject): readonly { alias: string; network: string }[] {
-  // A one-off container must not answer for its service.
+  // The hostname of a one-off container is not used as a DNS alias, so that the container does not receive traffic
+  // meant for its service.
   const hostnames = oneOff ? [] : (task.hostname ?? []);
   return networkAttachmentsOf(task).flatMap(({ name: network, aliases = [] }) =>
     [name, hostnames, aliases].flat().map((alias) => ({ alias: alias.toLowerCase(), network })),
@@ -125,11 +140,13 @@ function ipFamilyFields(networks: readonly NetworkAttachment[]): Pick<Service['s
 function virtualIpServices(subject: Subject): readonly Service[] {
   if (!hasVirtualIp(subject)) return [];
   const { replicaName, replicas = 1, task } = subject.spec;
-  // The name of a sole replica must outlive its pod, as the service's name does.
+  // If there is exactly one replica, its name also resolves to the virtual IP, so that it stays valid when the pod is
+  // replaced, as the service's name does.
   const soleReplica =
     replicaName && replicas === 1 && !isGlobal(subject.spec) ? [`${replicaName.toLowerCase()}-1`] : [];
   const [all, names] = [networkAttachmentsOf(task), aliasesOf(subject)];
-  // A cluster IP can't be changed, so a fixed one is part of its Service's name.
+  // Create one Service for the networks without a fixed address, and one per fixed address. `clusterIP` is immutable,
+  // so a hash of a fixed address goes into the Service's name; a new address then creates a new Service.
   return [...new Set([undefined, ...all.map(({ address }) => address)])].map((clusterIP) => {
     const networks = all.filter(({ address }) => address === clusterIP);
     const aliases = networks.flatMap(({ name }) => {
@@ -140,7 +157,8 @@ function virtualIpServices(subject: Subject): readonly Service[] {
       suffix: clusterIP === undefined ? virtualIpSuffix : `${virtualIpSuffix}-${shortHash(clusterIP, 6)}`,
       aliases,
       annotations: { [dockerAnnotations.allPorts]: 'true' },
-      // A Service with a cluster IP must have a port.
+      // The port is only a placeholder, because a Service with a cluster IP must declare at least one. The `allPorts`
+      // annotation makes it forward all ports.
       spec: { clusterIP, ...ipFamilyFields(networks), ports: [{ name: 'all', port: 1 }] },
     });
   });
@@ -191,7 +209,8 @@ function policyOf(subject: Subject): NetworkPolicy {
     some.map(({ target, protocol = 'TCP' }) => ({ port: target, protocol }));
   const [open, closed] = [ports.filter((port) => !isPrivate(port)), ports.filter(isPrivate)];
   const gateway = subject.cluster.host?.gateway;
-  // In a network mode, the pod's own interface is unused. If a node should use it nevertheless, nothing must get out.
+  // Restrict egress if all the service's networks are internal, or if `networkMode` is set. In the latter case the
+  // pod's own interface should be unused; if a node uses it anyway, no traffic may leave through it.
   const isInternal =
     task.networkMode !== undefined ||
     (networks.length > 0 &&
@@ -203,7 +222,8 @@ function policyOf(subject: Subject): NetworkPolicy {
     spec: {
       podSelector: { matchLabels: serviceSelector(subject) },
       policyTypes: isInternal ? ['Ingress', 'Egress'] : ['Ingress'],
-      // An empty list of peers or ports would admit all. A pod's own node is always admitted.
+      // Omit rules that would be empty, because an empty list of peers or ports allows all traffic. Traffic from the
+      // pod's own node is always allowed.
       ingress: [
         ...(peers.length > 0 ? [{ from: peers }] : []),
         ...(open.length > 0 ? [{ ports: targets(open) }] : []),

@@ -1,19 +1,19 @@
-/** Swarm's placement constraints and preferences, as a pod's affinity and topology spread. */
+/** Translates Swarm placement constraints and preferences into a pod's affinity and topology spread constraints. */
 import type { NodeSelectorRequirement, NodeSelectorTerm, PodSpec, StringMap } from '@flotilla/api';
 import type { Placement } from '../stack-service/stack-service.ts';
 
-/** Nodes with this label are Swarm's managers. */
+/** The node label that corresponds to Swarm's manager role (`node.role == manager`). */
 export const managerLabel = 'node-role.kubernetes.io/control-plane';
 
 const architectures: StringMap = { x86_64: 'amd64', aarch64: 'arm64' };
 const hostnameLabel = 'kubernetes.io/hostname';
 
 interface PlacementContext {
-  /** Selects the service's pods. */
+  /** The labels that select the service's own pods. */
   readonly selector: StringMap;
   readonly hasManagers: boolean;
   readonly preferredNodes: readonly string[];
-  /** Selects pods, one of which must be on the node. */
+  /** If set, the labels of other pods with which this service's pods must share a node (required pod affinity). */
   readonly beside?: StringMap | undefined;
 }
 
@@ -60,7 +60,7 @@ export function placementFields(placement: Placement, context: PlacementContext)
   };
 }
 
-/** Undefined if every node will do. */
+/** Converts placement constraints to a node selector term. Returns undefined if the constraints allow every node. */
 export function nodeTerm({ constraints = [] }: Placement, hasManagers: boolean): NodeSelectorTerm | undefined {
   const terms = constraints.flatMap((constraint) => termOf(constraint, hasManagers) ?? []);
   const matchExpressions = terms.flatMap((term) => term.matchExpressions ?? []);
@@ -80,7 +80,10 @@ export function placementProblems({ constraints = [], spread = [] }: Placement):
   ];
 }
 
-/** Undefined for a constraint that is not supported. */
+/**
+ * Converts one Swarm constraint, such as `node.role == manager`, to a node selector term. Returns undefined if the
+ * constraint is not supported.
+ */
 function termOf(constraint: string, hasManagers: boolean): NodeSelectorTerm | undefined {
   const [, left = '', comparison, right = ''] = /^([^=!]+)(==|!=)([^=!]+)$/.exec(constraint) ?? [];
   const [key, value, isEqual] = [left.trim(), right.trim(), comparison === '=='];
@@ -98,7 +101,8 @@ function termOf(constraint: string, hasManagers: boolean): NodeSelectorTerm | un
     case 'node.role': {
       if (value !== 'manager' && value !== 'worker') return undefined;
       const wantsManager = (value === 'manager') === isEqual;
-      // A cluster on one machine has neither kind, and runs both.
+      // Ignore role constraints if no node has the manager label. A single-machine cluster has neither managers nor
+      // workers, and runs the services meant for both.
       return hasManagers
         ? { matchExpressions: [{ key: managerLabel, operator: wantsManager ? 'Exists' : 'DoesNotExist' }] }
         : {};

@@ -1,4 +1,4 @@
-/** The plan of a service: the objects that its current spec needs, and its status. */
+/** Computes the plan of a StackService: the Kubernetes objects that its current spec requires, and its status. */
 import { type KubeObject, type PersistentVolumeClaim, type Service, isTerminating } from '@flotilla/api';
 import type { StackServiceStatus } from '../stack-service/stack-service.ts';
 import { type Neighborhood, hostsAnnotation } from './name-resolution.ts';
@@ -20,24 +20,30 @@ import { type Subject, canEndForGood } from './subject.ts';
 import { replicaSlots } from './workloads.ts';
 
 export interface PlanInput extends Observed, Neighborhood {
-  /** The service's own. */
+  /** The existing Services that this StackService owns. */
   readonly services: readonly Service[];
-  /** Whether the load balancer of another service has this port, such as `80/TCP`. */
+  /** Returns true if another StackService's load balancer already serves the given port, such as `80/TCP`. */
   readonly isPortTaken: (port: string) => boolean;
 }
 
 export interface Plan {
   readonly objects: readonly KubeObject[];
-  /** These stay as they are. All other objects of the service are to be deleted. */
+  /** Existing objects to leave unchanged. Any owned object that is in neither `objects` nor `kept` is deleted. */
   readonly kept: readonly KubeObject[];
-  /** Each is created, unless it exists, before a workload that mounts it is written. */
+  /**
+   * The PersistentVolumeClaims for anonymous volumes. A missing claim is created before the workload that mounts it is
+   * written.
+   */
   readonly claims: readonly PersistentVolumeClaim[];
   readonly status: StackServiceStatus;
-  /** The time at which the plan changes although no object has. */
+  /** The time at which the plan must be recomputed even if no object has changed. Infinity if there is no such time. */
   readonly expiresAtMs: number;
 }
 
-/** Old replicas are looked at again this often, because those on a lost node never end. */
+/**
+ * How often to replan while old replicas are terminating. Polling is needed because a pod on an unreachable node never
+ * finishes terminating, and so causes no watch event.
+ */
 const leavingPollMs = 5_000;
 
 export function planStackService(input: PlanInput): Plan {
@@ -61,7 +67,7 @@ export function planStackService(input: PlanInput): Plan {
     (pod) => !isTerminating(pod) && pod.status?.containerStatuses?.[0]?.state?.running,
   ).length;
   if (subject.spec.stopped) {
-    // The published ports are given up once the last pod has ended.
+    // Keep the published ports of a stopped service until its last pod has been removed, and only then release them.
     const ports = input.pods.length > 0 ? subject.spec.ports : [];
     const replicas = { desired: 0, running, ready: 0, completed: 0 };
     return {

@@ -1,4 +1,4 @@
-/** The pods of a service. */
+/** Builds the pod template of a StackService. */
 import {
   type Container,
   type DockerOptions,
@@ -22,10 +22,13 @@ import { placementFields } from './placement.ts';
 import { imageOnlyTargets, replicaMounts, retentionAnnotations, decideRetention } from './retention.ts';
 import { type Subject, canEndForGood, findRestartLimit, isGlobal, isJob, serviceSelector } from './subject.ts';
 
-/** A replica that drains serves this much longer, until every proxy has stopped sending it connections. */
+/**
+ * The length of the preStop sleep of a replica that drains connections. It keeps serving for this long, so that every
+ * proxy has stopped sending it new connections.
+ */
 const drainSeconds = 2;
 
-/** Identifies what the replicas run. They are replaced when it changes. */
+/** Returns a hash of everything that defines a service's replicas. When the hash changes, the replicas are replaced. */
 export const hashReplicaRevision = memoizedWeakly((subject: Subject): string => {
   const { spec } = subject;
   const { labels = {}, forceUpdate = 0, restart } = spec.task;
@@ -35,7 +38,10 @@ export const hashReplicaRevision = memoizedWeakly((subject: Subject): string => 
   return shortHash(JSON.stringify([unlabeledTemplate(subject), sorted(labels), forceUpdate, workload, ...retained]), 8);
 });
 
-/** @param slot the replica, for a workload that runs only one */
+/**
+ * Builds the pod template for a service's workload.
+ * @param slot identifies the replica, if the workload runs exactly one replica of the service
+ */
 export function buildPodTemplate(subject: Subject, slot?: string): PodTemplateSpec {
   const task = { ...subject.spec.task, mounts: replicaMounts(subject, slot) };
   const { metadata, spec } = unlabeledTemplate({ ...subject, spec: { ...subject.spec, task } });
@@ -55,7 +61,7 @@ function unlabeledTemplate(subject: Subject): PodTemplateSpec {
   const selector = serviceSelector(subject);
   const networks = networkAttachmentsOf(task).map(({ name }) => [networkLabel(name), ''] as const);
   const volumes = volumesOf(task);
-  // A container has only one preStop hook.
+  // Add the draining preStop sleep only if the user has not set a preStop hook, because a container can have only one.
   const drains = !task.preStop && (task.drains === true || ports.some((port) => !isOnHost(port)));
   const { hostname, ...resolution } = nameFields(subject);
   const container: Container = {
@@ -76,7 +82,8 @@ function unlabeledTemplate(subject: Subject): PodTemplateSpec {
       imagePullSecrets: task.pullSecrets?.map((name) => ({ name })),
       securityContext: podSecurityContextOf(task),
       terminationGracePeriodSeconds: (task.stopGraceSeconds ?? 10) + (drains ? drainSeconds : 0),
-      // Programs read DB_PORT as a number, and a container of Docker's has no credentials.
+      // Service links are off because they would set variables such as DB_PORT to a URL, where programs expect a
+      // number. The token is not mounted because Docker containers have no cluster credentials.
       enableServiceLinks: false,
       automountServiceAccountToken: false,
       ...placementFields(task.placement ?? {}, {
@@ -106,7 +113,10 @@ function networkOwnerSelector({ networkMode, networkService: name }: Task): Stri
   return networkMode === 'service' && name !== undefined ? serviceSelector({ name }) : undefined;
 }
 
-/** The settings that only Flotilla's kubelet applies. */
+/**
+ * Returns the Docker settings that a pod spec cannot express. They go into an annotation that only Flotilla's kubelet
+ * applies.
+ */
 export function dockerOptionsOf(subject: Subject): DockerOptions {
   const { task } = subject.spec;
   const devices = (task.mounts ?? []).filter(({ type }) => type === 'device').map(({ target }) => target);
@@ -126,10 +136,12 @@ export function dockerOptionsOf(subject: Subject): DockerOptions {
 
 function containerOf(subject: Subject): Container {
   const { task } = subject.spec;
-  // An empty entrypoint removes the image's.
+  // In Docker, an empty entrypoint clears the image's ENTRYPOINT. To get the same effect, use the Docker command as the
+  // container's `command`.
   const [command, args] = task.entrypoint?.length === 0 ? [task.command] : [task.entrypoint, task.command];
   const limits = quantitiesOf(task.limits);
-  // Without a request, Kubernetes would reserve the limit.
+  // Default the request to 0 for each limited resource. Otherwise Kubernetes would set the request to the limit and
+  // reserve that amount.
   const unreserved = Object.fromEntries(Object.keys(limits).map((name) => [name, '0']));
   return {
     name: subject.name,
@@ -218,7 +230,10 @@ function annotationsOf(subject: Subject): StringMap {
 }
 
 interface MountedVolume {
-  /** Absent if an earlier mount has the volume: a pod must list a claim only once. */
+  /**
+   * The pod volume to declare. Undefined if an earlier mount already declares it, because a pod must list each
+   * PersistentVolumeClaim only once.
+   */
   readonly volume: Volume | undefined;
   readonly mount: VolumeMount;
   readonly fills: boolean;

@@ -1,4 +1,4 @@
-/** The rules of a spec that its schema can't state. */
+/** Validates the rules of a StackService spec that the CRD schema cannot express. */
 import { isIP } from 'node:net';
 import { hostGateway, isHostsName, isKernelHostname, isUlimit } from '@flotilla/api';
 import type { StackServiceSpec, Task } from '../stack-service/stack-service.ts';
@@ -7,13 +7,19 @@ import { placementProblems } from './placement.ts';
 import { anonymousVolumesMax, countAnonymousVolumes, countedTargetLength } from './retention.ts';
 import { canEndForGood, isGlobal } from './subject.ts';
 
-/** Each of them may be a workload of its own. */
+/** The maximum number of replicas for services in which each replica may need a separate workload object. */
 const slotsMax = 500;
 const claimNameMaxLength = 253;
-/** They all stand in one search domain, and musl ignores a search line of more than 255 characters. */
+/**
+ * The maximum total length of a service's network names. They are all joined into one DNS search domain, and musl
+ * ignores a `search` line longer than 255 characters.
+ */
 const networkNamesMaxLength = 108;
 
-/** Why the controller would not run this spec. A writer asks before it writes. */
+/**
+ * Returns the reasons why the controller would refuse to run a spec, or an empty list if it is valid. Clients call this
+ * before they write a StackService.
+ */
 export function findSpecProblems(spec: StackServiceSpec): readonly string[] {
   const { task, ports = [], replicas = 1 } = spec;
   const { mounts = [], files = [], healthcheck: { test: [type, ...words] = ['NONE'] } = {} } = task;
@@ -44,7 +50,7 @@ export function findSpecProblems(spec: StackServiceSpec): readonly string[] {
     type !== undefined &&
       type !== 'NONE' &&
       !(['CMD', 'CMD-SHELL'].includes(type) && words.length > 0) &&
-      'the test of a health check must be NONE, or CMD or CMD-SHELL and a command',
+      'the test of a health check must be NONE, or CMD or CMD-SHELL followed by a command',
     networkNames.join().length > networkNamesMaxLength &&
       `the names of a service's networks may have ${networkNamesMaxLength} characters in all`,
     (canEndForGood(spec) || task.retention !== undefined) &&
@@ -53,7 +59,7 @@ export function findSpecProblems(spec: StackServiceSpec): readonly string[] {
       replicas > slotsMax &&
       `a service of Compose, or one that does not always restart, may have ${slotsMax} replicas at most`,
     countAnonymousVolumes({ spec }) > anonymousVolumesMax &&
-      `the replicas of a service may have ${anonymousVolumesMax} anonymous volumes in all, and a long path counts once for each ${countedTargetLength} characters`,
+      `the replicas of a service may have at most ${anonymousVolumesMax} anonymous volumes in total; a volume with a long path counts once for each ${countedTargetLength} characters`,
     mounts.some(({ type: kind, source = '' }) => kind === 'volume' && source.length > claimNameMaxLength) &&
       `the name of a volume may have ${claimNameMaxLength} characters at most`,
   ];

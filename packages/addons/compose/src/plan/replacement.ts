@@ -1,7 +1,8 @@
 /**
- * Decides when a workload may replace another. A Deployment or DaemonSet rolls its own pods. Workloads of a single replica are rolled
- * here, slot by slot. With parallelism 1 and stop-first: delete the old Job of slot 1, wait for its pod to end, create the new one, wait until it is
- * ready, and go on with slot 2.
+ * Decides when a service's new workload objects may replace its old ones. A Deployment or DaemonSet that runs all
+ * replicas does its own rolling update. If each replica (slot) has a separate workload, this module does the rolling
+ * update, slot by slot. For example, with parallelism 1 and order stop-first: delete the old Job of slot 1, wait for
+ * its pod to terminate, create the new Job, wait until its pod is ready, and continue with slot 2.
  */
 import type { KubeObject } from '@flotilla/api';
 import { slotLabel } from '../stack-service/names.ts';
@@ -10,9 +11,11 @@ import type { Subject } from './subject.ts';
 import { type Pace, type Workload, planUpdateBatches, hasWorkloadPerReplica, buildWorkloads } from './workloads.ts';
 
 export interface Replacement {
-  /** To be created or updated now. */
+  /** The workloads to create or update now. */
   readonly wanted: readonly Workload[];
-  /** Old ones whose turn has not come. */
+  /**
+   * Old workloads that must not be deleted yet, because the rolling update has not reached or not finished their slot.
+   */
   readonly kept: readonly Workload[];
 }
 
@@ -28,7 +31,8 @@ export function planReplacement(
   const all = buildWorkloads(subject, pace);
   const byName = new Map(workloads.map((one) => [`${one.kind} ${one.metadata.name}`, one]));
   const presentOf = ({ kind, metadata }: Workload) => byName.get(`${kind} ${metadata.name}`);
-  // A new workload knows nothing of the pods of its predecessor, which may still use the volumes and ports.
+  // Create a new workload only after all old pods have terminated. The new workload would not wait for its
+  // predecessor's pods, which may still be using the volumes and ports.
   if (!hasWorkloadPerReplica(subject)) {
     return { wanted: all.filter((one) => census.leaving.length === 0 || presentOf(one)), kept: [] };
   }

@@ -1,4 +1,4 @@
-/** The state of a service's replicas, from its pods and workloads. */
+/** Derives the state of a service's replicas from its pods and workloads. */
 import {
   type Event,
   type Job,
@@ -19,41 +19,60 @@ import { type Workload, buildWorkloads } from './workloads.ts';
 export interface Replica {
   readonly pod: Pod;
   readonly state: 'starting' | 'running' | 'unhealthy' | 'ready' | 'completed' | 'exited';
-  /** Why it does not run, or is unhealthy. */
+  /**
+   * A message that explains why the replica is currently not running or is unhealthy. Undefined if there is no problem.
+   */
   readonly problem: string | undefined;
-  /** Set if it has ever crashed, can't start or is unhealthy. */
+  /**
+   * A failure message, set if the replica has ever crashed, cannot start or is unhealthy. Unlike `problem`, it stays
+   * set after the replica recovers from a crash.
+   */
   readonly failure: string | undefined;
-  /** For `ready`: since when. For `running`: when it will count as unhealthy. */
+  /**
+   * In state `ready`, the time at which the replica became ready. In state `running`, the time after which it counts as
+   * unhealthy unless it has become ready.
+   */
   readonly atMs: number;
 }
 
 export interface Census {
-  /** Undefined until the workload has reported on its current spec. */
+  /**
+   * The desired number of replicas. For a DaemonSet, it is undefined until the DaemonSet's status reflects its current
+   * spec.
+   */
   readonly desired: number | undefined;
   /** The replicas of the current revision. */
   readonly replicas: readonly Replica[];
-  /** Pods that have not ended, and are of another revision or terminating. */
+  /** Pods that are still running but are being replaced: they belong to another revision or are terminating. */
   readonly leaving: readonly Pod[];
   readonly completed: number;
-  /** Whether a Job has given up. */
+  /** True if one of the service's current Jobs has the Failed condition and so will not retry. */
   readonly hasGivenUp: boolean;
-  /** Why the cluster does not take the pods, such as Pod Security or a quota. */
+  /**
+   * The reason why the API server rejects the service's pods, for example Pod Security admission or a ResourceQuota.
+   */
   readonly rejection: string | undefined;
 }
 
 export interface Sightings {
   readonly pods: readonly Pod[];
   readonly workloads: readonly Workload[];
-  /** `FailedCreate` events of the workloads. */
+  /** The `FailedCreate` Events of the service's workloads. */
   readonly events: readonly Event[];
   readonly nowMs: number;
 }
 
-/** Waiting reasons that are normal on the way to running. */
+/** Container waiting reasons that are a normal part of startup and do not indicate a problem. */
 const startingReasons = ['ContainerCreating', 'PodInitializing', missingImageVolumes.reason];
-/** Only the node knows the timings of an image's HEALTHCHECK. */
+/**
+ * How long a replica that uses its image's HEALTHCHECK may take to become healthy. It is a fixed value because only the
+ * node can read the check's real timings from the image.
+ */
 const imageHealthcheckSeconds = 300;
-/** A pod that is still there this long after its grace period is on a node that does not answer. */
+/**
+ * How long after the end of its grace period a terminating pod is assumed to be on an unreachable node. The rollout
+ * then stops waiting for it.
+ */
 const overdueMs = 30_000;
 
 export function countReplicas(subject: Subject, { pods, workloads, events, nowMs }: Sightings): Census {
@@ -67,7 +86,8 @@ export function countReplicas(subject: Subject, { pods, workloads, events, nowMs
   );
   const current = workloads.filter((workload) => isCurrent(workload) && wanted.has(workload.metadata.name));
   const jobs = current.filter((workload): workload is Job => workload.kind === 'Job');
-  // The finished pods of a Deployment were evicted, and have been replaced.
+  // Ignore finished pods of a service that always restarts. Such pods were evicted, and their Deployment has already
+  // replaced them.
   const replicas = pods.filter((pod) => stays(pod) && (canEndForGood(spec) || !isFinished(pod)));
   return {
     desired: isGlobal(spec) ? (canEndForGood(spec) ? wanted.size : scheduledOf(current[0])) : (spec.replicas ?? 1),
@@ -97,7 +117,8 @@ function rejectionOf(workload: Workload, events: readonly Event[], pods: readonl
     );
     return isReported(workload) ? condition?.message : undefined;
   }
-  // The other kinds only leave events, which outlast their cause.
+  // DaemonSets and Jobs report rejected pods only through Events. Events remain after the cause is fixed, so ignore
+  // them once the workload has run a pod.
   const hasRun = pods.length > 0 || (workload.kind === 'Job' && workload.status?.conditions?.length);
   return hasRun
     ? undefined
@@ -124,7 +145,8 @@ export function describeReplica(pod: Pod, task: Task, nowMs: number): Replica {
       return replica('starting', crash ?? `${waiting.reason}: ${waiting.message ?? ''}`);
     }
     const unscheduled = conditions.find(({ type, status }) => type === 'PodScheduled' && status === 'False');
-    // A kubelet says why it can't mount a volume, and goes on trying.
+    // If the kubelet cannot mount a volume, it puts the reason in the ContainerCreating message and keeps retrying.
+    // Report that as a problem but not as a failure.
     const unmounted = waiting?.reason === 'ContainerCreating' ? waiting.message || undefined : undefined;
     return { ...replica('starting', unscheduled?.message ?? unmounted), failure: crash };
   }
@@ -133,7 +155,7 @@ export function describeReplica(pod: Pod, task: Task, nowMs: number): Replica {
   const changedMs = Date.parse(ready?.lastTransitionTime ?? '');
   if (isReady(pod)) return replica('ready', undefined, crash, changedMs);
   const seconds = secondsToBecomeHealthy(task.healthcheck ?? {});
-  // Timestamps are cut to whole seconds, and the last check takes a moment.
+  // Add 2 s of slack, because timestamps are truncated to whole seconds and the last health check takes time to run.
   const dueMs = startedMs + (Math.max(seconds, usesImageHealthcheck(task) ? imageHealthcheckSeconds : 0) + 2) * 1000;
   return nowMs < dueMs
     ? replica('running', undefined, crash, dueMs)

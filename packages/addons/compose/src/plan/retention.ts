@@ -1,11 +1,14 @@
 /**
- * The data that a replica of a Compose service keeps when its pod is replaced: its anonymous volumes and its writable layer.
+ * Tracks the data that a replica of a Compose service keeps when its pod is replaced: its anonymous volumes and its
+ * container's writable layer.
  *
- * Each anonymous volume of each replica is a claim. The status records which claim is at which target of which slot, so a recreated replica
- * inherits by target, as in Docker Compose. A claim that leaves this record is dangling: the controller never deletes one.
+ * Each anonymous volume of each replica is a PersistentVolumeClaim. The StackService's status records the claim for
+ * each slot (replica) and mount target, so a recreated replica inherits volumes by target path, as in Docker Compose. A
+ * claim that is dropped from this record becomes a dangling volume; the controller never deletes claims.
  *
- * Only a node knows the VOLUME directories of an image. A container whose image has one that the pod does not mount is not started. The pod
- * reports the directories, they are added to the status, and the next pod has claims for them.
+ * Only a node can read the VOLUME directories of an image. If the image declares one that the pod does not mount, the
+ * kubelet does not start the container and reports the directories in the pod's status. The controller adds them to the
+ * StackService's status, and the next pod gets claims for them.
  */
 import {
   type PersistentVolumeClaim,
@@ -27,17 +30,24 @@ import type {
 } from '../stack-service/stack-service.ts';
 import { type Subject, type VolumeRecord, findRestartLimit, isGlobal, isJob } from './subject.ts';
 
-/** The replicas of a global service share one claim, which is another directory on each node. */
+/**
+ * The slot under which the anonymous volumes of a global service are recorded. All its replicas share one claim per
+ * volume, which is backed by a separate directory on each node.
+ */
 const everyNodeSlot = 'node';
 
-/** Jobs are Swarm's, where each task starts afresh. With `run --rm`, Docker too removes the anonymous volumes. */
+/**
+ * Returns the settings for keeping a replica's data when its pod is replaced, or undefined if nothing is kept. Nothing
+ * is kept for Swarm jobs, whose tasks always start fresh, or for `run --rm`, where Docker also removes anonymous
+ * volumes.
+ */
 export function decideRetention(spec: StackServiceSpec): Retention | undefined {
   return isJob(spec) || spec.oneOff?.removeAfterSeconds !== undefined ? undefined : spec.task.retention;
 }
 
 type VolumeSubject = Pick<Subject, 'spec' | 'volumes'>;
 
-/** Returns the VOLUME directories of the image at which the task mounts nothing. */
+/** Returns the image's VOLUME directories for which the service's spec does not declare a mount. */
 export function imageOnlyTargets({ spec, volumes }: VolumeSubject): readonly string[] {
   const { mounts = [], files = [] } = spec.task;
   const declared = new Set([...mounts, ...files].map(({ target }) => target));
@@ -46,7 +56,7 @@ export function imageOnlyTargets({ spec, volumes }: VolumeSubject): readonly str
 
 const isAnonymous = ({ type, source }: Mount): boolean => type === 'volume' && !source;
 
-/** Returns the targets at which each replica has an anonymous volume that is kept. */
+/** Returns the mount paths of the anonymous volumes that each replica keeps when its pod is replaced. */
 export function anonymousTargets(subject: VolumeSubject): readonly string[] {
   if (!decideRetention(subject.spec)) return [];
   const declared = (subject.spec.task.mounts ?? []).filter(isAnonymous).map(({ target }) => target);
@@ -61,9 +71,15 @@ function volumeSlots(spec: StackServiceSpec): readonly string[] {
   return isGlobal(spec) ? [everyNodeSlot] : numberedSlots(spec);
 }
 
-/** The status lists every anonymous volume of every replica, and must fit into the store. */
+/**
+ * The maximum number of anonymous volumes over all replicas of a service. The status lists every one, and must stay
+ * within the store's object size limit.
+ */
 export const anonymousVolumesMax = 5_000;
-/** The status repeats a volume's target for each replica, so a target counts once for each such length. */
+/**
+ * A volume counts toward `anonymousVolumesMax` once for every this many characters of its mount path, because the
+ * status repeats the path for each replica.
+ */
 export const countedTargetLength = 200;
 
 export function countAnonymousVolumes(subject: VolumeSubject): number {
@@ -77,7 +93,10 @@ interface RecordInput {
   readonly pods: readonly Pod[];
 }
 
-/** Returns the record of the volumes that the current spec needs. It keeps the claims that the replicas already have. */
+/**
+ * Returns the status record of the anonymous volumes that the current spec needs. Replicas keep the claims that are
+ * already recorded for them.
+ */
 export function nextVolumeRecord({ service, pods }: RecordInput, status: StackServiceStatus): VolumeRecord {
   const { currentSpec: spec, previousSpec, update, anonymousVolumes: recorded = [] } = status;
   const retention = spec && decideRetention(spec);
@@ -85,7 +104,8 @@ export function nextVolumeRecord({ service, pods }: RecordInput, status: StackSe
   const { volumesId } = retention;
   const { name, uid, generation } = service.metadata;
   const reported = [...new Set([...(status.imageVolumes ?? []), ...pods.flatMap(missingImageVolumes.read)])].sort();
-  // If the image has too many volumes, its pods go on waiting, and their status names the volumes.
+  // Keep the previous list if the newly reported image volumes would exceed the limit. The pods then keep waiting, and
+  // their status names the missing volumes.
   const imageVolumes =
     [reported, status.imageVolumes ?? []].find(
       (some) => countAnonymousVolumes({ spec, volumes: { imageVolumes: some } }) <= anonymousVolumesMax,
@@ -95,13 +115,15 @@ export function nextVolumeRecord({ service, pods }: RecordInput, status: StackSe
     targets.map((target): AnonymousVolume => {
       const place = { volumesId, slot, target };
       const named = previousSpec && namedVolumeAt(place, previousSpec);
-      // With the generation, a replica that is removed and added again gets a new volume.
+      // The hash includes the generation, so that a replica that is scaled away and later added again gets a new
+      // volume.
       const hash = shortHash(JSON.stringify([uid, generation, place]), 8);
       const fresh = named ? { claim: named, isNamed: true } : { claim: `${name}-${slot}-${hash}` };
       return byPlace(recorded).get(placeKey(place)) ?? { ...place, ...fresh };
     }),
   );
-  // Until an update has ended, old replicas may use their volumes, and a rollback needs them.
+  // Keep the previously recorded volumes until the update has finished, because old replicas may still use them and a
+  // rollback would need them.
   const isUpdating = update !== undefined && update.completedAt === undefined;
   const anonymousVolumes = isUpdating ? [...new Set([...recorded, ...needed])] : needed;
   return {
@@ -119,15 +141,18 @@ const byPlace = memoizedWeakly(
     new Map(volumes.map((volume) => [placeKey(volume), volume] as const).reverse()),
 );
 
-/** Target → source, for the volumes that are mounted whole. */
+/** Returns a map from mount path to volume name, for the spec's volumes that are mounted without a `subPath`. */
 const wholeVolumesOf = memoizedWeakly(({ task: { mounts = [] } }: StackServiceSpec) => {
   const whole = mounts.filter(({ type, subPath }) => type === 'volume' && !subPath);
   return new Map(whole.map(({ target, source }) => [target, source]));
 });
 
-/** Docker Compose also hands a named volume on, if its target becomes that of an anonymous one. */
+/**
+ * Returns the named volume that the previous spec mounted at this path, if any. As in Docker Compose, an anonymous
+ * volume that replaces a named volume at the same path inherits that volume.
+ */
 function namedVolumeAt({ volumesId, slot, target }: Place, previous: StackServiceSpec): string | undefined {
-  // A job may have billions of replicas, so its slots must not be listed.
+  // Compare the slot number instead of listing the slots, because a job may have billions of replicas.
   const hadSlot = isGlobal(previous) ? slot === everyNodeSlot : Number(slot) <= (previous.replicas ?? 1);
   return hadSlot && previous.task.retention?.volumesId === volumesId ? wholeVolumesOf(previous).get(target) : undefined;
 }
@@ -147,7 +172,10 @@ export function replicaMounts(subject: Subject, slot: string | undefined): reado
   });
 }
 
-/** Returns the claims of the recorded anonymous volumes. They have no owner, so they outlive the service. */
+/**
+ * Returns the PersistentVolumeClaims for the recorded anonymous volumes. The claims have no owner reference, so they
+ * are not deleted with the service.
+ */
 export function anonymousClaims({ namespace, name, volumes }: Subject): readonly PersistentVolumeClaim[] {
   return (volumes?.anonymousVolumes ?? [])
     .filter(({ isNamed }) => isNamed !== true)
@@ -168,8 +196,9 @@ export function anonymousClaims({ namespace, name, volumes }: Subject): readonly
 }
 
 /**
- * Whether the replicas take any free layer although they have slots. A service with a restart limit keeps the keys that it would have
- * without the limit, because earlier versions ran it that way, and its layers must outlive the upgrade.
+ * Returns true if the replicas use one shared key for their kept writable layers, although each replica has a separate
+ * workload. Any replica may then reuse any free layer. This applies to services with a restart limit: earlier versions
+ * ran them as if they had no limit, and their existing layers must still be found after an upgrade.
  */
 export function sharesLayerKey(subject: VolumeSubject): boolean {
   const { spec } = subject;
@@ -180,7 +209,10 @@ function layerKey({ containerId }: Retention, slot: string | undefined): string 
   return slot === undefined ? containerId : `${containerId}-${slot}`;
 }
 
-/** Returns the annotations by which a replica's pod asks the kubelet to check the image's volumes and to keep the writable layer. */
+/**
+ * Returns the pod annotations that make the kubelet check the image's VOLUME directories and keep the container's
+ * writable layer when the pod is replaced.
+ */
 export function retentionAnnotations(subject: Subject, slot: string | undefined): StringMap {
   const retention = decideRetention(subject.spec);
   if (!retention) return {};
@@ -191,8 +223,10 @@ export function retentionAnnotations(subject: Subject, slot: string | undefined)
 }
 
 /**
- * Returns the annotation of the headless Service that tells the kubelets which layers to keep.
- * @param slots undefined if the replicas have no slots; any of them then takes any free layer on its node
+ * Returns the annotation for the headless Service that lists which writable layers the kubelets must keep, and how many
+ * of each.
+ * @param slots the replicas' slots, or undefined if one workload runs all replicas; any replica then reuses any free
+ *   layer on its node
  */
 export function keptLayersAnnotation(subject: Subject, slots: readonly string[] | undefined): StringMap {
   const { spec } = subject;

@@ -1,13 +1,13 @@
 /**
- * Decides which spec a service runs. A new spec becomes the current one once its dependencies hold. If that replaces the replicas, an
- * update begins, and ends in one of Swarm's states:
+ * Decides which spec a service runs. A new spec becomes the current spec once its `dependsOn` conditions are met. If
+ * the new spec replaces the replicas, an update starts and moves through Swarm's update states:
  *
  *     updating ──> completed
  *         ├──────> paused
  *         └──────> rollback_started ──> rollback_completed
  *                         └───────────> rollback_paused
  *
- * All of it is kept in the status, so a new leader continues where the last one stopped.
+ * All rollout state is stored in the StackService's status, so a new leader continues where the previous one stopped.
  */
 import { timestamp } from '@flotilla/api';
 import type {
@@ -28,16 +28,19 @@ import type { Pace } from './workloads.ts';
 export interface Observed extends Sightings {
   readonly service: StackService;
   readonly cluster: ClusterFacts;
-  /** Finds a StackService of the same namespace. */
+  /** Looks up another StackService in the same namespace by name. */
   readonly sibling: (name: string) => StackService | undefined;
-  /** Why one of the service's objects could not be written. */
+  /** The error message, if the API server rejected a write to one of the service's objects. */
   readonly writeFailure?: string | undefined;
 }
 
 export type Rollout = Pick<StackServiceStatus, 'acceptedGeneration' | 'currentSpec' | 'previousSpec' | 'update'> &
   VolumeRecord;
 
-/** Why the newest spec is not the current one. */
+/**
+ * The reason why a service's newest spec has not been rolled out yet: it is invalid, or a dependency is not ready or
+ * has failed.
+ */
 export interface Obstacle {
   readonly phase: 'Waiting' | 'Failed';
   readonly message: string;
@@ -55,7 +58,7 @@ export function readRolloutState({ status = {} }: StackService): Rollout {
   return { acceptedGeneration, currentSpec, previousSpec, update, imageVolumes, anonymousVolumes };
 }
 
-/** The next state; at most one step. */
+/** Returns the next rollout state of a service. It advances by at most one transition per call. */
 export function advanceRollout(observed: Observed): Rollout {
   const { service } = observed;
   const rollout = readRolloutState(service);
@@ -94,7 +97,8 @@ function dependencyObstacle(
   if (!other) return optional ? undefined : waiting;
   const { phase, message, observedGeneration } = other.status ?? {};
   if (observedGeneration !== other.metadata.generation) return waiting;
-  // `compose restart` restarts a service although the user has stopped one of its dependencies.
+  // A stopped dependency does not block the service, because `compose restart` must restart a service even if the user
+  // has stopped one of its dependencies.
   if (phase === 'Stopped') return undefined;
   if (phase === 'Failed') return failed(`has failed: ${message}`);
   if (condition === 'started') return phase === 'Waiting' || phase === 'Starting' ? waiting : undefined;
@@ -118,11 +122,14 @@ function accept(observed: Observed, { currentSpec, previousSpec, update }: Rollo
   const { metadata, spec } = observed.service;
   const accepted = { acceptedGeneration: metadata.generation, currentSpec: spec };
   if (!currentSpec) return accepted;
-  // A spec that has never run everywhere is nothing to go back to. `docker service update` returns before the old replicas have ended.
+  // Keep the older rollback target if the current spec never ran successfully on all replicas. An update in state
+  // `updating` whose replicas are all ready counts as successful, because `docker service update` returns before the
+  // old replicas have terminated.
   const isUnproven =
     update?.state === 'paused' || (update?.state === 'updating' && !hasConverged(observed, currentSpec));
   const previous = isUnproven ? previousSpec : currentSpec;
-  // No replica runs before or after, so there is nothing to roll, and nothing to roll back to.
+  // If the service is stopped before or after this change, there are no replicas to roll over or roll back, so no
+  // update is started.
   if (spec.stopped || currentSpec.stopped) return { ...accepted, previousSpec: previous, update: undefined };
   if (!replacesReplicas(observed, currentSpec)) {
     return { ...accepted, previousSpec: previous, update: update?.completedAt === undefined ? update : undefined };
@@ -174,14 +181,20 @@ function policyOf({ currentSpec, update }: Rollout): UpdatePolicy {
   return (update?.state.startsWith('rollback') ? currentSpec?.rollback : currentSpec?.update) ?? {};
 }
 
-/** A rollback finds replicas that the update never reached. Their past is not its failure. */
+/**
+ * Returns the failure messages of replicas created since the update or rollback started. Older replicas are ignored, so
+ * that a rollback is not blamed for past crashes of replicas that the update never replaced.
+ */
 function failuresOf({ replicas }: Census, { startedAt }: UpdateStatus): readonly string[] {
   return replicas.flatMap(({ pod, failure }) =>
     (pod.metadata.creationTimestamp ?? '') >= startedAt ? (failure ?? []) : [],
   );
 }
 
-/** When the update that is under way is complete if nothing changes; Infinity if something has to. */
+/**
+ * Returns the time at which the update in progress will be complete if nothing changes. Returns Infinity if there is no
+ * update, or if it is still waiting for replicas.
+ */
 export function completionMs(census: Census, rollout: Rollout): number {
   const { desired, replicas, leaving, completed } = census;
   if (!isUnderWay(rollout.update) || desired === undefined || leaving.length > 0) return Infinity;
@@ -189,7 +202,8 @@ export function completionMs(census: Census, rollout: Rollout): number {
   const failed = failuresOf({ ...census, replicas: replicas.filter(({ state }) => state !== 'ready') }, rollout.update);
   if (ready.length + completed + failed.length < desired) return Infinity;
   const monitorMs = (policyOf(rollout).monitorSeconds ?? 5) * 1000;
-  // Timestamps are cut to whole seconds.
+  // Add one second to the time at which each replica became ready, because that timestamp is truncated to whole
+  // seconds.
   return ready.reduce((latest, { atMs }) => Math.max(latest, monitorMs && atMs + 1000 + monitorMs), 0);
 }
 
@@ -203,7 +217,8 @@ export function decideRolloutPace(census: Census, rollout: Rollout): Pace {
   const { update } = rollout;
   const broken = { ...census, replicas: census.replicas.filter(({ state }) => state !== 'ready') };
   return {
-    // A restarted replica needs its writable layer, which is free only when all old pods have ended.
+    // For a restart, stop all old pods before starting new ones. A restarted replica reuses its writable layer, which
+    // is only certain to be free once all old pods have terminated.
     policy: isRestart(rollout) ? { ...policyOf(rollout), parallelism: 0, order: 'stop-first' } : policyOf(rollout),
     isPaused: update?.state === 'paused' || update?.state === 'rollback_paused',
     tolerated: isUnderWay(update) ? failuresOf(broken, update).length : 0,

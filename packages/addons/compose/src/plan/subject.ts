@@ -1,4 +1,7 @@
-/** The input of all plans: one spec of one service, and the few facts of the cluster that shape its objects. */
+/**
+ * Defines `Subject`, the input of all planning functions: one spec of one service, plus the few facts about the cluster
+ * that affect the service's objects.
+ */
 import type { KubeObject, NetworkMember, Node, StringMap } from '@flotilla/api';
 import { serviceLabel } from '../stack-service/names.ts';
 import type { RestartPolicy, StackServiceSpec, StackServiceStatus } from '../stack-service/stack-service.ts';
@@ -8,7 +11,10 @@ export interface Subject {
   readonly name: string;
   readonly spec: StackServiceSpec;
   readonly cluster: ClusterFacts;
-  /** Default: no anonymous volume has a claim. */
+  /**
+   * The image volumes and anonymous volume claims recorded in the service's status. Default: no anonymous volume has a
+   * claim.
+   */
   readonly volumes?: VolumeRecord;
 }
 
@@ -16,24 +22,32 @@ export type VolumeRecord = Pick<StackServiceStatus, 'imageVolumes' | 'anonymousV
 
 export interface ClusterFacts {
   readonly nodes: readonly Node[];
-  /** Whether any node is a server. */
+  /** True if any node has the control-plane role label, which corresponds to a Swarm manager. */
   readonly hasManagers: boolean;
-  /** Whether the proxies can forward all ports of an address. */
+  /** True if the Service proxies can forward all ports of a cluster IP, which a service's virtual IP requires. */
   readonly hasVirtualIps: boolean;
-  /** Returns the other namespaces on one of the service's networks. Default: there are none. */
+  /**
+   * Returns the other namespaces (projects) that have joined the given network of the service. Default: there are none.
+   */
   readonly membersOf?: (network: string) => readonly NetworkMember[];
-  /** Set for a cluster on the user's machine. */
+  /** Set if the cluster is a local one, whose nodes all run on the user's machine. */
   readonly host?: LocalHost | undefined;
 }
 
 export interface LocalHost {
-  /** The address at which published ports answer. */
+  /** The address on the user's machine at which published ports listen. */
   readonly address: string;
-  /** The address from which pods see its connections come, if they have a network of their own. */
+  /**
+   * The source address that pods see for connections from the user's machine. Set only if pods have separate network
+   * namespaces.
+   */
   readonly gateway?: string | undefined;
-  /** The address at which pods reach the machine, if they have a network of their own. Default: that of their node. */
+  /**
+   * The address at which pods reach the user's machine, if pods have separate network namespaces. Default: the address
+   * of the pod's node.
+   */
   readonly machine?: string | undefined;
-  /** Whether the nodes' proxies use nftables, as those of machines always do. */
+  /** True if the nodes' Service proxies use nftables. In a multi-machine cluster they always do. */
   readonly hasNftables: boolean;
 }
 
@@ -41,7 +55,7 @@ export function serviceSelector({ name }: Pick<Subject, 'name'>): StringMap {
   return { [serviceLabel]: name };
 }
 
-/** The metadata of one of the service's objects. */
+/** Returns the metadata for an object that belongs to the service. Its name is the service's name plus `suffix`. */
 export function serviceObjectMetadata(subject: Subject, suffix = ''): KubeObject['metadata'] {
   return { namespace: subject.namespace, name: `${subject.name}${suffix}`, labels: serviceSelector(subject) };
 }
@@ -54,19 +68,25 @@ export function isGlobal({ mode }: StackServiceSpec): boolean {
   return mode === 'global' || mode === 'global-job';
 }
 
-/** Whether a replica can end for good. */
+/**
+ * Returns true if a replica can exit without being restarted: the service is a job, or its restart policy is
+ * conditional or limited.
+ */
 export function canEndForGood(spec: StackServiceSpec): boolean {
   const { condition = 'any' } = spec.task.restart ?? {};
   return isJob(spec) || condition !== 'any' || findRestartLimit(spec) !== undefined;
 }
 
-/** For a service that restarts after any exit, but only so often: that number. The kubelet counts these restarts. */
+/**
+ * Returns the maximum number of restarts, for a service that restarts after any exit but only a limited number of
+ * times. Returns undefined for all other services. The kubelet enforces this limit.
+ */
 export function findRestartLimit(spec: StackServiceSpec): number | undefined {
   const { condition = 'any', maxRestarts } = spec.task.restart ?? {};
   return !isJob(spec) && condition === 'any' ? maxRestarts || undefined : undefined;
 }
 
-/** Returns the policy for Docker's condition and `max_attempts`. */
+/** Converts Docker's restart `condition` and `max_attempts` to a StackService restart policy. */
 export function buildRestartPolicy(
   mode: StackServiceSpec['mode'],
   condition: RestartPolicy['condition'],

@@ -1,7 +1,9 @@
 /**
- * The workloads of a service. One that always restarts is a Deployment or a DaemonSet. One that ends is a Job for each replica, so that
- * scaling leaves the others alone; a Job can't be changed, so its name has a hash of what it runs. Replicas with anonymous
- * volumes differ in their claims, so each of them that always restarts is a Deployment of its own, which is named and replaced like a Job.
+ * Builds the workload objects of a service. A service that always restarts becomes a Deployment or a DaemonSet. A
+ * service whose replicas can exit permanently gets one Job per replica, so that scaling does not affect the other
+ * replicas. Jobs are immutable, so a Job's name contains a hash of what it runs. Replicas with anonymous volumes each
+ * mount different claims, so if they always restart, each gets a separate Deployment, which is named and replaced like
+ * a Job.
  */
 import { type DaemonSet, type Deployment, type Job, type Node, isTerminating, termMatcher } from '@flotilla/api';
 import { revisionLabel, shortHash, slotLabel } from '../stack-service/names.ts';
@@ -22,17 +24,23 @@ import {
 
 export type Workload = Deployment | DaemonSet | Job;
 
-/** How the workload replaces old replicas now. */
+/** The settings that currently govern how fast a workload replaces its old replicas. */
 export interface Pace {
   readonly policy: UpdatePolicy;
   readonly isPaused: boolean;
-  /** New replicas whose failure is tolerated. The update must not wait for them. */
+  /**
+   * The number of new replicas that have failed but are tolerated by the update policy. The update must proceed without
+   * waiting for them.
+   */
   readonly tolerated: number;
 }
 
 const unlimited = 2 ** 31 - 1;
 
-/** Whether each replica has a workload of its own. `planReplacement` then rolls them. */
+/**
+ * Returns true if each replica has a separate Job or Deployment. In that case `planReplacement` performs the rolling
+ * update.
+ */
 export function hasWorkloadPerReplica(subject: Subject): boolean {
   const { spec } = subject;
   return canEndForGood(spec) ? !isJob(spec) : !isGlobal(spec) && anonymousTargets(subject).length > 0;
@@ -81,8 +89,9 @@ function replicaDeployment(subject: Subject, slot: string): Deployment {
 }
 
 /**
- * A service may have hundreds of workloads, each with a template of the size of the service. Planning reads only their metadata,
- * so a spec is built when it is first read, which is when its workload is written.
+ * Returns `head` with a `spec` property that is built on first access. A service may have hundreds of workloads, each
+ * with a pod template as large as the service's spec. Planning reads only their metadata, so a spec is built only when
+ * its workload is written.
  */
 function withLazySpec<const Head extends object, Spec>(head: Head, build: () => Spec): Head & { readonly spec: Spec } {
   let spec: Spec | undefined;
@@ -108,7 +117,10 @@ function eligibleNodes({ spec, cluster }: Subject): readonly Node[] {
   return cluster.nodes.filter((node) => !isTerminating(node) && !repels(node) && matches(node));
 }
 
-/** A node that is cordoned or unreachable for a while keeps its Job, which would otherwise run a second time. */
+/**
+ * Returns true for a temporary taint that Kubernetes sets, for example on a cordoned or unreachable node. Such a node
+ * keeps its Job, which would otherwise run a second time when the taint is removed.
+ */
 function isPassing(taint: string): boolean {
   return taint.startsWith('node.kubernetes.io/');
 }
@@ -121,10 +133,10 @@ function retriesOf({ spec }: Subject, template: Job['spec']['template']): Job['s
   });
   const retries = condition !== 'none' && findRestartLimit(spec) === undefined;
   if (retries && maxAttempts === 0) return { backoffLimit: unlimited, template: withPolicy('OnFailure') };
-  // Each attempt has a pod of its own, so that the last one's log stays.
+  // Use restartPolicy Never, so that each attempt gets a new pod and the log of the last attempt is preserved.
   if (retries) return { backoffLimit: maxAttempts, template: withPolicy('Never') };
   if (spec.oneOff) return { backoffLimit: 0, template: withPolicy('Never') };
-  // A replica that was evicted has not failed: it moves.
+  // Do not count an eviction as a failure, so that the Job recreates the evicted pod elsewhere.
   const rules = [{ action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget', status: 'True' }] }];
   return { backoffLimit: 0, podFailurePolicy: { rules }, template: withPolicy('Never') };
 }
@@ -132,7 +144,8 @@ function retriesOf({ spec }: Subject, template: Job['spec']['template']): Job['s
 function deploymentOf(subject: Subject, pace: Pace): Deployment {
   const { replicas = 1 } = subject.spec;
   const { batch, startsFirst } = planUpdateBatches(subject, pace, replicas);
-  // Only Recreate waits until the old pods have ended, which a database on a volume needs.
+  // Use Recreate when all replicas are stopped at once. Only that strategy waits for the old pods to terminate, which a
+  // database on a volume requires.
   const strategy =
     !startsFirst && batch >= replicas
       ? { type: 'Recreate' }
@@ -177,7 +190,8 @@ function commonSpec(subject: Subject, { policy }: Pace) {
 }
 
 export function planUpdateBatches(subject: Subject, { policy: { parallelism = 1, order } }: Pace, replicas: number) {
-  // A new replica can't get a host port that the old one holds, and must not write to its anonymous volumes at the same time.
+  // Fall back to stop-first if the service has host ports or anonymous volumes. A new replica cannot bind a host port
+  // that the old replica holds, and the two must not write to the same anonymous volume.
   const startsFirst =
     order === 'start-first' && findHostPorts(subject).length === 0 && anonymousTargets(subject).length === 0;
   return { batch: parallelism === 0 ? Math.max(1, replicas) : parallelism, startsFirst };

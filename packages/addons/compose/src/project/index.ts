@@ -1,4 +1,7 @@
-/** The client's side of the add-on: it loads compose files, translates them to objects, and writes those to a cluster. */
+/**
+ * The client side of the Compose add-on. It loads Compose files, translates them to Kubernetes objects, and writes
+ * those objects to a cluster.
+ */
 export { applyProject, pruneFiles } from './cluster/apply.ts';
 export { buildFilesPod, findLastImageId, isAtRest, releaseFiles } from './cluster/file-access.ts';
 export { hasExited, removeServices, restartServices, stopServices } from './cluster/lifecycle.ts';

@@ -1,4 +1,7 @@
-/** The CustomResourceDefinition of StackService. The compiler checks that each schema has exactly the fields of its type. */
+/**
+ * Defines the CustomResourceDefinition of StackService. The TypeScript compiler checks that each object schema has
+ * exactly the same fields as the corresponding type.
+ */
 import { type KubeObject, kernelMaxPids, mountFlagNames } from '@flotilla/api';
 import { nameMaxLength } from './names.ts';
 import { type StackServiceSpec, type StackServiceStatus, stackServices } from './stack-service.ts';

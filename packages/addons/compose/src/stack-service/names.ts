@@ -1,38 +1,50 @@
-/** The names and labels of a StackService's objects. */
+/** Defines the labels, annotations and naming rules for the objects that belong to a StackService. */
 import { createHash } from 'node:crypto';
 
-/** On the pods and all other objects of a StackService: its name. */
+/** The label on a StackService's pods and all its other objects. Its value is the StackService's name. */
 export const serviceLabel = 'compose.flotilla.dev/service';
 
-/** On pods and workloads: a hash of what they run. */
+/** The label on pods and workloads that holds the revision, a hash of the settings that the replicas run with. */
 export const revisionLabel = 'compose.flotilla.dev/revision';
 
-/** On a workload that runs a single replica, and on its pods and claims: the replica that it is. */
+/**
+ * The label that identifies which replica (slot) an object belongs to. It is set on workloads that run a single
+ * replica, and on their pods and PersistentVolumeClaims.
+ */
 export const slotLabel = 'compose.flotilla.dev/slot';
 
-/** On the claims of anonymous volumes, with the value `true`. */
+/** The label that marks the PersistentVolumeClaim of an anonymous volume. Its value is `true`. */
 export const anonymousVolumeLabel = 'compose.flotilla.dev/anonymous';
 
-/** On the claim of an anonymous volume: where its replica mounts it. */
+/** The annotation on an anonymous volume's PersistentVolumeClaim that holds the path at which the replica mounts it. */
 export const targetAnnotation = 'compose.flotilla.dev/target';
 
-/** On a claim that was created for a project, with the value `true`: the project only borrows it, so `down -v` without the file keeps it. */
+/**
+ * The annotation, with the value `true`, that marks a PersistentVolumeClaim that was created for a project but is not
+ * the project's to delete. `down -v` keeps such a claim even when it runs without the Compose file.
+ */
 export const borrowedAnnotation = 'compose.flotilla.dev/borrowed';
 
-/** On the claim of a volume that other projects may use: its name in Docker. */
+/**
+ * The annotation on the PersistentVolumeClaim of a volume that other projects may share. Its value is the volume's
+ * Docker name.
+ */
 export const volumeNameAnnotation = 'compose.flotilla.dev/volume-name';
 
-/** On the pods that are attached to the network. */
+/** Returns the key of the label that marks pods as attached to the given Docker network. */
 export function networkLabel(network: string): string {
   return `network.compose.flotilla.dev/${network}`;
 }
 
-/** Leaves room for the suffixes of Jobs and Services within a DNS label. */
+/**
+ * The maximum length of a StackService's name. It leaves room for the suffixes of Job and Service names within the 63
+ * characters of a DNS label.
+ */
 export const nameMaxLength = 40;
 
 /**
- * Maps one of Docker's names to a name that every kind of object may have. A name that has to change gets a hash, so that `a_b` and
- * `a.b` stay apart.
+ * Converts a Docker name to a name that is valid for every kind of Kubernetes object. If the name has to be changed, a
+ * hash of the original is appended, so that `a_b` and `a.b` remain distinct.
  */
 export function toObjectName(name: string): string {
   if (name.length <= nameMaxLength && /^[a-z]([-a-z0-9]*[a-z0-9])?$/.test(name)) return name;

@@ -1,8 +1,10 @@
 /**
- * The StackService: one service of a Compose project or a Swarm stack, in Docker's terms. `flotilla compose` and Swarm's API write its
- * spec, and the Secrets, ConfigMaps and claims that it names. The controller makes everything else, and reports in the status.
+ * This file defines the StackService, the custom resource that describes one service of a Compose project or a Swarm
+ * stack in Docker's terms. `flotilla compose` and the Swarm API write its spec, along with the Secrets, ConfigMaps and
+ * PersistentVolumeClaims that the spec refers to. The Compose controller creates all other objects and reports progress
+ * in the status.
  *
- * All names of objects mean objects in the StackService's own namespace.
+ * All object names in a spec refer to objects in the StackService's own namespace.
  */
 import type { DockerHealthcheck, HostEntry, KubeObject, MountFlag, StringMap, Ulimit } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
@@ -16,198 +18,294 @@ export const stackServices: ResourceType<StackService> & { readonly apiVersion: 
   namespaced: true,
 };
 
-/** Its name is one that `toObjectName` returns. Its headless Service and its pods' only container have the same name. */
+/**
+ * One service of a Compose project or a Swarm stack. Its name must be a result of `toObjectName`, and is also the name
+ * of its headless Service and of the only container in its pods.
+ */
 export interface StackService extends KubeObject {
   readonly spec: StackServiceSpec;
   readonly status?: StackServiceStatus | undefined;
 }
 
 export interface StackServiceSpec {
-  /** The container of each replica. A change replaces the replicas. */
+  /** The container that each replica runs. Changing the task replaces the replicas. */
   readonly task: Task;
-  /** Default: `replicated`. `global` is one replica on each node. A job runs until it has completed. */
+  /**
+   * How the service is run. `global` runs one replica on each node, and the two job modes run until they complete.
+   * Default: `replicated`.
+   */
   readonly mode?: 'replicated' | 'global' | 'replicated-job' | 'global-job' | undefined;
-  /** Default: 1. For `replicated-job`, the number of completions. */
+  /** The number of replicas or, in mode `replicated-job`, the number of completions. Default: 1. */
   readonly replicas?: number | undefined;
-  /** A stopped service has no pods and publishes no ports. Its replicas keep what `task.retention` says. */
+  /**
+   * Whether the service is stopped. A stopped service has no pods and publishes no ports, but the data covered by
+   * `task.retention` is kept.
+   */
   readonly stopped?: boolean | undefined;
-  /** For `replicated-job`. Default: `replicas`. */
+  /** In mode `replicated-job`, the maximum number of replicas that run at the same time. Default: `replicas`. */
   readonly maxConcurrent?: number | undefined;
   readonly ports?: readonly PublishedPort[] | undefined;
-  /** Default: `vip`, one address that outlives the replicas. With `dnsrr` the service's names resolve to the replicas' addresses. */
+  /**
+   * How the service's DNS names resolve: with `vip` to one virtual IP that outlives the replicas, and with `dnsrr` to
+   * the addresses of the replicas. Default: `vip`.
+   */
   readonly endpointMode?: 'vip' | 'dnsrr' | undefined;
-  /** `NAME-1`, `NAME-2` and so on resolve to the replicas on their networks, as the names of Compose's containers do. */
+  /**
+   * The prefix of the DNS names of individual replicas. `NAME-1`, `NAME-2` and so on resolve to the replicas on their
+   * networks, as container names do in Docker Compose.
+   */
   readonly replicaName?: string | undefined;
-  /** A new or changed task starts only once these hold. Write a service after those that it depends on. */
+  /**
+   * The conditions on other services that must be met before a new or changed task starts. Clients should write a
+   * StackService after the StackServices that it depends on.
+   */
   readonly dependsOn?: readonly Dependency[] | undefined;
   readonly update?: UpdatePolicy | undefined;
-  /** How the previous task is brought back after a failed update. */
+  /** The policy for rolling back to the previous task after a failed update. */
   readonly rollback?: UpdatePolicy | undefined;
-  /** Marks a container of `compose run`. It runs only once, and gives up its published ports when it has ended. */
+  /**
+   * Set if the service is a one-off container of `compose run`. Such a container runs only once, and releases its
+   * published ports when it exits.
+   */
   readonly oneOff?: OneOff | undefined;
-  /** The writer's own record of this spec, which is rolled back with it. The controller does not read it. */
+  /**
+   * Opaque text in which the client that wrote this spec keeps its own form of the spec. It is rolled back together
+   * with the spec. The controller does not read it.
+   */
   readonly source?: string | undefined;
 }
 
 export interface OneOff {
-  /** The service that it was made from, by its name in the compose file. */
+  /** The name, in the compose file, of the service from which the one-off container was created. */
   readonly service: string;
-  /** Whether its program waits for a client to attach, and reads the end of that client's input. It needs `task.stdin`. */
+  /**
+   * Whether the container's program waits for a client to attach, and gets EOF when that client's input ends. Requires
+   * `task.stdin`.
+   */
   readonly attaches?: boolean | undefined;
-  /** The controller deletes the StackService this long after its container has ended. `task.retention` then does not apply. Default: never. */
+  /**
+   * Seconds after the container exits until the controller deletes the StackService. If this is set, `task.retention`
+   * does not apply. Default: never deleted.
+   */
   readonly removeAfterSeconds?: number | undefined;
 }
 
 export interface Task {
   readonly image: string;
-  /** Default: Kubernetes' rule, by the image's tag. */
+  /** The image pull policy. Default: derived from the image's tag, as in Kubernetes. */
   readonly pullPolicy?: 'Always' | 'IfNotPresent' | 'Never' | undefined;
   /** Names of Secrets with registry credentials. */
   readonly pullSecrets?: readonly string[] | undefined;
-  /** Replaces the image's ENTRYPOINT, and discards its CMD. Like `command` and `environment` it is literal: `$(NAME)` is not expanded. */
+  /**
+   * Replaces the image's ENTRYPOINT and discards the image's CMD. The values of `entrypoint`, `command` and
+   * `environment` are literal: `$(NAME)` is not expanded.
+   */
   readonly entrypoint?: readonly string[] | undefined;
   /** Replaces the image's CMD. */
   readonly command?: readonly string[] | undefined;
   readonly environment?: StringMap | undefined;
   readonly workingDir?: string | undefined;
-  /** `USER[:GROUP]`, each a number or a name in the image. */
+  /**
+   * The user that the container runs as, in the form `USER[:GROUP]`. Each part is a numeric ID or a name defined in the
+   * image.
+   */
   readonly user?: string | undefined;
   /** Supplementary group IDs. */
   readonly groups?: readonly number[] | undefined;
-  /** Default: the pod's name. */
+  /** The container's hostname. Default: the pod's name. */
   readonly hostname?: string | undefined;
   readonly domainName?: string | undefined;
-  /** Those whose keys Kubernetes allows become annotations of the pods. */
+  /** The container's Docker labels. Labels whose keys are valid in Kubernetes become annotations of the pods. */
   readonly labels?: StringMap | undefined;
   readonly tty?: boolean | undefined;
   readonly stdin?: boolean | undefined;
   readonly readOnly?: boolean | undefined;
   readonly privileged?: boolean | undefined;
   readonly noNewPrivileges?: boolean | undefined;
-  /** With or without `CAP_`. */
+  /** Linux capabilities to add. The `CAP_` prefix is optional. */
   readonly capAdd?: readonly string[] | undefined;
   readonly capDrop?: readonly string[] | undefined;
-  /** The kinds of confinement that the container runs without. */
+  /** The security profiles that are turned off for the container. */
   readonly unconfined?: readonly ('seccomp' | 'apparmor')[] | undefined;
-  /** The namespaces of the node that the container shares. `networkMode` says so for the network. */
+  /**
+   * The node's Linux namespaces that the container shares. To share the node's network namespace, use `networkMode`.
+   */
   readonly hostNamespaces?: readonly ('pid' | 'ipc')[] | undefined;
-  /** Whether the program runs below an init process. */
+  /** Whether the container's program runs as the child of an init process. */
   readonly init?: boolean | undefined;
   readonly ulimits?: readonly Ulimit[] | undefined;
-  /** The most processes and threads. Default: only the node's limit for a pod. */
+  /** The maximum number of processes and threads in the container. Default: only the node's per-pod limit applies. */
   readonly maxPids?: number | undefined;
-  /** Only those of the container's own network and IPC namespaces. */
+  /**
+   * Kernel parameters to set. Only sysctls that are scoped to the container's own network and IPC namespaces are
+   * allowed.
+   */
   readonly sysctls?: StringMap | undefined;
-  /** Commands that run in the container, after its start and before its stop signal. */
+  /**
+   * Lifecycle hooks that run in the container: `postStart` after the container starts, and `preStop` before it gets its
+   * stop signal.
+   */
   readonly postStart?: readonly string[] | undefined;
   readonly preStop?: readonly string[] | undefined;
-  /** A name such as `SIGINT`, or a number. Default: the image's. */
+  /**
+   * The signal that stops the container, as a name such as `SIGINT` or as a number. Default: the image's STOPSIGNAL.
+   */
   readonly stopSignal?: string | undefined;
-  /** Default: 10. */
+  /** Seconds between the stop signal and SIGKILL when a replica is stopped. Default: 10. */
   readonly stopGraceSeconds?: number | undefined;
-  /** Whether a replica serves for a moment before it is stopped, so that no request is lost. Default: only with a published port. */
+  /**
+   * Whether a terminating replica keeps serving briefly before it gets its stop signal, so that no request is lost.
+   * Default: true only if the service publishes a port.
+   */
   readonly drains?: boolean | undefined;
   readonly mounts?: readonly Mount[] | undefined;
   readonly files?: readonly FileMount[] | undefined;
-  /** Default: the image's HEALTHCHECK. */
+  /** The container's health check. Default: the image's HEALTHCHECK. */
   readonly healthcheck?: Healthcheck | undefined;
-  /** Default: `report`, as Compose does. With `restart`, as in Swarm, an unhealthy replica is restarted, and no name resolves to it. */
+  /**
+   * What happens when a replica fails its health check. `report` (the default) only reports the failure, as Compose
+   * does. `restart` restarts the replica and removes it from DNS, as Swarm does.
+   */
   readonly onUnhealthy?: 'report' | 'restart' | undefined;
   readonly restart?: RestartPolicy | undefined;
-  /** Only services that share a network reach each other. With none, only published ports are reachable. */
+  /**
+   * The networks that the service is attached to. Two services can reach each other only if they share a network. A
+   * service without networks is reachable only on its published ports.
+   */
   readonly networks?: readonly NetworkAttachment[] | undefined;
   /**
-   * Instead of `networks`:
-   * - `host`: the node's network.
-   * - `loopback`: only a loopback interface.
-   * - `none`: an interface without any traffic. Earlier versions wrote this in place of `loopback`.
-   * - `service`: the network and the name resolution of a replica of `networkService`, on whose node the replica runs.
+   * A special network mode, used instead of `networks`:
+   * - `host`: the container uses the node's network.
+   * - `loopback`: the container has only a loopback interface.
+   * - `none`: the container has an interface on which all traffic is blocked. Earlier versions wrote this value in
+   *   place of `loopback`.
+   * - `service`: the container shares the network and name resolution of a replica of `networkService`, and runs on
+   *   that replica's node.
    */
   readonly networkMode?: 'host' | 'loopback' | 'none' | 'service' | undefined;
-  /** The name of a StackService. */
+  /** With `networkMode: service`, the name of the StackService whose network the container shares. */
   readonly networkService?: string | undefined;
   readonly extraHosts?: readonly HostEntry[] | undefined;
-  /** The name servers that replace the cluster's. The names of the other services are then in /etc/hosts. */
+  /**
+   * Name servers that replace the cluster DNS. If this is set, the names of the other services are written to the
+   * container's /etc/hosts.
+   */
   readonly dns?: readonly string[] | undefined;
-  /** As in resolv.conf, such as `ndots:2`. */
+  /** Resolver options in the syntax of resolv.conf, such as `ndots:2`. */
   readonly dnsOptions?: readonly string[] | undefined;
   readonly dnsSearch?: readonly string[] | undefined;
   readonly limits?: Resources | undefined;
   readonly reservations?: Resources | undefined;
   readonly placement?: Placement | undefined;
-  /** Any change replaces the replicas, runs a job again, or retries an update that was rolled back. */
+  /**
+   * A counter for forcing an update. Changing its value replaces the replicas, runs a job again, or retries an update
+   * that was rolled back.
+   */
   readonly forceUpdate?: number | undefined;
-  /** Makes a replica's data outlive its pod, as in Compose. Default, and always for jobs: it ends with the pod, as with a task of Swarm. */
+  /**
+   * Makes a replica's data outlive its pod, as in Compose. If this is unset, and always for jobs, the data is deleted
+   * with the pod, as for a Swarm task.
+   */
   readonly retention?: Retention | undefined;
 }
 
-/** The IDs are the writer's choice: up to 20 lowercase letters and digits. */
+/**
+ * Controls how long a replica's data is kept. The client that writes the spec chooses the two IDs, each of up to 20
+ * lowercase letters and digits.
+ */
 export interface Retention {
-  /** While it stays the same, a replica keeps its writable layer, if the node's runtime can. */
+  /**
+   * Identifies the replicas' writable layers. As long as this ID is unchanged, each replica keeps its layer, provided
+   * that the node's runtime supports it.
+   */
   readonly containerId: string;
-  /** While it stays the same, a replica keeps its anonymous volumes, among them those for the image's VOLUME directories. */
+  /**
+   * Identifies the replicas' anonymous volumes, including those for the image's VOLUME directories. As long as this ID
+   * is unchanged, each replica keeps its volumes.
+   */
   readonly volumesId: string;
-  /** The nodes that have the writable layers. New pods prefer them. */
+  /** The nodes on which the replicas' writable layers are stored. New pods prefer these nodes. */
   readonly nodes?: readonly string[] | undefined;
 }
 
 export interface Mount {
-  /** `shm_size` is a `tmpfs` at `/dev/shm`. */
+  /** The type of the mount. Compose's `shm_size` is expressed as a `tmpfs` mount at `/dev/shm`. */
   readonly type: 'volume' | 'bind' | 'tmpfs' | 'device';
-  /** `volume`: a PersistentVolumeClaim; without one, an anonymous volume (see `Task.retention`). `bind`, `device`: an absolute path on the node. */
+  /**
+   * The source of the mount. For `volume`, it is the name of a PersistentVolumeClaim, or unset for an anonymous volume
+   * (see `Task.retention`). For `bind` and `device`, it is an absolute path on the node.
+   */
   readonly source?: string | undefined;
   readonly target: string;
   readonly readOnly?: boolean | undefined;
-  /** `volume`: don't fill an empty one with what the image has at `target`. */
+  /** For a `volume` mount: if true, an empty volume is not populated with the image's files at `target`. */
   readonly noCopy?: boolean | undefined;
   readonly subPath?: string | undefined;
-  /** `bind`: what the node mounts below `source` later appears in the container. */
+  /**
+   * For a `bind` mount: if true, file systems that the node later mounts under `source` also appear in the container.
+   */
   readonly followsHost?: boolean | undefined;
-  /** `tmpfs` only. */
+  /** The size limit of a `tmpfs` mount, in bytes. */
   readonly sizeBytes?: number | undefined;
-  /** Default: programs on the mount can be executed, also with their setuid bits. */
+  /**
+   * Mount flags, such as `noexec`. By default, programs on the mount can be executed and their setuid bits take effect.
+   */
   readonly flags?: readonly MountFlag[] | undefined;
 }
 
 /**
- * One key of a Secret or ConfigMap as a file. A running replica keeps the content that it started with. So put a hash of the content
- * into the object's name: then a change replaces the replicas, and a rollback restores the old content.
+ * Mounts one key of a Secret or ConfigMap as a file. A running replica keeps the content that it started with, so
+ * clients should put a hash of the content into the object's name. A change of content then replaces the replicas, and
+ * a rollback restores the old content.
  */
 export interface FileMount {
   readonly kind: 'Secret' | 'ConfigMap';
   readonly name: string;
   readonly key: string;
-  /** An absolute path. */
+  /** The absolute path of the file in the container. */
   readonly target: string;
-  /** Default: 0o444. */
+  /** The file's permission bits. Default: 0o444. */
   readonly mode?: number | undefined;
 }
 
-/** A field that is absent has the image's value, if `test` is absent too. */
+/** A Docker health check. If `test` is unset, each other unset field takes its value from the image's HEALTHCHECK. */
 export type Healthcheck = DockerHealthcheck;
 
 export interface RestartPolicy {
-  /** Default: `any`, and for jobs `on-failure`. With the other two, or with `maxRestarts`, each replica is a Job. */
+  /**
+   * When a replica is restarted. Default: `any`, or `on-failure` for jobs. With `on-failure`, `none` or `maxRestarts`,
+   * each replica runs as a Kubernetes Job.
+   */
   readonly condition?: 'any' | 'on-failure' | 'none' | undefined;
   /**
-   * How often a replica that has failed is restarted at most. Default: no limit.
-   * A service that is no job ignores it with the condition `any`: earlier versions wrote it there, and ran the service without a limit.
+   * The maximum number of times that a failed replica is restarted. Default: no limit.
+   * This field is ignored if the condition is `any` and the service is not a job, because earlier versions stored it
+   * for such services but ran them without a limit.
    */
   readonly maxAttempts?: number | undefined;
-  /** For a service with the condition `any` that is no job: how often a replica is restarted at most. Default: no limit. */
+  /**
+   * The maximum number of times that a replica is restarted, if the condition is `any` and the service is not a job.
+   * Default: no limit.
+   */
   readonly maxRestarts?: number | undefined;
 }
 
 export interface NetworkAttachment {
-  /** As `toObjectName` returns it. A network is no object: it consists of the services that name it, and `dockerNetworkLabels` add those of other namespaces. */
+  /**
+   * The network's name, as `toObjectName` returns it. A network is not an API object: it consists of the services that
+   * list its name, plus services in other namespaces that are added through `dockerNetworkLabels`.
+   */
   readonly name: string;
-  /** Further names of the service on this network: any host names, also with `_` or `.`. List the original name if it was changed. */
+  /**
+   * Additional DNS names of the service on this network. Any host name is allowed, including names with `_` or `.`. If
+   * the service's name had to be changed for Kubernetes, list the original name here.
+   */
   readonly aliases?: readonly string[] | undefined;
-  /** A service whose networks are all internal has no egress. */
+  /** Whether the network is internal. A service that is attached only to internal networks has no egress. */
   readonly internal?: boolean | undefined;
-  /** The service's virtual IP on this network, which must lie in a ServiceCIDR. Default: any. */
+  /** The service's virtual IP on this network, which must be within a ServiceCIDR. Default: allocated automatically. */
   readonly address?: string | undefined;
-  /** Whether the service's names also have IPv6 addresses, if the cluster has both families. */
+  /** Whether the service's DNS names also resolve to IPv6 addresses, if the cluster is dual-stack. */
   readonly ipv6?: boolean | undefined;
 }
 
@@ -217,102 +315,114 @@ export interface Resources {
 }
 
 export interface Placement {
-  /** In Swarm's syntax: `node.role==manager`, `node.labels.disk!=ssd`. */
+  /** Placement constraints in Swarm's syntax, such as `node.role==manager` or `node.labels.disk!=ssd`. */
   readonly constraints?: readonly string[] | undefined;
-  /** Labels to spread the replicas over: `node.labels.zone`. */
+  /** Node labels across whose values the replicas are spread, such as `node.labels.zone`. */
   readonly spread?: readonly string[] | undefined;
-  /** Only 0 (no limit) and 1 are supported. */
+  /** The maximum number of replicas on one node. Only 0 (no limit) and 1 are supported. */
   readonly maxReplicasPerNode?: number | undefined;
 }
 
 export interface PublishedPort {
   readonly target: number;
-  /** Default: a free one, which the status names. */
+  /** The port number that is published on the nodes. Default: a free port, which is reported in the status. */
   readonly published?: number | undefined;
-  /** Default: `TCP`. */
+  /** The port's protocol. Default: `TCP`. */
   readonly protocol?: 'TCP' | 'UDP' | 'SCTP' | undefined;
-  /** Default: `ingress`, which answers on every node. `host` answers only on the nodes of the replicas. */
+  /**
+   * Where the port is published: `ingress` on every node, and `host` only on the nodes that run a replica. Default:
+   * `ingress`.
+   */
   readonly mode?: 'ingress' | 'host' | undefined;
-  /** The one address that answers, such as `127.0.0.1`. Implies mode `host`. */
+  /** The only node address on which the port is published, such as `127.0.0.1`. Setting it implies mode `host`. */
   readonly hostIP?: string | undefined;
 }
 
 export interface Dependency {
-  /** The name of a StackService. */
+  /** The name of the StackService to wait for. */
   readonly service: string;
-  /** `completed` needs a service that ends: a job, or one that does not restart for ever. */
+  /**
+   * The state that the dependency must reach. `completed` requires a dependency that can finish: a job, or a service
+   * that is not restarted forever.
+   */
   readonly condition: 'started' | 'healthy' | 'completed';
-  /** Don't wait for a service that does not exist or has failed. */
+  /** If true, the dependent service does not wait when this dependency does not exist or has failed. */
   readonly optional?: boolean | undefined;
 }
 
-/** The defaults are Swarm's. */
+/** Controls how replicas are replaced during an update or a rollback. The defaults are the same as in Swarm. */
 export interface UpdatePolicy {
   /** How many replicas are replaced at a time; 0 means all. Default: 1. */
   readonly parallelism?: number | undefined;
-  /** The wait between two batches. Default: 0. */
+  /** Seconds to wait between two batches of replaced replicas. Default: 0. */
   readonly delaySeconds?: number | undefined;
-  /** Default: `stop-first`. */
+  /** Whether an old replica is stopped before or after its replacement starts. Default: `stop-first`. */
   readonly order?: 'stop-first' | 'start-first' | undefined;
-  /** How long the last new replica must run before the update is complete. Default: 5. */
+  /** Seconds that the last new replica must run before the update is complete. Default: 5. */
   readonly monitorSeconds?: number | undefined;
-  /** The fraction of the replicas that may fail. Default: 0. */
+  /** The fraction of the replicas that may fail before the update counts as failed. Default: 0. */
   readonly maxFailureRatio?: number | undefined;
-  /** Default: `pause`. A failed rollback is never rolled back. */
+  /** What happens when the update fails. Default: `pause`. A failed rollback is never itself rolled back. */
   readonly failureAction?: 'pause' | 'continue' | 'rollback' | undefined;
 }
 
 export interface StackServiceStatus {
-  /** The rest describes this generation of the spec. */
+  /** The generation of the spec that the other status fields describe. */
   readonly observedGeneration?: number | undefined;
   readonly phase?: Phase | undefined;
   /** Why the service is `Waiting`, `Starting`, `Unhealthy` or `Failed`. */
   readonly message?: string | undefined;
-  /** The label `compose.flotilla.dev/revision` of the pods of the current task. */
+  /** The revision of the current task. That task's pods carry it in the label `compose.flotilla.dev/revision`. */
   readonly revision?: string | undefined;
   readonly replicas?: ReplicaCounts | undefined;
-  /** The ports of the spec, each with its `published` number. */
+  /** The ports from the spec, each with the `published` port number filled in. */
   readonly ports?: readonly PublishedPort[] | undefined;
-  /** The update that the last change of the spec began. Absent if that replaced no replica. */
+  /** The status of the update that the last spec change started. Absent if that change did not replace any replica. */
   readonly update?: UpdateStatus | undefined;
-  /** The generation whose spec last became the current one. */
+  /** The generation whose spec was most recently accepted as `currentSpec`. */
   readonly acceptedGeneration?: number | undefined;
-  /** The spec that runs. It differs from `spec` while a change waits for dependencies, and after a rollback: the controller never writes `spec`. */
+  /**
+   * The spec that is actually running. It differs from `spec` while a change waits for dependencies, and after a
+   * rollback, because the controller never writes `spec`.
+   */
   readonly currentSpec?: StackServiceSpec | undefined;
-  /** The spec that ran before it. */
+  /** The spec that was running before `currentSpec`. */
   readonly previousSpec?: StackServiceSpec | undefined;
   /** The VOLUME directories that nodes have found in the service's images. */
   readonly imageVolumes?: readonly string[] | undefined;
   readonly anonymousVolumes?: readonly AnonymousVolume[] | undefined;
 }
 
-/** The claim that one replica has at one target. */
+/** Records which PersistentVolumeClaim backs the anonymous volume of one replica at one mount target. */
 export interface AnonymousVolume {
   readonly volumesId: string;
-  /** The replica's number, or `node` for all replicas of a global service. */
+  /** The replica's number, or `node` if the record applies to all replicas of a global service. */
   readonly slot: string;
   readonly target: string;
   readonly claim: string;
-  /** Whether the claim is that of a named volume, which an earlier task had at this target. */
+  /** True if the claim belongs to a named volume that an earlier task mounted at this target. */
   readonly isNamed?: boolean | undefined;
 }
 
 /**
- * - `Waiting`: for dependencies.
- * - `Starting`: not all replicas of the current task run.
- * - `Running`: all run, and not all are healthy yet. `Unhealthy`: one has failed its health check.
- * - `Ready`: all run and are healthy, or have no health check.
- * - `Stopped`: the spec says so. Its pods may still be terminating.
- * - `Completed`: all have exited with 0.
- * - `Failed`: it won't run without a change: a replica has failed for good, a dependency has, or the cluster rejects the workload.
+ * The overall state of a StackService:
+ * - `Waiting`: the service is waiting for its dependencies.
+ * - `Starting`: not all replicas of the current task are running.
+ * - `Running`: all replicas are running, but not all are healthy yet.
+ * - `Unhealthy`: a replica has failed its health check.
+ * - `Ready`: all replicas are running, and are healthy or have no health check.
+ * - `Stopped`: `spec.stopped` is set. The pods may still be terminating.
+ * - `Completed`: all replicas have exited with code 0.
+ * - `Failed`: the service will not run until something is changed, because a replica or a dependency has failed
+ *   permanently, or the cluster rejects the workload.
  */
 export type Phase = 'Waiting' | 'Starting' | 'Running' | 'Unhealthy' | 'Ready' | 'Stopped' | 'Completed' | 'Failed';
 
 export interface ReplicaCounts {
   readonly desired: number;
-  /** Includes replicas of earlier tasks. */
+  /** The number of running replicas, including replicas of earlier tasks. */
   readonly running: number;
-  /** Running and healthy, of the current task. */
+  /** The number of replicas of the current task that are running and healthy. */
   readonly ready: number;
   readonly completed: number;
 }

@@ -1,25 +1,33 @@
-/** The part of Docker's Engine API that is read here, under its own names. Durations are nanoseconds. */
+/**
+ * This file declares the types of the Docker Engine API that the Swarm endpoints read, with Docker's field names, and
+ * the request helpers that the endpoints share. Durations are in nanoseconds.
+ */
 import type { KubeObject, StringMap } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, isRecord } from '@flotilla/base';
 import { shortHash } from '../stack-service/names.ts';
 
-/** Swarm's secrets and networks are shared between stacks, so all its objects are in one namespace. */
+/**
+ * The Kubernetes namespace of all Swarm objects. There is only one, because Swarm shares secrets and networks between
+ * stacks.
+ */
 export const namespace = 'swarm';
 
-/** One request. */
+/** The inputs and context of one Engine API request. */
 export interface Call {
   readonly client: ApiClient;
   readonly query: URLSearchParams;
-  /** Parsed JSON. */
+  /** The request body, parsed as JSON. */
   readonly body: unknown;
-  /** The header `X-Registry-Auth`. */
+  /** The value of the request's `X-Registry-Auth` header. */
   readonly registryAuth: string | undefined;
   readonly signal: AbortSignal;
   readonly clock: Clock;
 }
 
-/** The verbs of `/services`, `/nodes` and the like. `ref` is an ID, the start of one, or a name. */
+/**
+ * The handlers of one Engine API collection, such as `/services` or `/nodes`. `ref` is an ID, an ID prefix or a name.
+ */
 export interface Collection {
   list(call: Call): Promise<readonly object[]>;
   inspect(call: Call, ref: string): Promise<object>;
@@ -74,7 +82,7 @@ export interface ContainerSpec {
   readonly Command?: readonly string[];
   readonly Args?: readonly string[];
   readonly Hostname?: string;
-  /** `NAME=value`. */
+  /** Environment variables, each as `NAME=value`. */
   readonly Env?: readonly string[];
   readonly Dir?: string;
   readonly User?: string;
@@ -92,7 +100,7 @@ export interface ContainerSpec {
     readonly StartPeriod?: number;
     readonly Retries?: number;
   };
-  /** `ADDRESS NAME…` */
+  /** Extra /etc/hosts entries, each as `ADDRESS NAME…`. */
   readonly Hosts?: readonly string[];
   readonly DNSConfig?: { readonly Search?: readonly string[] };
   readonly Secrets?: readonly { readonly SecretName: string; readonly File: FileTarget }[];
@@ -136,19 +144,25 @@ export interface PortConfig {
   readonly PublishMode?: 'ingress' | 'host';
 }
 
-/** @throws EngineError */
+/**
+ * Returns the request body after checking that it has a valid `Name`.
+ * @throws EngineError 400 if the name is missing or invalid
+ */
 export function namedBody({ body }: Call): Named {
   const name = isRecord(body) ? body['Name'] : undefined;
   if (typeof name === 'string' && /^[a-z0-9][-\w.]{0,63}$/i.test(name)) return body as Named;
   throw new EngineError(400, 'a name is required: up to 64 letters, digits, "-", "_" and "."');
 }
 
-/** Swarm's IDs have 25 characters. */
+/** Returns an object's Swarm ID: its UID without dashes, cut to the 25 characters of a Swarm ID. */
 export function toSwarmId({ metadata }: KubeObject): string {
   return (metadata.uid ?? '').replaceAll('-', '').slice(0, 25);
 }
 
-/** Finds an object by its ID, its name, or the start of its ID. @throws EngineError */
+/**
+ * Finds an object by its ID, its name or a prefix of its ID.
+ * @throws EngineError 400 if the prefix is ambiguous, or 404 if nothing matches
+ */
 export function lookUp<T>(
   all: readonly T[],
   { what, ref }: { readonly what: string; readonly ref: string },
@@ -161,14 +175,21 @@ export function lookUp<T>(
   return found;
 }
 
-/** @throws EngineError unless the update was made from this version */
+/**
+ * Checks that an update request is based on the object's current version.
+ * @throws EngineError 409 if the `version` query parameter differs from `version`
+ */
 export function checkVersion({ query }: Call, version: number): void {
   if (query.get('version') !== String(version)) throw new EngineError(409, 'update out of sequence');
 }
 
 export type Filters<T> = Readonly<Record<string, (one: T, value: string) => boolean>>;
 
-/** Applies the query's `filters`. All labels must match, and one value of each other filter. @throws EngineError */
+/**
+ * Returns the items that match the `filters` query parameter. An item must match every value of a label filter, and at
+ * least one value of each other filter.
+ * @throws EngineError 400 if a filter is unknown
+ */
 export function applyQueryFilters<T>(all: readonly T[], { query }: Call, filters: Filters<T>): readonly T[] {
   const asked: unknown = JSON.parse(query.get('filters') || '{}');
   const tests = Object.entries(isRecord(asked) ? asked : {}).map(([name, given]) => {
@@ -180,7 +201,10 @@ export function applyQueryFilters<T>(all: readonly T[], { query }: Call, filters
   return all.filter((one) => tests.every((test) => test(one)));
 }
 
-/** @param filter `KEY` or `KEY=VALUE` */
+/**
+ * Returns true if the labels match a Docker label filter.
+ * @param filter `KEY` or `KEY=VALUE`
+ */
 export function hasLabel(labels: StringMap | null | undefined, filter: string): boolean {
   const [key = '', ...value] = filter.split('=');
   return labels?.[key] !== undefined && (value.length === 0 || labels[key] === value.join('='));
@@ -195,7 +219,10 @@ export function namedFilters<T>(describe: (one: T) => Named & { readonly id: str
   };
 }
 
-/** A version for an object that has no generation: it changes with the spec, and with nothing else. */
+/**
+ * Returns a hash of a spec, for use as the Swarm version of an object that has no generation. The version changes only
+ * when the spec changes.
+ */
 export function hashSpecVersion(spec: unknown): number {
   return Number.parseInt(shortHash(JSON.stringify(spec), 8), 16);
 }

@@ -1,6 +1,6 @@
 /**
- * Docker's Engine API, as far as it concerns Swarm. It keeps no state and has no rights of its own: each request is a few calls of the
- * user's client.
+ * This file serves the Swarm part of the Docker Engine API. The server is stateless and has no permissions of its own:
+ * it translates each request into a few Kubernetes API calls with the user's client.
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { hostname } from 'node:os';
@@ -15,7 +15,10 @@ import { storedCollection } from './stored.ts';
 import { tasks } from './tasks.ts';
 
 export interface EngineOptions {
-  /** Called for each request, so that it may follow a kubeconfig that changes. */
+  /**
+   * Returns the user's client and connection. It is called for each request, so that changes to the kubeconfig take
+   * effect.
+   */
   readonly connect: () => Promise<{ readonly client: ApiClient; readonly connection: RestConnection }>;
   /** Flotilla's version. */
   readonly version: string;
@@ -24,7 +27,9 @@ export interface EngineOptions {
 }
 
 const apiVersions = { ApiVersion: '1.47', MinAPIVersion: '1.41' };
-/** A config may have 1,000 KB, and comes in base64. */
+/**
+ * The maximum size of a request body. It must fit the largest Swarm config, which is 1,000 KB before base64 encoding.
+ */
 const bodyMaxBytes = 2 ** 21;
 
 const collections = new Map<string, Collection>([
@@ -70,7 +75,8 @@ async function serve(
     .map(decodeURIComponent);
   if (first === '_ping') return void response.end('OK');
   if (first === 'version') return send(response, 200, versionOf(version));
-  // Without a digest, `docker` leaves an image's name as it is. The nodes resolve it.
+  // The response contains no digest, so that `docker` leaves the image name unchanged. The nodes resolve the name
+  // later.
   if (first === 'distribution') return send(response, 200, { Descriptor: {}, Platforms: [] });
   const collection = collections.get(first);
   if (!collection && first !== 'info') throw notServed(first);
@@ -106,7 +112,7 @@ function dispatch(
 
 function notServed(first: string): EngineError {
   const advice: Readonly<Record<string, string>> = {
-    swarm: 'machines come and go with `flotilla init`, `join` and `leave`',
+    swarm: 'add and remove machines with `flotilla init`, `flotilla join` and `flotilla leave`',
     images: 'use `flotilla image`',
     build: 'use `flotilla image build`',
   };
@@ -141,7 +147,8 @@ function versionOf(Version: string): object {
 }
 
 async function infoOf(call: Call, version: string): Promise<object> {
-  // `stack deploy` asks this first, also for a user whose rights end at the namespace.
+  // A 403 is ignored because `docker stack deploy` requests /info first, even for a user who has access only to the
+  // namespace and cannot list Nodes.
   const all = await listNodes(call).catch((error: unknown) => {
     if (httpStatusOf(error) === 403) return [];
     throw error;

@@ -1,4 +1,7 @@
-/** The logs of a service or a task, in Docker's frames. Kubernetes does not tell the two streams apart, so all is standard output. */
+/**
+ * This file streams the logs of a Swarm service or task in Docker's multiplexed frame format. Kubernetes does not
+ * separate stdout from stderr, so all container output is sent as stdout.
+ */
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { isFinished } from '@flotilla/api';
@@ -15,7 +18,7 @@ export interface LogRequest {
   readonly response: ServerResponse;
 }
 
-/** How often a followed log looks for new tasks. */
+/** The interval at which a followed log checks for new tasks. */
 const pollMs = 1_000;
 
 function isSet({ query }: Call, name: string): boolean {
@@ -78,7 +81,7 @@ async function copyLog(
     const path = `/api/v1/namespaces/${namespace}/pods/${pod.metadata.name}/log?${options.toString()}`;
     const log = await connection.send({ method: 'GET', path, signal });
     if (log.statusCode !== 200) throw new Error((await readText(connection.server, log)).trim());
-    /** The time of a line that continues in the next piece. */
+    /** The timestamp of a partial log line that continues in the next chunk. */
     let continued: string | undefined;
     for await (const { text, isEnded } of readLogLines(log)) {
       const time = continued ?? text.slice(0, text.indexOf(' '));
@@ -86,7 +89,8 @@ async function copyLog(
       continued = isEnded ? undefined : time;
     }
   } catch (error) {
-    // The node of one task may be down, and the logs of the others are still wanted.
+    // The error is written to the stream instead of thrown, because one task's node may be down while the logs of the
+    // other tasks are still available.
     if (!signal.aborted) await write(new Date().toISOString(), `this log is incomplete: ${errorMessageOf(error)}`, 2);
   }
 }

@@ -1,4 +1,7 @@
-/** Swarm's nodes. A node's ID is its name, and its labels are those of the Node that are not Kubernetes' own. */
+/**
+ * This file serves Swarm's `/nodes` endpoints from Kubernetes Nodes. A Swarm node's ID is the Node's name, and its
+ * labels are the Node's labels except those in the Kubernetes and Flotilla domains.
+ */
 import {
   type Node,
   type StringMap,
@@ -33,7 +36,7 @@ export interface SwarmNode {
   readonly spec: NodeSpec;
 }
 
-/** It evicts global services too, which a cordon leaves. */
+/** The taint of a drained node. Unlike a cordon, it also evicts the pods of global services. */
 const drainTaint = { key: 'flotilla.dev/drained', effect: 'NoExecute' };
 
 export async function listNodes({ client, signal }: Call): Promise<readonly SwarmNode[]> {
@@ -104,7 +107,10 @@ export const nodes: Collection = {
     checkVersion(call, hashSpecVersion(spec));
     const { Labels, Role, Availability } = (isRecord(call.body) ? call.body : {}) as Partial<NodeSpec>;
     if (Role !== spec.Role)
-      throw new EngineError(400, "a node's role is that of the token with which it ran `flotilla join`");
+      throw new EngineError(
+        400,
+        "a node's role cannot be changed: it is set by the token that the node used for `flotilla join`",
+      );
     if (!['active', 'pause', 'drain'].includes(Availability ?? ''))
       throw new EngineError(400, 'the availability must be active, pause or drain');
     const removed = Object.fromEntries(Object.keys(spec.Labels).map((key) => [key, null]));

@@ -1,4 +1,7 @@
-/** Translates a Swarm service's spec into a StackService's. The original is kept in `source`, because it must come back as it was sent. */
+/**
+ * This file translates a Swarm service spec into a StackService spec. The original is stored in the `source` field,
+ * because the API must return it exactly as it was sent.
+ */
 import { posix } from 'node:path';
 import { isRecord } from '@flotilla/base';
 import { buildRestartPolicy } from '../plan/subject.ts';
@@ -22,10 +25,10 @@ export interface SpecContext {
 }
 
 export const hostNetwork = 'host';
-/** The one key of the Secret or ConfigMap that holds a secret or config. */
+/** The key under which a Swarm secret or config is stored in its Secret or ConfigMap. */
 export const dataKey = 'data';
 
-/** The name of the object that holds one of Swarm's. */
+/** Returns the name of the Kubernetes object that stores a Swarm object of this kind and name. */
 export function storedName(kind: 'secret' | 'config' | 'network' | 'volume' | 'registry', name: string): string {
   return `${kind}.${toObjectName(name)}`;
 }
@@ -102,7 +105,8 @@ function containerOf(container: ContainerSpec): Task {
     image: container.Image,
     entrypoint: container.Command?.length ? container.Command : undefined,
     command: container.Args,
-    // A name without a value unsets nothing: the command line has looked it up already.
+    // Entries without `=` are dropped rather than treated as unsetting the variable, because the `docker` command has
+    // already looked up their values.
     environment: Object.fromEntries(
       Env.filter((one) => one.includes('=')).map((one) => [
         one.slice(0, one.indexOf('=')),
@@ -191,7 +195,10 @@ function secondsOf(nanoseconds: number | undefined): number | undefined {
   return nanoseconds === undefined ? undefined : Math.ceil(nanoseconds / 1e9);
 }
 
-/** The fields that are translated, or mean nothing here. Lists are left out of the paths. */
+/**
+ * Matches the paths of the Swarm spec fields that are translated, or that are irrelevant in Flotilla. The paths contain
+ * no array indexes.
+ */
 const honored = new RegExp(
   `^(${[
     'Name|Labels|Mode|UpdateConfig|RollbackConfig|EndpointSpec',
@@ -205,11 +212,14 @@ const honored = new RegExp(
   ].join('|')})$`,
 );
 
-/** Without these, a service would do something else, or keep its data somewhere else. */
+/**
+ * Matches the unsupported fields that cause an error instead of a warning, because ignoring them would change what a
+ * service does or where it stores its data.
+ */
 const essential = /Sysctls|DNSConfig|DriverConfig.Options|CredentialSpec|GenericResources|PluginSpec/;
 
 export interface Unsupported {
-  /** The service runs without them. */
+  /** Messages about unsupported settings that are ignored. The service still runs. */
   readonly warnings: readonly string[];
   readonly errors: readonly string[];
 }
@@ -232,7 +242,7 @@ export function unsupportedIn(spec: ServiceSpec): Unsupported {
   };
 }
 
-/** The paths of all values that are set and not honored. */
+/** Returns the paths of all fields that are set in `value` but not supported, that is, not matched by `honored`. */
 function pathsOf(value: unknown, path: string): readonly string[] {
   if (honored.test(path) || !value || value === '0') return [];
   if (Array.isArray(value)) return value.flatMap((item) => pathsOf(item, path));

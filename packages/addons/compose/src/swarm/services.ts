@@ -1,4 +1,7 @@
-/** Swarm's services: the StackServices of its namespace that were written here. */
+/**
+ * This file serves Swarm's `/services` endpoints. A Swarm service is a StackService in the Swarm namespace that was
+ * created through this API.
+ */
 import { randomBytes } from 'node:crypto';
 import { persistentVolumeClaims, secrets, volumePerNodeAnnotation } from '@flotilla/api';
 import { isAlreadyExists, isConflict, unlessNotFound } from '@flotilla/api-client';
@@ -26,15 +29,15 @@ import { findStored, listStored } from './stored.ts';
 export interface SwarmService extends ServiceSpec {
   readonly id: string;
   readonly object: StackService;
-  /** After a rollback, this is not the object's spec. */
+  /** The spec that is actually running. After a rollback, it differs from `object.spec`. */
   readonly running: StackServiceSpec;
 }
 
 const swarmLabels = { 'compose.flotilla.dev/swarm': 'service' };
-/** How long a write waits for the controller's verdict. */
+/** How long a create or update request waits for the controller to process the new spec. */
 const verdictTimeoutMs = 30_000;
 const noVerdict =
-  'the service is stored, but no controller has seen it yet: `flotilla addons list` must show compose as enabled';
+  'the service is stored, but no controller has seen it yet: check that `flotilla addons list` shows compose as enabled';
 const maxConflicts = 10;
 
 export async function listServices({ client, signal }: Call): Promise<readonly SwarmService[]> {
@@ -87,7 +90,7 @@ function describe(service: SwarmService): object {
         ? { State: update.state, Message: update.message, StartedAt: update.startedAt, CompletedAt: update.completedAt }
         : undefined,
     ServiceStatus: {
-      // Swarm counts the old tasks during an update, and a task only once it is healthy.
+      // As in Swarm, the count includes old tasks during an update, and otherwise includes only healthy tasks.
       RunningTasks: (update && update.completedAt === undefined ? replicas?.running : replicas?.ready) ?? 0,
       DesiredTasks: (isGlobal(running) ? replicas?.desired : running.replicas) ?? 0,
       CompletedTasks: replicas?.completed ?? 0,
@@ -150,7 +153,7 @@ export const services: Collection = {
 };
 
 function specIn(call: Call): ServiceSpec {
-  // Go writes null for what is absent.
+  // Null values are removed, because Go clients encode absent fields as null.
   const spec = JSON.parse(JSON.stringify(namedBody(call), (_, value: unknown) => value ?? undefined)) as ServiceSpec;
   if (typeof spec.TaskTemplate?.ContainerSpec?.Image !== 'string')
     throw new EngineError(400, 'a service needs an image');
@@ -163,7 +166,10 @@ function rolledBack(service: SwarmService): StackServiceSpec {
   return { ...previous, update: previous.rollback };
 }
 
-/** Checks and translates a spec, and creates the volumes and the credentials that it needs. */
+/**
+ * Validates and translates a Swarm service spec, and creates the PersistentVolumeClaims and the image pull Secret that
+ * the service needs.
+ */
 async function prepare(call: Call, source: ServiceSpec, running?: StackServiceSpec) {
   const { client, signal } = call;
   const networks = await listStored(call, 'network');
@@ -200,7 +206,10 @@ async function prepare(call: Call, source: ServiceSpec, running?: StackServiceSp
   return { spec, Warnings: warnings };
 }
 
-/** Docker's config.json in base64, from the credentials that `--with-registry-auth` sends. */
+/**
+ * Converts the registry credentials that `--with-registry-auth` sends into a base64-encoded Docker config.json. Returns
+ * undefined if the request has none.
+ */
 function credentialsOf({ registryAuth }: Call): string | undefined {
   const auth: unknown = registryAuth ? JSON.parse(Buffer.from(registryAuth, 'base64url').toString()) : undefined;
   if (!isRecord(auth) || !auth['password'] || typeof auth['serveraddress'] !== 'string') return undefined;
@@ -208,14 +217,18 @@ function credentialsOf({ registryAuth }: Call): string | undefined {
   return Buffer.from(JSON.stringify(config)).toString('base64');
 }
 
-/** The controller's writes of the status are no reason to fail. */
+/**
+ * Replaces the spec of a StackService. Retries after conflicts that were caused only by the controller's status
+ * updates.
+ */
 async function replaceSpec(
   call: Call,
   { object, running }: SwarmService,
   spec: StackServiceSpec,
 ): Promise<StackService> {
   const resource = call.client.resource(stackServices);
-  // A spec that was rolled back is still the object's. Only a new generation tries it again.
+  // After a rollback, the object's spec is still the failed one. To retry that spec, a space is appended to `source`,
+  // because the controller only acts on a new generation.
   const isRetry = running.source !== object.spec.source && spec.source === object.spec.source;
   const next = isRetry ? { ...spec, source: `${spec.source} ` } : spec;
   for (let conflicts = 0, present = object; ; conflicts++) {
@@ -229,7 +242,11 @@ async function replaceSpec(
   }
 }
 
-/** Waits until the controller has seen a spec, so that the next request does not get the state of the last one. Returns its objection. */
+/**
+ * Waits until the controller has observed a newly written spec, so that the client's next request does not see the
+ * status of the old spec.
+ * @returns the status message if the service has failed, `noVerdict` after a timeout, and otherwise undefined
+ */
 async function verdictOn({ client, signal, clock }: Call, written: StackService): Promise<string | undefined> {
   for (
     const endMs = clock.monotonicMs() + verdictTimeoutMs;

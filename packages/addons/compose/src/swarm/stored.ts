@@ -1,6 +1,6 @@
 /**
- * Swarm's secrets, configs and networks. Each is a Secret or ConfigMap, with its spec in an annotation. A network has no content: it only
- * has to exist.
+ * This file serves Swarm's secrets, configs and networks. Each is stored as a Secret or ConfigMap, with its Swarm spec
+ * in an annotation. The ConfigMap of a network has no data, and only records that the network exists.
  */
 import { type ConfigMap, type Secret, configMaps, deepEqual, secrets } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists } from '@flotilla/api-client';
@@ -26,7 +26,7 @@ type Kind = 'secret' | 'config' | 'network';
 type Holder = Secret | ConfigMap;
 
 interface StoredSpec extends Named {
-  /** Base64. */
+  /** The content of the secret or config, in base64. */
   readonly Data?: string;
   readonly Driver?: unknown;
   readonly Templating?: unknown;
@@ -37,7 +37,7 @@ interface StoredSpec extends Named {
 
 export interface Stored extends StoredSpec {
   readonly id: string;
-  /** Absent for the network `host`. */
+  /** The Secret or ConfigMap that stores this object. Absent for the predefined network `host`. */
   readonly holder?: Holder;
 }
 
@@ -80,7 +80,7 @@ function checkSupported(kind: Kind, { Driver, Templating, IPAM, Options }: Store
   const unsupported = [
     (kind === 'network' ? Driver && Driver !== 'overlay' : Driver) && 'a driver other than the default',
     Templating && 'a template driver',
-    IPAM?.Config?.length && 'a subnet of its own',
+    IPAM?.Config?.length && 'a custom subnet',
     Options?.['encrypted'] !== undefined && 'encryption',
   ].find(Boolean);
   if (typeof unsupported === 'string') throw new EngineError(400, `a ${kind} with ${unsupported} is not supported`);

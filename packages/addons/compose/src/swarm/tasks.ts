@@ -1,4 +1,4 @@
-/** Swarm's tasks: the pods of its services. */
+/** This file serves Swarm's `/tasks` endpoints. A Swarm task is a pod of a Swarm service. */
 import { type Pod, isFinished, isTerminating, pods } from '@flotilla/api';
 import { describeReplica } from '../plan/replicas.ts';
 import { isGlobal, isJob } from '../plan/subject.ts';
@@ -18,9 +18,12 @@ import { type SwarmService, listServices } from './services.ts';
 export interface SwarmTask {
   readonly id: string;
   readonly pod: Pod;
-  /** Undefined once it is removed. */
+  /** The service that the task belongs to. Undefined if the service has been removed. */
   readonly service: SwarmService | undefined;
-  /** A pod has no slot: this is its rank by age among the pods of its revision. */
+  /**
+   * The task's Swarm slot number. Pods have no slots, so this is the pod's rank by age among the pods of the same
+   * revision.
+   */
   readonly slot: number | undefined;
 }
 
@@ -113,7 +116,8 @@ const filters: Filters<SwarmTask> = {
   name: ({ service, slot, pod }, value) => `${service?.Name}.${slot ?? pod.spec.nodeName}`.startsWith(value),
   service: ({ service }, value) => service?.id === value || service?.Name === value,
   node: ({ pod }, value) => pod.spec.nodeName === value,
-  // `stack rm` waits for the tasks of removed services. Their containers have the stack's label too.
+  // `docker stack rm` waits for the tasks of removed services, which it finds by the stack's label. Without a service,
+  // the filter uses the container's labels (the pod's annotations), which include that label.
   label: ({ service, pod }, value) => hasLabel(service ? service.Labels : pod.metadata.annotations, value),
   'desired-state': (task, value) => desiredStateOf(task) === value,
   '_up-to-date': isUpToDate,

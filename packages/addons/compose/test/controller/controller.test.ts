@@ -1,4 +1,7 @@
-/** The controller on the in-memory API server, with only the rights of its role. No other controller runs: the tests play them. */
+/**
+ * These tests run the Compose controller against the in-memory API server, with only the permissions of its role. No
+ * other controller runs, so the tests write the objects and statuses that those controllers would write.
+ */
 import t, { type Test } from 'tap';
 import {
   type KubeObject,
@@ -32,7 +35,7 @@ async function startCell(t: Test, options: Pick<ComposeControllerOptions, 'host'
   const clock = createManualClock(nowMs);
   const server = createServer(clock);
   const api = server.client();
-  /** The controller's writes, other than those of a status, as `VERB RESOURCE`. */
+  /** The controller's writes, excluding status updates, each as `VERB RESOURCE`. */
   const writes: string[] = [];
   const faults = { reject: (_call: MemoryCall): Error | undefined => undefined, statusWrites: 0 };
   const { transport } = server.client();
@@ -114,48 +117,60 @@ async function startCell(t: Test, options: Pick<ComposeControllerOptions, 'host'
   };
 }
 
-await t.test("the controller's role can't read Secrets, change a spec or delete a claim", async (t) => {
-  const owned = ['deployments.apps', 'daemonsets.apps', 'jobs.batch', 'services', 'networkpolicies.networking.k8s.io'];
-  t.strictSame(Object.fromEntries(grants.map(({ resource, verbs }) => [resource, verbs.join(' ')])), {
-    'stackservices.compose.flotilla.dev': 'list watch delete',
-    'stackservices/status.compose.flotilla.dev': 'update',
-    events: 'list watch',
-    namespaces: 'list watch',
-    nodes: 'list watch',
-    pods: 'list watch',
-    persistentvolumeclaims: 'get create',
-    ...Object.fromEntries(owned.map((resource) => [resource, 'get list watch create update delete'])),
-  });
-});
-
-await t.test('a service gets its policy before its workload, and is then left alone', async (t) => {
-  const cell = await startCell(t);
-  await cell.write(spec({ networks: [{ name: 'a' }] }));
-  t.strictSame(cell.writes.splice(0), [
-    'create networkpolicies',
-    'create services',
-    'create services',
-    'create deployments',
-  ]);
-  const [service] = await cell.list(stackServices);
-  const { apiVersion, kind } = stackServices;
-  for (const type of [networkPolicies, services, deployments] as readonly ResourceType[]) {
-    const [object] = await cell.list(type);
-    t.strictSame(object?.metadata.ownerReferences, [
-      { apiVersion, kind, name: 'web', uid: service?.metadata.uid, controller: true },
-    ]);
-  }
-  t.equal(await cell.verdict(), 'Starting');
-  await cell.addPod('web-1', podStatus.ready());
-  t.equal(await cell.verdict(), 'Ready');
-  const { statusWrites } = cell.faults;
-  await cell.patch(deployments, 'web', { metadata: { annotations: { note: 'mine' } } });
-  await cell.pass(60_000);
-  t.strictSame([cell.writes, cell.faults.statusWrites], [[], statusWrites]);
-});
+await t.test(
+  "the Compose controller's role does not allow reading Secrets, changing a StackService's spec or deleting a claim",
+  async (t) => {
+    const owned = [
+      'deployments.apps',
+      'daemonsets.apps',
+      'jobs.batch',
+      'services',
+      'networkpolicies.networking.k8s.io',
+    ];
+    t.strictSame(Object.fromEntries(grants.map(({ resource, verbs }) => [resource, verbs.join(' ')])), {
+      'stackservices.compose.flotilla.dev': 'list watch delete',
+      'stackservices/status.compose.flotilla.dev': 'update',
+      events: 'list watch',
+      namespaces: 'list watch',
+      nodes: 'list watch',
+      pods: 'list watch',
+      persistentvolumeclaims: 'get create',
+      ...Object.fromEntries(owned.map((resource) => [resource, 'get list watch create update delete'])),
+    });
+  },
+);
 
 await t.test(
-  "a change of the spec updates, replaces and deletes objects, and keeps other people's annotations",
+  "the Compose controller creates a service's NetworkPolicy before its workload, and stops writing once the service is ready",
+  async (t) => {
+    const cell = await startCell(t);
+    await cell.write(spec({ networks: [{ name: 'a' }] }));
+    t.strictSame(cell.writes.splice(0), [
+      'create networkpolicies',
+      'create services',
+      'create services',
+      'create deployments',
+    ]);
+    const [service] = await cell.list(stackServices);
+    const { apiVersion, kind } = stackServices;
+    for (const type of [networkPolicies, services, deployments] as readonly ResourceType[]) {
+      const [object] = await cell.list(type);
+      t.strictSame(object?.metadata.ownerReferences, [
+        { apiVersion, kind, name: 'web', uid: service?.metadata.uid, controller: true },
+      ]);
+    }
+    t.equal(await cell.verdict(), 'Starting');
+    await cell.addPod('web-1', podStatus.ready());
+    t.equal(await cell.verdict(), 'Ready');
+    const { statusWrites } = cell.faults;
+    await cell.patch(deployments, 'web', { metadata: { annotations: { note: 'mine' } } });
+    await cell.pass(60_000);
+    t.strictSame([cell.writes, cell.faults.statusWrites], [[], statusWrites]);
+  },
+);
+
+await t.test(
+  'after a spec change, the Compose controller updates, replaces and deletes objects, and keeps annotations added by others',
   async (t) => {
     const cell = await startCell(t, { host: { address: '127.0.0.1', hasNftables: false } });
     const task = { networks: [{ name: 'a' }] };
@@ -178,7 +193,7 @@ await t.test(
   },
 );
 
-await t.test('a workload that is scaled or deleted behind its back is restored', async (t) => {
+await t.test('the Compose controller restores a workload that someone else has scaled or deleted', async (t) => {
   const cell = await startCell(t);
   await cell.write(spec({}, { replicas: 2 }));
   await cell.patch(deployments, 'web', { spec: { replicas: 5 } });
@@ -189,7 +204,7 @@ await t.test('a workload that is scaled or deleted behind its back is restored',
 });
 
 await t.test(
-  'a service that is being deleted is not restored, and an object that is being deleted is not deleted again',
+  'the Compose controller does not restore objects of a terminating StackService, or delete a terminating object again',
   async (t) => {
     const cell = await startCell(t);
     const held = { metadata: { finalizers: ['example.com/held'] } };
@@ -206,43 +221,49 @@ await t.test(
   },
 );
 
-await t.test('only the parallelism of a Job changes in place, and an old Job stays until its turn', async (t) => {
-  const cell = await startCell(t);
-  for (const maxConcurrent of [1, 2])
-    await cell.write(spec({}, { mode: 'replicated-job', replicas: 3, maxConcurrent }));
-  t.hasStrict(await cell.list(jobs), [{ metadata: { generation: 2 }, spec: { completions: 3, parallelism: 2 } }]);
-  for (const image of ['old', 'new']) await cell.write(spec({ ...once, image }, { replicas: 3 }), 'db');
-  const ofDb = (await cell.list(jobs)).filter(({ metadata }) => metadata.name.startsWith('db'));
-  t.strictSame(ofDb.map(({ spec }) => spec.template.spec?.containers[0]?.image ?? '').sort(), ['new', 'old', 'old']);
-});
-
-await t.test('the claim of an anonymous volume is created once, just before the workload that mounts it', async (t) => {
-  const cell = await startCell(t);
-  const withImage = (image: string) =>
-    spec(
-      {
-        image,
-        retention,
-        mounts: [
-          { type: 'volume', target: '/a' },
-          { type: 'tmpfs', target: '/t' },
-        ],
-      },
-      { replicas: 2, update: { parallelism: 0 } },
-    );
-  await cell.write(withImage('old'));
-  const replica = ['create persistentvolumeclaims', 'create deployments'];
-  t.strictSame(cell.writes.splice(0), ['create networkpolicies', 'create services', ...replica, ...replica]);
-  await cell.write(withImage('new'));
-  t.strictSame(cell.writes, ['create deployments', 'create deployments', 'delete deployments', 'delete deployments']);
-  t.strictSame(
-    (await cell.list(persistentVolumeClaims)).map(({ metadata }) => metadata.name).sort(),
-    (await cell.status()).anonymousVolumes?.map(({ claim }) => claim),
-  );
-});
+await t.test(
+  "the Compose controller changes only a Job's parallelism in place, and replaces outdated Jobs one at a time",
+  async (t) => {
+    const cell = await startCell(t);
+    for (const maxConcurrent of [1, 2])
+      await cell.write(spec({}, { mode: 'replicated-job', replicas: 3, maxConcurrent }));
+    t.hasStrict(await cell.list(jobs), [{ metadata: { generation: 2 }, spec: { completions: 3, parallelism: 2 } }]);
+    for (const image of ['old', 'new']) await cell.write(spec({ ...once, image }, { replicas: 3 }), 'db');
+    const ofDb = (await cell.list(jobs)).filter(({ metadata }) => metadata.name.startsWith('db'));
+    t.strictSame(ofDb.map(({ spec }) => spec.template.spec?.containers[0]?.image ?? '').sort(), ['new', 'old', 'old']);
+  },
+);
 
 await t.test(
-  'a rejected write fails the service, stops the writes after it, and is tried again after 5 s',
+  'the Compose controller creates the claim of an anonymous volume once, just before the workload that mounts it',
+  async (t) => {
+    const cell = await startCell(t);
+    const withImage = (image: string) =>
+      spec(
+        {
+          image,
+          retention,
+          mounts: [
+            { type: 'volume', target: '/a' },
+            { type: 'tmpfs', target: '/t' },
+          ],
+        },
+        { replicas: 2, update: { parallelism: 0 } },
+      );
+    await cell.write(withImage('old'));
+    const replica = ['create persistentvolumeclaims', 'create deployments'];
+    t.strictSame(cell.writes.splice(0), ['create networkpolicies', 'create services', ...replica, ...replica]);
+    await cell.write(withImage('new'));
+    t.strictSame(cell.writes, ['create deployments', 'create deployments', 'delete deployments', 'delete deployments']);
+    t.strictSame(
+      (await cell.list(persistentVolumeClaims)).map(({ metadata }) => metadata.name).sort(),
+      (await cell.status()).anonymousVolumes?.map(({ claim }) => claim),
+    );
+  },
+);
+
+await t.test(
+  'if the API server rejects a write, the Compose controller fails the service, skips later writes and retries after 5 s',
   async (t) => {
     const cell = await startCell(t);
     cell.faults.reject = ({ verb, ref }) =>
@@ -257,23 +278,26 @@ await t.test(
   },
 );
 
-await t.test('an outage, or a namespace that is being deleted, is retried without failing the service', async (t) => {
-  const terminating = forbidden({ group: '', resource: 'services' }, 'web', 'terminating', [
-    { reason: 'NamespaceTerminating', message: '' },
-  ]);
-  for (const error of [new Error('unreachable'), terminating]) {
-    const cell = await startCell(t);
-    cell.faults.reject = ({ verb, ref }) => (verb === 'create' && ref.resource === 'services' ? error : undefined);
-    await cell.write(spec());
-    t.equal((await cell.status()).phase, undefined);
-    cell.faults.reject = () => undefined;
-    await cell.pass(1000);
-    t.equal(await cell.verdict(), 'Starting');
-  }
-});
+await t.test(
+  'the Compose controller retries a write without failing the service if the API server is down or the namespace is terminating',
+  async (t) => {
+    const terminating = forbidden({ group: '', resource: 'services' }, 'web', 'terminating', [
+      { reason: 'NamespaceTerminating', message: '' },
+    ]);
+    for (const error of [new Error('unreachable'), terminating]) {
+      const cell = await startCell(t);
+      cell.faults.reject = ({ verb, ref }) => (verb === 'create' && ref.resource === 'services' ? error : undefined);
+      await cell.write(spec());
+      t.equal((await cell.status()).phase, undefined);
+      cell.faults.reject = () => undefined;
+      await cell.pass(1000);
+      t.equal(await cell.verdict(), 'Starting');
+    }
+  },
+);
 
 await t.test(
-  "an object of the same name is never taken over, and that of the service's predecessor is awaited",
+  'the Compose controller never adopts a foreign object of the same name, and waits for one left by a deleted StackService',
   async (t) => {
     const cell = await startCell(t);
     const owner = (kind: string, name: string) => [
@@ -298,30 +322,36 @@ await t.test(
   },
 );
 
-await t.test('an update whose workload is invalid is rolled back', async (t) => {
-  const cell = await startCell(t);
-  const update = { failureAction: 'rollback' } as const;
-  await cell.write(spec({}, { update }));
-  await cell.addPod('web-1', podStatus.ready());
-  await cell.write(spec({ dnsSearch: ['not a domain'] }, { update }));
-  t.match(await cell.status(), {
-    phase: 'Ready',
-    currentSpec: { task: { dnsSearch: undefined } },
-    update: { state: 'rollback_completed', message: /^update rolled back: Deployment.apps "web" is invalid/ },
-  });
-});
+await t.test(
+  'the Compose controller rolls back an update if the API server rejects the new workload as invalid',
+  async (t) => {
+    const cell = await startCell(t);
+    const update = { failureAction: 'rollback' } as const;
+    await cell.write(spec({}, { update }));
+    await cell.addPod('web-1', podStatus.ready());
+    await cell.write(spec({ dnsSearch: ['not a domain'] }, { update }));
+    t.match(await cell.status(), {
+      phase: 'Ready',
+      currentSpec: { task: { dnsSearch: undefined } },
+      update: { state: 'rollback_completed', message: /^update rolled back: Deployment.apps "web" is invalid/ },
+    });
+  },
+);
 
-await t.test('an update completes by the clock alone', async (t) => {
-  const cell = await startCell(t);
-  for (const image of ['old', 'new']) await cell.write(spec({ image }));
-  await cell.addPod('web-1', podStatus.ready(0));
-  await cell.pass(5999);
-  t.equal((await cell.status()).update?.state, 'updating');
-  await cell.pass(1);
-  t.equal((await cell.status()).update?.state, 'completed');
-});
+await t.test(
+  'the Compose controller completes an update when the monitor period ends, without any further event',
+  async (t) => {
+    const cell = await startCell(t);
+    for (const image of ['old', 'new']) await cell.write(spec({ image }));
+    await cell.addPod('web-1', podStatus.ready(0));
+    await cell.pass(5999);
+    t.equal((await cell.status()).update?.state, 'updating');
+    await cell.pass(1);
+    t.equal((await cell.status()).update?.state, 'completed');
+  },
+);
 
-await t.test('a service starts as soon as its dependency is healthy', async (t) => {
+await t.test('the Compose controller starts a service as soon as its dependency is healthy', async (t) => {
   const cell = await startCell(t);
   await cell.write(spec({}, { dependsOn: [{ service: 'web', condition: 'healthy' }] }), 'proxy');
   await cell.write(spec());
@@ -330,73 +360,82 @@ await t.test('a service starts as soon as its dependency is healthy', async (t) 
   t.equal(await cell.verdict('proxy'), 'Starting');
 });
 
-await t.test('a port belongs to the service whose load balancer has got it, until that gives it up', async (t) => {
-  const cell = await startCell(t);
-  const published = spec({}, { ports: [{ target: 1, published: 80 }] });
-  for (const name of ['web', 'rival']) await cell.write(published, name);
-  const serve = (ports?: readonly object[]) =>
-    cell.patch(
-      services,
-      'web-published',
-      { status: { loadBalancer: { ingress: [{ ip: '10.0.0.1', ports }] } } },
-      'status',
+await t.test(
+  'when two StackServices publish the same port, the one whose load balancer got it wins, and the other fails until it is released',
+  async (t) => {
+    const cell = await startCell(t);
+    const published = spec({}, { ports: [{ target: 1, published: 80 }] });
+    for (const name of ['web', 'rival']) await cell.write(published, name);
+    const serve = (ports?: readonly object[]) =>
+      cell.patch(
+        services,
+        'web-published',
+        { status: { loadBalancer: { ingress: [{ ip: '10.0.0.1', ports }] } } },
+        'status',
+      );
+    await serve();
+    t.equal(await cell.verdict('rival'), 'Starting');
+    await serve([{ port: 80, protocol: 'TCP' }]);
+    t.strictSame(
+      [await cell.verdict(), await cell.verdict('rival')],
+      ['Starting', 'Failed: port 80/TCP is already published by another service'],
     );
-  await serve();
-  t.equal(await cell.verdict('rival'), 'Starting');
-  await serve([{ port: 80, protocol: 'TCP' }]);
-  t.strictSame(
-    [await cell.verdict(), await cell.verdict('rival')],
-    ['Starting', 'Failed: port 80/TCP is already published by another service'],
-  );
-  await cell.write(spec());
-  t.equal(await cell.verdict('rival'), 'Starting');
-});
-
-await t.test('a FailedCreate event of its Job or DaemonSet fails a service', async (t) => {
-  const cell = await startCell(t);
-  await cell.write(spec(once), 'job');
-  await cell.write(spec({}, { mode: 'global' }), 'global');
-  const report = ({ kind, metadata: { name, uid } }: KubeObject, reason: string) =>
-    cell.create(
-      events,
-      { name: `${name}.${reason.toLowerCase()}` },
-      { involvedObject: { kind, namespace, name, uid }, reason, message: reason },
-    );
-  await report(
-    { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { name: 'other', uid: 'other' } },
-    'FailedCreate',
-  );
-  for (const [name, type] of [
-    ['job', jobs],
-    ['global', daemonSets],
-  ] as const) {
-    for (const workload of await cell.list(type as ResourceType)) {
-      await report(workload, 'SuccessfulCreate');
-      t.equal(await cell.verdict(name), 'Starting');
-      await report(workload, 'FailedCreate');
-    }
-    t.equal(await cell.verdict(name), 'Failed: FailedCreate');
-  }
-});
-
-await t.test('a global job follows the nodes, their roles and their taints', async (t) => {
-  const cell = await startCell(t);
-  const count = async () => (await cell.list(jobs)).length;
-  await cell.write(spec({ placement: { constraints: ['node.role==worker'] } }, { mode: 'global-job' }));
-  for (const name of ['n1', 'n2', 'n3']) await cell.api.resource(nodes).create({ ...node(name), metadata: { name } });
-  await cell.pass();
-  t.equal(await count(), 3);
-  await cell.patch(nodes, 'n1', { metadata: { labels: { 'node-role.kubernetes.io/control-plane': '' } } });
-  t.equal(await count(), 2);
-  await cell.patch(nodes, 'n2', { spec: { taints: [{ key: 'reserved', effect: 'NoSchedule' }] } });
-  t.equal(await count(), 1);
-  await cell.api.resource(nodes).delete({ name: 'n3' });
-  await cell.pass();
-  t.equal(await count(), 0);
-});
+    await cell.write(spec());
+    t.equal(await cell.verdict('rival'), 'Starting');
+  },
+);
 
 await t.test(
-  'a one-off container that asks for it is deleted after it has ended, and no other service is',
+  'the Compose controller marks a service as Failed when its Job or DaemonSet has a FailedCreate Event',
+  async (t) => {
+    const cell = await startCell(t);
+    await cell.write(spec(once), 'job');
+    await cell.write(spec({}, { mode: 'global' }), 'global');
+    const report = ({ kind, metadata: { name, uid } }: KubeObject, reason: string) =>
+      cell.create(
+        events,
+        { name: `${name}.${reason.toLowerCase()}` },
+        { involvedObject: { kind, namespace, name, uid }, reason, message: reason },
+      );
+    await report(
+      { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { name: 'other', uid: 'other' } },
+      'FailedCreate',
+    );
+    for (const [name, type] of [
+      ['job', jobs],
+      ['global', daemonSets],
+    ] as const) {
+      for (const workload of await cell.list(type as ResourceType)) {
+        await report(workload, 'SuccessfulCreate');
+        t.equal(await cell.verdict(name), 'Starting');
+        await report(workload, 'FailedCreate');
+      }
+      t.equal(await cell.verdict(name), 'Failed: FailedCreate');
+    }
+  },
+);
+
+await t.test(
+  'the Compose controller adds and removes the Jobs of a global job as nodes, their roles and their taints change',
+  async (t) => {
+    const cell = await startCell(t);
+    const count = async () => (await cell.list(jobs)).length;
+    await cell.write(spec({ placement: { constraints: ['node.role==worker'] } }, { mode: 'global-job' }));
+    for (const name of ['n1', 'n2', 'n3']) await cell.api.resource(nodes).create({ ...node(name), metadata: { name } });
+    await cell.pass();
+    t.equal(await count(), 3);
+    await cell.patch(nodes, 'n1', { metadata: { labels: { 'node-role.kubernetes.io/control-plane': '' } } });
+    t.equal(await count(), 2);
+    await cell.patch(nodes, 'n2', { spec: { taints: [{ key: 'reserved', effect: 'NoSchedule' }] } });
+    t.equal(await count(), 1);
+    await cell.api.resource(nodes).delete({ name: 'n3' });
+    await cell.pass();
+    t.equal(await count(), 0);
+  },
+);
+
+await t.test(
+  'the Compose controller deletes a completed one-off StackService with removeAfterSeconds, and keeps other completed services',
   async (t) => {
     const cell = await startCell(t);
     await cell.write(spec(once, { oneOff: { service: 'web', removeAfterSeconds: 5 } }));

@@ -1,4 +1,7 @@
-/** How a command enables the add-on, and what a real API server makes of its definition and its admission policy. */
+/**
+ * These tests check how a command enables the Compose add-on, and how a real API server handles the add-on's
+ * CustomResourceDefinition and admission policy.
+ */
 import t from 'tap';
 import { addonSettings, configMaps, forbidden, notFound } from '@flotilla/api';
 import type { MemoryCall } from '@flotilla/api-client';
@@ -7,7 +10,10 @@ import { enableCompose } from '@flotilla/compose';
 import { stackServiceDefinition, writersPolicy } from '@flotilla/compose/controller';
 import { createHurriedClock, createServer } from '../support/memory-cluster.ts';
 
-/** Runs `enableCompose`. `reject` gets each call, and the time that has been waited. */
+/**
+ * Runs `enableCompose` against an in-memory API server. `reject` is called with each API call and the time waited so
+ * far, and may return an error to fail that call.
+ */
 function enabling(reject: (call: MemoryCall, waitedMs: number) => Error | false, signal?: AbortSignal) {
   const [server, clock] = [createServer(), createHurriedClock()];
   server.intercept = (call) => {
@@ -20,19 +26,22 @@ function enabling(reject: (call: MemoryCall, waitedMs: number) => Error | false,
 const unserved = ({ ref }: MemoryCall) => ref.resource === 'stackservices' && notFound(ref, '');
 const denied = ({ ref }: MemoryCall) => forbidden(ref, '', 'no rights');
 
-await t.test('a command enables the add-on once, and waits until StackServices are served', async (t) => {
-  const { server, clock, done } = enabling((call, waitedMs) => waitedMs < 300 && unserved(call));
-  await done;
-  t.equal(clock.waitedMs(), 300);
-  t.strictSame((await server.client().resource(configMaps).get(addonSettings)).data, { compose: 'enabled' });
-  const verbs: string[] = [];
-  server.intercept = ({ verb }) => void verbs.push(verb);
-  await enableCompose(server.client());
-  t.strictSame(verbs, ['get', 'list']);
-});
+await t.test(
+  'enableCompose enables the add-on only once, and waits until the API server serves StackServices',
+  async (t) => {
+    const { server, clock, done } = enabling((call, waitedMs) => waitedMs < 300 && unserved(call));
+    await done;
+    t.equal(clock.waitedMs(), 300);
+    t.strictSame((await server.client().resource(configMaps).get(addonSettings)).data, { compose: 'enabled' });
+    const verbs: string[] = [];
+    server.intercept = ({ verb }) => void verbs.push(verb);
+    await enableCompose(server.client());
+    t.strictSame(verbs, ['get', 'list']);
+  },
+);
 
 await t.test(
-  'an add-on that does not start is reported after two minutes, and to a user without rights at once',
+  'enableCompose reports an add-on that does not start after two minutes, or immediately if the user may not enable it',
   async (t) => {
     const disabled = (advice: string) => ({
       code: 'ADDON_DISABLED',
@@ -47,16 +56,19 @@ await t.test(
   },
 );
 
-await t.test('a user with rights in one namespace goes on, and any other error ends the command', async (t) => {
-  await t.resolves(enabling(denied).done);
-  for (const resource of ['configmaps', 'stackservices'])
-    await t.rejects(enabling(({ ref }) => ref.resource === resource && new Error('unreachable')).done, {
-      message: 'unreachable',
-    });
-  await t.rejects(enabling(unserved, AbortSignal.abort(new Error('interrupted'))).done, { message: 'interrupted' });
-});
+await t.test(
+  'enableCompose succeeds for a user who has permissions in only one namespace, and fails on any other error',
+  async (t) => {
+    await t.resolves(enabling(denied).done);
+    for (const resource of ['configmaps', 'stackservices'])
+      await t.rejects(enabling(({ ref }) => ref.resource === resource && new Error('unreachable')).done, {
+        message: 'unreachable',
+      });
+    await t.rejects(enabling(unserved, AbortSignal.abort(new Error('interrupted'))).done, { message: 'interrupted' });
+  },
+);
 
-await t.test('a real API server', async (t) => {
+await t.test('the StackService CRD and its admission policy work on a real API server', async (t) => {
   const cluster = await startCluster();
   t.teardown(() => cluster.stop());
   const [admin, user] = [cluster.client(), cluster.client(await cluster.authority.client('user', []))];
@@ -87,7 +99,7 @@ await t.test('a real API server', async (t) => {
   );
   while ((await admin.create(path, service('web'))).code === 404);
 
-  await t.test('shows the progress of a service in its table', async (t) => {
+  await t.test('the table output of a StackService shows its phase, replica counts and update state', async (t) => {
     await admin.patch(`${path}/web/status`, {
       status: { phase: 'Running', replicas: { ready: 1, desired: 2 }, update: { state: 'updating' } },
     });
@@ -100,23 +112,26 @@ await t.test('a real API server', async (t) => {
     t.match(table.json.rows[0]?.cells, ['web', 'Running', 1, 2, 'updating', /^\d+s$/]);
   });
 
-  await t.test("lets only a user who may create all of a service's objects change what runs", async (t) => {
-    const refusal = (resource: string) => ({
-      code: 403,
-      message: `a StackService makes ${resource}, which this user may not create in this namespace`,
-    });
-    t.match((await user.create(path, service('own'))).json, refusal('deployments'));
-    t.match((await user.patch(`${path}/web`, { spec: { replicas: 2 } })).json, refusal('deployments'));
-    t.match((await user.patch(`${path}/web/status`, { status: { phase: 'Ready' } })).json, refusal('deployments'));
-    t.equal((await user.patch(`${path}/web`, { metadata: { labels: { a: 'b' } } })).code, 200);
-    const mayCreate = async (...resources: readonly string[]) => {
-      await admin.patch(`${rbac}/clusterroles/${metadata.name}`, {
-        rules: [...rules, { verbs: ['create'], apiGroups: ['', 'apps', 'batch', 'networking.k8s.io'], resources }],
+  await t.test(
+    "the admission policy lets a user change a StackService's spec or status only if the user may create all kinds that it generates",
+    async (t) => {
+      const refusal = (resource: string) => ({
+        code: 403,
+        message: `a StackService makes ${resource}, which this user may not create in this namespace`,
       });
-      return user.create(path, service('own'));
-    };
-    const workloads = ['deployments', 'daemonsets', 'jobs', 'services', 'networkpolicies'];
-    t.match((await mayCreate(...workloads)).json, refusal('persistentvolumeclaims'));
-    t.equal((await mayCreate(...workloads, 'persistentvolumeclaims')).code, 201);
-  });
+      t.match((await user.create(path, service('own'))).json, refusal('deployments'));
+      t.match((await user.patch(`${path}/web`, { spec: { replicas: 2 } })).json, refusal('deployments'));
+      t.match((await user.patch(`${path}/web/status`, { status: { phase: 'Ready' } })).json, refusal('deployments'));
+      t.equal((await user.patch(`${path}/web`, { metadata: { labels: { a: 'b' } } })).code, 200);
+      const mayCreate = async (...resources: readonly string[]) => {
+        await admin.patch(`${rbac}/clusterroles/${metadata.name}`, {
+          rules: [...rules, { verbs: ['create'], apiGroups: ['', 'apps', 'batch', 'networking.k8s.io'], resources }],
+        });
+        return user.create(path, service('own'));
+      };
+      const workloads = ['deployments', 'daemonsets', 'jobs', 'services', 'networkpolicies'];
+      t.match((await mayCreate(...workloads)).json, refusal('persistentvolumeclaims'));
+      t.equal((await mayCreate(...workloads, 'persistentvolumeclaims')).code, 201);
+    },
+  );
 });

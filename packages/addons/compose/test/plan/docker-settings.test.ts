@@ -1,4 +1,7 @@
-/** These tests check the objects for the settings that go beyond a plain pod: shared networks, fixed addresses, name servers and restarts. */
+/**
+ * These tests check the objects that are generated for Docker settings that a plain pod cannot express: shared
+ * networks, fixed addresses, name servers and restart limits.
+ */
 import t from 'tap';
 import { type Service, dockerAnnotations } from '@flotilla/api';
 import { type Task, buildManifests } from '@flotilla/compose';
@@ -15,95 +18,113 @@ const back = [{ name: 'back' }];
 const optionsOf = (task: Partial<Task>, cluster: Partial<ClusterFacts> = {}): unknown =>
   JSON.parse(buildPodTemplate(subject(spec(task), cluster)).metadata?.annotations?.[dockerAnnotations.options] ?? '{}');
 
-await t.test("a service on another's network runs beside it, and its own interface is closed", async (t) => {
-  const task = { networkMode: 'service', networkService: 'vpn' } as const;
-  const matchLabels = { 'compose.flotilla.dev/service': 'vpn' };
-  t.strictSame(optionsOf(task), { network: matchLabels });
-  t.hasStrict(buildPodTemplate(subject(spec(task))).spec?.affinity?.podAffinity, {
-    requiredDuringSchedulingIgnoredDuringExecution: [{ labelSelector: { matchLabels } }],
-  });
-  const [policy] = networkObjects(subject(spec(task)));
-  t.hasStrict(policy?.spec, { policyTypes: ['Ingress', 'Egress'], egress: undefined });
-  t.throws(() => buildManifests([stackService(spec(task))]), /plain manifests can't express/);
-});
-
-await t.test("host-gateway is the user's machine on a local cluster, and is otherwise left to the node", async (t) => {
-  const task = { extraHosts: [{ name: 'host', address: 'host-gateway' }] };
-  const local = { host: { address: '127.0.0.1', machine: '10.243.0.8', hasNftables: true } };
-  t.strictSame([optionsOf(task), optionsOf(task, local)], [{ hosts: task.extraHosts }, {}]);
-  t.strictSame(buildPodTemplate(subject(spec(task), local)).spec?.hostAliases, [
-    { ip: '10.243.0.8', hostnames: ['host'] },
-  ]);
-});
-
-await t.test("a policy admits a shared network's other members, one of which can make it internal", async (t) => {
-  const membersOf = () => [{ namespace: 'blog', network: 'default', isInternal: true }];
-  const [policy] = networkObjects(subject(spec({ networks: back }), { membersOf }));
-  const peer = {
-    namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'blog' } },
-    podSelector: { matchLabels: { 'network.compose.flotilla.dev/default': '' } },
-  };
-  t.hasStrict(policy?.spec, { policyTypes: ['Ingress', 'Egress'], ingress: [{ from: [{}, peer] }] });
-});
-
-await t.test('the names on a network lead to its fixed address, and those of replicas are numbered', async (t) => {
-  const networks = [{ name: 'back', address: '172.22.1.9' }, { name: 'front' }];
-  const namesOf = (replicas: number) =>
-    networkObjects(subject(spec({ networks }, { replicas, replicaName: 'Shop-web' })))
-      .filter((object): object is Service => object.kind === 'Service')
-      .map(({ metadata, spec: { clusterIP } }) => [
-        clusterIP,
-        metadata.annotations?.[dockerAnnotations.aliases]?.split(',').filter((name) => !/^tasks|own-/.test(name)),
-      ]);
-  const numbered = ['None', ['shop-web-#.back', 'shop-web-#.front']];
-  t.strictSame(namesOf(1), [
-    [undefined, ['web.front', 'shop-web-1.front']],
-    ['172.22.1.9', ['web.back', 'shop-web-1.back']],
-    numbered,
-  ]);
-  t.strictSame(namesOf(2), [[undefined, ['web.front']], ['172.22.1.9', ['web.back']], numbered]);
-});
-
-await t.test('a service with its own name servers gets the names of its networks for /etc/hosts', async (t) => {
-  const service = (name: string, aliases: string, clusterIP: string): Service => ({
-    apiVersion: 'v1',
-    kind: 'Service',
-    metadata: {
-      namespace: 'shop',
-      name,
-      labels: { 'compose.flotilla.dev/service': name },
-      annotations: { [dockerAnnotations.aliases]: aliases },
-    },
-    spec: { clusterIP, clusterIPs: [clusterIP] },
-  });
-  const neighborhood = {
-    servicesIn: () => [
-      service('web', 'web.back', '10.96.0.1'),
-      service('db', 'db.back,db.other', '10.96.0.2'),
-      service('far', 'db.front,hidden.other', '10.96.0.3'),
-      service('pool', 'tasks.pool.back,shop-pool-#.back', 'None'),
-    ],
-    podsOf: () => [pod({ podIP: '10.244.0.2' }), pod({ podIP: '10.244.0.1' }), pod({ phase: 'Pending' })],
-  };
-  const task = { networks: [...back, { name: 'front' }], dns: ['192.0.2.53'] };
-  t.strictSame(hostsAnnotation(subject(spec(task)), neighborhood), {
-    [dockerAnnotations.hosts]: '10.244.0.1 shop-pool-1\n10.244.0.2 shop-pool-2\n10.96.0.2 db',
-  });
-  t.strictSame(optionsOf(task), { ownNames: ['web'], hostsFrom: 'web' });
-  t.strictSame(hostsAnnotation(subject(spec({ networks: back })), neighborhood), {});
-});
-
-await t.test('with the condition any and a limit, the kubelet restarts the pod of a Job that often', async (t) => {
-  const workloads = buildWorkloads(subject(spec({ restart: { condition: 'any', maxRestarts: 2 } })), steadyPace);
-  const template = {
-    metadata: { annotations: { [dockerAnnotations.maxRestarts]: '2' } },
-    spec: { restartPolicy: 'Never' },
-  };
-  t.hasStrict(asJson(workloads), [{ kind: 'Job', spec: { backoffLimit: 0, template } }]);
-});
+await t.test(
+  'a service with networkMode service is scheduled next to the service whose network it shares, and its own interface is blocked',
+  async (t) => {
+    const task = { networkMode: 'service', networkService: 'vpn' } as const;
+    const matchLabels = { 'compose.flotilla.dev/service': 'vpn' };
+    t.strictSame(optionsOf(task), { network: matchLabels });
+    t.hasStrict(buildPodTemplate(subject(spec(task))).spec?.affinity?.podAffinity, {
+      requiredDuringSchedulingIgnoredDuringExecution: [{ labelSelector: { matchLabels } }],
+    });
+    const [policy] = networkObjects(subject(spec(task)));
+    t.hasStrict(policy?.spec, { policyTypes: ['Ingress', 'Egress'], egress: undefined });
+    t.throws(() => buildManifests([stackService(spec(task))]), /plain manifests can't express/);
+  },
+);
 
 await t.test(
-  'a limit that an earlier version has stored replaces no replica, and one that is applied keeps the layers',
+  "host-gateway in extraHosts resolves to the user's machine on a local cluster, and is otherwise left for the kubelet to resolve",
+  async (t) => {
+    const task = { extraHosts: [{ name: 'host', address: 'host-gateway' }] };
+    const local = { host: { address: '127.0.0.1', machine: '10.243.0.8', hasNftables: true } };
+    t.strictSame([optionsOf(task), optionsOf(task, local)], [{ hosts: task.extraHosts }, {}]);
+    t.strictSame(buildPodTemplate(subject(spec(task), local)).spec?.hostAliases, [
+      { ip: '10.243.0.8', hostnames: ['host'] },
+    ]);
+  },
+);
+
+await t.test(
+  "a service's NetworkPolicy admits a shared network's members from other namespaces, any of which can make the network internal",
+  async (t) => {
+    const membersOf = () => [{ namespace: 'blog', network: 'default', isInternal: true }];
+    const [policy] = networkObjects(subject(spec({ networks: back }), { membersOf }));
+    const peer = {
+      namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'blog' } },
+      podSelector: { matchLabels: { 'network.compose.flotilla.dev/default': '' } },
+    };
+    t.hasStrict(policy?.spec, { policyTypes: ['Ingress', 'Egress'], ingress: [{ from: [{}, peer] }] });
+  },
+);
+
+await t.test(
+  "a service's DNS names on a network resolve to its fixed address there, and its replicas get numbered names",
+  async (t) => {
+    const networks = [{ name: 'back', address: '172.22.1.9' }, { name: 'front' }];
+    const namesOf = (replicas: number) =>
+      networkObjects(subject(spec({ networks }, { replicas, replicaName: 'Shop-web' })))
+        .filter((object): object is Service => object.kind === 'Service')
+        .map(({ metadata, spec: { clusterIP } }) => [
+          clusterIP,
+          metadata.annotations?.[dockerAnnotations.aliases]?.split(',').filter((name) => !/^tasks|own-/.test(name)),
+        ]);
+    const numbered = ['None', ['shop-web-#.back', 'shop-web-#.front']];
+    t.strictSame(namesOf(1), [
+      [undefined, ['web.front', 'shop-web-1.front']],
+      ['172.22.1.9', ['web.back', 'shop-web-1.back']],
+      numbered,
+    ]);
+    t.strictSame(namesOf(2), [[undefined, ['web.front']], ['172.22.1.9', ['web.back']], numbered]);
+  },
+);
+
+await t.test(
+  'a service with custom name servers gets the names of the services on its networks as /etc/hosts entries',
+  async (t) => {
+    const service = (name: string, aliases: string, clusterIP: string): Service => ({
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: {
+        namespace: 'shop',
+        name,
+        labels: { 'compose.flotilla.dev/service': name },
+        annotations: { [dockerAnnotations.aliases]: aliases },
+      },
+      spec: { clusterIP, clusterIPs: [clusterIP] },
+    });
+    const neighborhood = {
+      servicesIn: () => [
+        service('web', 'web.back', '10.96.0.1'),
+        service('db', 'db.back,db.other', '10.96.0.2'),
+        service('far', 'db.front,hidden.other', '10.96.0.3'),
+        service('pool', 'tasks.pool.back,shop-pool-#.back', 'None'),
+      ],
+      podsOf: () => [pod({ podIP: '10.244.0.2' }), pod({ podIP: '10.244.0.1' }), pod({ phase: 'Pending' })],
+    };
+    const task = { networks: [...back, { name: 'front' }], dns: ['192.0.2.53'] };
+    t.strictSame(hostsAnnotation(subject(spec(task)), neighborhood), {
+      [dockerAnnotations.hosts]: '10.244.0.1 shop-pool-1\n10.244.0.2 shop-pool-2\n10.96.0.2 db',
+    });
+    t.strictSame(optionsOf(task), { ownNames: ['web'], hostsFrom: 'web' });
+    t.strictSame(hostsAnnotation(subject(spec({ networks: back })), neighborhood), {});
+  },
+);
+
+await t.test(
+  'a service with restart condition any and maxRestarts becomes a Job whose pod the kubelet restarts at most that many times',
+  async (t) => {
+    const workloads = buildWorkloads(subject(spec({ restart: { condition: 'any', maxRestarts: 2 } })), steadyPace);
+    const template = {
+      metadata: { annotations: { [dockerAnnotations.maxRestarts]: '2' } },
+      spec: { restartPolicy: 'Never' },
+    };
+    t.hasStrict(asJson(workloads), [{ kind: 'Job', spec: { backoffLimit: 0, template } }]);
+  },
+);
+
+await t.test(
+  'with restart condition any, a stored maxAttempts keeps the Deployment, and maxRestarts switches to Jobs with the same layers',
   async (t) => {
     const describe = (restart: Task['restart']) => {
       const service = subject(spec({ restart, retention }, { replicas: 2 }));
@@ -117,7 +138,7 @@ await t.test(
   },
 );
 
-await t.test('the limit on processes and the flags of mounts are options for the kubelet', async (t) => {
+await t.test('buildPodTemplate passes maxPids and mount flags to the kubelet in the options annotation', async (t) => {
   const mounts = [
     { type: 'tmpfs', target: '/a', flags: ['noexec'] },
     { type: 'tmpfs', target: '/b' },

@@ -1,4 +1,7 @@
-/** A small StackService can't make the controller, which shares a process with the control plane, build a large plan. */
+/**
+ * These tests check that a small StackService cannot make the Compose controller build a huge plan. This matters
+ * because the controller runs in the same process as the control plane.
+ */
 import t from 'tap';
 import { type Pod, missingImageVolumes } from '@flotilla/api';
 import { type Mount, type StackServiceSpec, type StackServiceStatus, findSpecProblems } from '@flotilla/compose';
@@ -13,7 +16,10 @@ const replicated = (replicas: number, task: Partial<StackServiceSpec['task']> = 
   task: { image: 'i', retention, ...task },
 });
 
-/** A service at generation 2, whose pod waits for these VOLUME directories. */
+/**
+ * Returns the planner's input for a service at generation 2, whose pod is waiting for volumes for the VOLUME
+ * directories in `imageVolumes`.
+ */
 function observed(spec: StackServiceSpec, status: StackServiceStatus, imageVolumes: readonly string[]): PlanInput {
   const metadata = { namespace: 'tenant', name: 'web', uid: 'web', generation: 2 };
   const container = { name: 'web', state: { waiting: missingImageVolumes.describe(imageVolumes) } };
@@ -32,23 +38,30 @@ function observed(spec: StackServiceSpec, status: StackServiceStatus, imageVolum
   };
 }
 
-await t.test('a spec is refused if its replicas multiply its volumes, or their names, beyond the limit', async (t) => {
-  const long = 'a'.repeat(100_000);
-  const cases: readonly (readonly [StackServiceSpec, RegExp])[] = [
-    [replicated(500, { mounts: anonymous(10) }), /^$/],
-    [replicated(500, { mounts: anonymous(11) }), /5000 anonymous volumes/],
-    [replicated(500, { mounts: [{ type: 'volume', target: `/${long}` }] }), /5000 anonymous volumes/],
-    // The next spec could make it the anonymous volume of each replica.
-    [replicated(500, { mounts: [{ type: 'volume', target: '/a', source: long }] }), /253 characters/],
-  ];
-  for (const [spec, problem] of cases) t.match(findSpecProblems(spec).join(), problem);
-});
+await t.test(
+  'findSpecProblems rejects a spec with too many anonymous volumes across its replicas, or with overlong volume names or paths',
+  async (t) => {
+    const long = 'a'.repeat(100_000);
+    const cases: readonly (readonly [StackServiceSpec, RegExp])[] = [
+      [replicated(500, { mounts: anonymous(10) }), /^$/],
+      [replicated(500, { mounts: anonymous(11) }), /5000 anonymous volumes/],
+      [replicated(500, { mounts: [{ type: 'volume', target: `/${long}` }] }), /5000 anonymous volumes/],
+      // The length of a named volume is limited too, because the next spec could turn it into an anonymous volume that is
+      // recorded once per replica.
+      [replicated(500, { mounts: [{ type: 'volume', target: '/a', source: long }] }), /253 characters/],
+    ];
+    for (const [spec, problem] of cases) t.match(findSpecProblems(spec).join(), problem);
+  },
+);
 
-await t.test("an image's VOLUME directories count against the limit", async (t) => {
-  const spec = replicated(500);
-  const recorded = (reported: readonly string[]) =>
-    advanceRollout(observed(spec, { acceptedGeneration: 2, currentSpec: spec }, reported)).anonymousVolumes?.length;
-  t.equal(recorded(paths(2)), 1000);
-  t.equal(recorded(paths(11)), undefined);
-  t.equal(recorded([`/${'a'.repeat(5000)}`]), undefined);
-});
+await t.test(
+  "advanceRollout counts an image's VOLUME directories against the limit on anonymous volumes",
+  async (t) => {
+    const spec = replicated(500);
+    const recorded = (reported: readonly string[]) =>
+      advanceRollout(observed(spec, { acceptedGeneration: 2, currentSpec: spec }, reported)).anonymousVolumes?.length;
+    t.equal(recorded(paths(2)), 1000);
+    t.equal(recorded(paths(11)), undefined);
+    t.equal(recorded([`/${'a'.repeat(5000)}`]), undefined);
+  },
+);

@@ -1,4 +1,6 @@
-/** These tests check what each field of a task becomes in the pods, and which changes replace them. */
+/**
+ * These tests check how each field of a task is translated into the pod template, and which changes replace the pods.
+ */
 import t from 'tap';
 import type { StackServiceSpec, Task } from '@flotilla/compose';
 import { buildPodTemplate, hashReplicaRevision } from '../../dist/plan/pod-template.js';
@@ -15,7 +17,7 @@ const spreadOver = (topologyKey: string) => ({
 const seccompProfile = { type: 'RuntimeDefault' };
 const imageCheck = 'flotilla.dev/healthcheck';
 
-/** The fields in which a pod differs from that of a task with only an image. */
+/** The fields in which a pod template differs from the template for a task that sets only an image. */
 interface Differences {
   readonly labels?: object;
   readonly annotations?: object;
@@ -293,16 +295,19 @@ const cases: readonly (readonly [string, StackServiceSpec, Differences])[] = [
   ],
 ];
 
-await t.test("a task becomes a pod that behaves as Docker's container would", async (t) => {
-  for (const [title, one, differences] of cases)
-    t.strictSame(
-      asJson(buildPodTemplate(subject(one))),
-      expectedTemplate(hashReplicaRevision(subject(one)), differences),
-      title,
-    );
-});
+await t.test(
+  'buildPodTemplate translates each task field so that the pod behaves like the equivalent Docker container',
+  async (t) => {
+    for (const [title, one, differences] of cases)
+      t.strictSame(
+        asJson(buildPodTemplate(subject(one))),
+        expectedTemplate(hashReplicaRevision(subject(one)), differences),
+        title,
+      );
+  },
+);
 
-await t.test("Swarm's constraints become a required node affinity", async (t) => {
+await t.test('buildPodTemplate translates Swarm placement constraints into a required node affinity', async (t) => {
   const affinity = (constraints: readonly string[], hasManagers = true) =>
     asJson(buildPodTemplate(subject(spec({ placement: { constraints } }), { hasManagers })).spec?.affinity);
   const required = (matchExpressions: readonly object[], matchFields: readonly object[] = []) => ({
@@ -331,34 +336,37 @@ await t.test("Swarm's constraints become a required node affinity", async (t) =>
   t.equal(affinity(['node.role==worker'], false), undefined, 'on a cluster without servers, every node has both roles');
 });
 
-await t.test('the revision changes with what a replica runs, and with nothing else', async (t) => {
-  const base: Partial<Task> = {
-    retention,
-    environment: { A: '1', B: '2' },
-    labels: { 'a b': '1', 'c d': '2' },
-    restart: { condition: 'on-failure' },
-  };
-  const revision = (
-    task: Partial<Task>,
-    fields: Omit<StackServiceSpec, 'task'> = {},
-    imageVolumes: readonly string[] = [],
-  ) => hashReplicaRevision({ ...subject(spec({ ...base, ...task }, fields)), volumes: { imageVolumes } });
-  const different = [
-    revision({}),
-    revision({ image: 'j' }),
-    revision({ labels: { 'a b': '2' } }),
-    revision({ forceUpdate: 1 }),
-    revision({ restart: { condition: 'none' } }),
-    revision({ restart: { condition: 'on-failure', maxAttempts: 3 } }),
-    revision({ retention: { ...retention, containerId: 'other' } }),
-    revision({ retention: { ...retention, volumesId: 'other' } }),
-    revision({}, { mode: 'global' }),
-    revision({}, {}, ['/data']),
-  ];
-  t.equal(new Set(different).size, different.length);
-  t.equal(
-    revision({ environment: { B: '2', A: '1' }, labels: { 'c d': '2', 'a b': '1' }, forceUpdate: 0 }),
-    revision({}),
-  );
-  t.equal(revision({}, { replicas: 3, update: { parallelism: 2 }, endpointMode: 'dnsrr' }), revision({}));
-});
+await t.test(
+  "hashReplicaRevision changes when a setting of the replica's container changes, but not with the replica count or update policy",
+  async (t) => {
+    const base: Partial<Task> = {
+      retention,
+      environment: { A: '1', B: '2' },
+      labels: { 'a b': '1', 'c d': '2' },
+      restart: { condition: 'on-failure' },
+    };
+    const revision = (
+      task: Partial<Task>,
+      fields: Omit<StackServiceSpec, 'task'> = {},
+      imageVolumes: readonly string[] = [],
+    ) => hashReplicaRevision({ ...subject(spec({ ...base, ...task }, fields)), volumes: { imageVolumes } });
+    const different = [
+      revision({}),
+      revision({ image: 'j' }),
+      revision({ labels: { 'a b': '2' } }),
+      revision({ forceUpdate: 1 }),
+      revision({ restart: { condition: 'none' } }),
+      revision({ restart: { condition: 'on-failure', maxAttempts: 3 } }),
+      revision({ retention: { ...retention, containerId: 'other' } }),
+      revision({ retention: { ...retention, volumesId: 'other' } }),
+      revision({}, { mode: 'global' }),
+      revision({}, {}, ['/data']),
+    ];
+    t.equal(new Set(different).size, different.length);
+    t.equal(
+      revision({ environment: { B: '2', A: '1' }, labels: { 'c d': '2', 'a b': '1' }, forceUpdate: 0 }),
+      revision({}),
+    );
+    t.equal(revision({}, { replicas: 3, update: { parallelism: 2 }, endpointMode: 'dnsrr' }), revision({}));
+  },
+);

@@ -1,4 +1,4 @@
-/** The specs that the controller refuses to run. */
+/** These tests check which StackService specs `findSpecProblems` rejects, and with which messages. */
 import t from 'tap';
 import { type StackServiceSpec, findSpecProblems } from '@flotilla/compose';
 import { retention, spec } from '../support/objects.ts';
@@ -16,7 +16,7 @@ const checked = (...test: readonly string[]) => spec({ healthcheck: { test } });
 const paths = (count: number, length: number) =>
   Array.from({ length: count }, (_, index) => ({ type: 'volume', target: `/${index}`.padEnd(length, 'a') }) as const);
 
-await t.test('a spec within all limits has no problem', async (t) => {
+await t.test('findSpecProblems accepts specs that are within all limits', async (t) => {
   const ports = [
     { target: 1, published: 1 },
     { target: 1, published: 1, protocol: 'UDP' },
@@ -59,9 +59,9 @@ await t.test('a spec within all limits has no problem', async (t) => {
   for (const [title, one] of cases) t.strictSame(findSpecProblems(one), [], title);
 });
 
-await t.test('each problem is named', async (t) => {
+await t.test('findSpecProblems returns a specific message for each kind of invalid spec', async (t) => {
   const tooMany = 'a service of Compose, or one that does not always restart, may have 500 replicas at most';
-  const badTest = 'the test of a health check must be NONE, or CMD or CMD-SHELL and a command';
+  const badTest = 'the test of a health check must be NONE, or CMD or CMD-SHELL followed by a command';
   const port = { target: 1, published: 80 };
   const cases: readonly (readonly [StackServiceSpec, string])[] = [
     ...['node.ip==1', 'node.role==leader', 'node.id=a', 'node.id==a==b', '=node.id==a', 'x.node.labels.a==b'].map(
@@ -105,7 +105,7 @@ await t.test('each problem is named', async (t) => {
     [spec({ restart: { condition: 'none' } }, { replicas: 501 }), tooMany],
     [
       spec({ retention, mounts: paths(6, 201) }, { replicas: 500 }),
-      'the replicas of a service may have 5000 anonymous volumes in all, and a long path counts once for each 200 characters',
+      'the replicas of a service may have at most 5000 anonymous volumes in total; a volume with a long path counts once for each 200 characters',
     ],
     [mounted('volume', 'a'.repeat(254)), 'the name of a volume may have 253 characters at most'],
   ];

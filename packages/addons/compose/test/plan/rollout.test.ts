@@ -1,4 +1,7 @@
-/** When a new spec becomes the one that runs, how its update ends, and which anonymous volumes its replicas get. */
+/**
+ * These tests check when a new StackService spec becomes the running spec, how an update ends, and which anonymous
+ * volumes the replicas get.
+ */
 import t from 'tap';
 import { type PodStatus, missingImageVolumes } from '@flotilla/api';
 import type {
@@ -37,51 +40,56 @@ const since = (state: UpdateStatus['state']): UpdateStatus => ({
   startedAt: secondsAgo(100),
 });
 
-await t.test('a service waits for the condition of each dependency, and fails with it', async (t) => {
-  const once = spec({ restart: { condition: 'none' } });
-  const verdict = (
-    dependency: Omit<Dependency, 'service'>,
-    status: StackServiceStatus | 'absent' | undefined,
-    other = once,
-  ) => {
-    const service = stackService(spec({}, { dependsOn: [{ service: 'db', ...dependency }] }));
-    const sibling = (name: string) =>
-      name === 'db' && status !== 'absent' ? stackService(other, status, 'db') : undefined;
-    const obstacle = findRolloutObstacle(observed(service, { sibling }));
-    return obstacle ? `${obstacle.phase}: ${obstacle.message}` : 'starts';
-  };
-  const verdicts = (status: StackServiceStatus | 'absent' | undefined, optional = false) =>
-    (['started', 'healthy', 'completed'] as const).map((condition) => verdict({ condition, optional }, status));
-  const [start, health, end] = ['start', 'be healthy', 'complete'].map((goal) => `Waiting: waiting for db to ${goal}`);
-  const failed = 'Failed: dependency db has failed: why';
-  const inPhase = (phase: Phase) => ({ phase, message: 'why', observedGeneration: 2 });
-  const cases = [
-    ['Waiting', start, health, end],
-    ['Starting', start, health, end],
-    ['Running', 'starts', health, end],
-    ['Unhealthy', 'starts', 'Failed: dependency db is unhealthy', end],
-    ['Ready', 'starts', 'starts', end],
-    ['Completed', 'starts', 'Failed: dependency db has exited', 'starts'],
-    ['Stopped', 'starts', 'starts', 'starts'],
-    ['Failed', failed, failed, failed],
-  ] as const;
-  for (const [phase, ...expected] of cases) t.strictSame(verdicts(inPhase(phase)), expected, phase);
-  for (const status of ['absent', undefined, { phase: 'Stopped', observedGeneration: 1 }] as const)
-    t.strictSame(verdicts(status), [start, health, end]);
-  for (const status of ['absent', inPhase('Failed')] as const)
-    t.strictSame(verdicts(status, true), ['starts', 'starts', 'starts']);
-  t.strictSame(
-    verdicts(inPhase('Starting'), true),
-    [start, health, end],
-    'an optional dependency is awaited while it starts',
-  );
-  t.equal(
-    verdict({ condition: 'completed' }, inPhase('Ready'), v1),
-    'Failed: dependency db always restarts, so it never completes',
-  );
-});
+await t.test(
+  'a StackService waits until each dependency meets its condition, and fails if a required dependency fails',
+  async (t) => {
+    const once = spec({ restart: { condition: 'none' } });
+    const verdict = (
+      dependency: Omit<Dependency, 'service'>,
+      status: StackServiceStatus | 'absent' | undefined,
+      other = once,
+    ) => {
+      const service = stackService(spec({}, { dependsOn: [{ service: 'db', ...dependency }] }));
+      const sibling = (name: string) =>
+        name === 'db' && status !== 'absent' ? stackService(other, status, 'db') : undefined;
+      const obstacle = findRolloutObstacle(observed(service, { sibling }));
+      return obstacle ? `${obstacle.phase}: ${obstacle.message}` : 'starts';
+    };
+    const verdicts = (status: StackServiceStatus | 'absent' | undefined, optional = false) =>
+      (['started', 'healthy', 'completed'] as const).map((condition) => verdict({ condition, optional }, status));
+    const [start, health, end] = ['start', 'be healthy', 'complete'].map(
+      (goal) => `Waiting: waiting for db to ${goal}`,
+    );
+    const failed = 'Failed: dependency db has failed: why';
+    const inPhase = (phase: Phase) => ({ phase, message: 'why', observedGeneration: 2 });
+    const cases = [
+      ['Waiting', start, health, end],
+      ['Starting', start, health, end],
+      ['Running', 'starts', health, end],
+      ['Unhealthy', 'starts', 'Failed: dependency db is unhealthy', end],
+      ['Ready', 'starts', 'starts', end],
+      ['Completed', 'starts', 'Failed: dependency db has exited', 'starts'],
+      ['Stopped', 'starts', 'starts', 'starts'],
+      ['Failed', failed, failed, failed],
+    ] as const;
+    for (const [phase, ...expected] of cases) t.strictSame(verdicts(inPhase(phase)), expected, phase);
+    for (const status of ['absent', undefined, { phase: 'Stopped', observedGeneration: 1 }] as const)
+      t.strictSame(verdicts(status), [start, health, end]);
+    for (const status of ['absent', inPhase('Failed')] as const)
+      t.strictSame(verdicts(status, true), ['starts', 'starts', 'starts']);
+    t.strictSame(
+      verdicts(inPhase('Starting'), true),
+      [start, health, end],
+      'an optional dependency is awaited while it starts',
+    );
+    t.equal(
+      verdict({ condition: 'completed' }, inPhase('Ready'), v1),
+      'Failed: dependency db always restarts, so it never completes',
+    );
+  },
+);
 
-await t.test('only a change that starts replicas waits for dependencies', async (t) => {
+await t.test("a spec change waits for the service's dependencies only if the change starts new replicas", async (t) => {
   const dependsOn = [{ service: 'db', condition: 'started' }] as const;
   const cases: readonly (readonly [string, StackServiceSpec, StackServiceSpec, Phase | undefined])[] = [
     ['a new image', v1, v2, 'Waiting'],
@@ -115,7 +123,7 @@ await t.test('only a change that starts replicas waits for dependencies', async 
 });
 
 await t.test(
-  'a new spec begins an update if it replaces replicas, and the last spec that worked is kept for a rollback',
+  'advanceRollout starts an update if a new spec replaces replicas, and keeps the last working spec for a rollback',
   async (t) => {
     const started = { state: 'updating', message: 'update in progress', startedAt: now };
     const [scaled, stopped, global] = [
@@ -199,7 +207,7 @@ function underWay(
   return observed(service, { pods: replicas.map((one) => pod(one, { of: v2 })), ...input });
 }
 
-await t.test('an update completes, pauses or continues as its policy says', async (t) => {
+await t.test('advanceRollout completes, pauses or continues an update according to the update policy', async (t) => {
   const crash = 'web-a exited with code 3';
   const going = since('updating');
   const completed = { ...since('completed'), message: 'update completed', completedAt: now };
@@ -216,7 +224,11 @@ await t.test('an update completes, pauses or continues as its policy says', asyn
     ['the last replica has run for less than 5 s', underWay([ready(5), ready()]), going],
     ['the last replica has run for 5 s', underWay([ready(), ready(6)]), completed],
     ['a longer monitor is awaited', underWay([ready(), ready(6)], { policy: { monitorSeconds: 6 } }), going],
-    ['a monitor of 0 s is not', underWay([ready(0), ready(0)], { policy: { monitorSeconds: 0 } }), completed],
+    [
+      'a monitor period of 0 s completes the update immediately',
+      underWay([ready(0), ready(0)], { policy: { monitorSeconds: 0 } }),
+      completed,
+    ],
     ['an old replica is still there', underWay([], withPods(current, current, pod(ready()))), going],
     ['the number of nodes is not known', underWay([], { status: { currentSpec: { ...v2, mode: 'global' } } }), going],
     ['a replica crashes', underWay([ready(), crashing()]), paused(crash)],
@@ -253,7 +265,11 @@ await t.test('an update completes, pauses or continues as its policy says', asyn
       underWay([crashing()], { policy: { failureAction: 'rollback' }, status: { previousSpec: undefined } }),
       paused(crash),
     ],
-    ['no failure needs a rollback', underWay([ready(), ready()], { policy: { failureAction: 'rollback' } }), completed],
+    [
+      'an update without failures is not rolled back',
+      underWay([ready(), ready()], { policy: { failureAction: 'rollback' } }),
+      completed,
+    ],
     ['a paused update stays paused', underWay([ready(), ready()], { state: 'paused' }), since('paused')],
     [
       'a rollback completes with its reason',
@@ -284,32 +300,38 @@ await t.test('an update completes, pauses or continues as its policy says', asyn
   );
 });
 
-await t.test('a failed update is rolled back to the previous spec', async (t) => {
-  t.strictSame(asJson(advanceRollout(underWay([crashing()], { policy: { failureAction: 'rollback' } }))), {
-    acceptedGeneration: 2,
-    currentSpec: v1,
-    update: { state: 'rollback_started', message: 'update rolled back: web-a exited with code 3', startedAt: now },
-  });
-});
+await t.test(
+  'advanceRollout rolls a failed update back to the previous spec if failureAction is rollback',
+  async (t) => {
+    t.strictSame(asJson(advanceRollout(underWay([crashing()], { policy: { failureAction: 'rollback' } }))), {
+      acceptedGeneration: 2,
+      currentSpec: v1,
+      update: { state: 'rollback_started', message: 'update rolled back: web-a exited with code 3', startedAt: now },
+    });
+  },
+);
 
-await t.test('the pace follows the state of the update, and a restart stops all replicas first', async (t) => {
-  const update = { parallelism: 2, order: 'start-first', delaySeconds: 1 } as const;
-  const version = (forceUpdate: number, containerId = 'c') =>
-    spec({ forceUpdate, retention: { ...retention, containerId } }, { update });
-  const census = countReplicas(subject(v2), underWay([crashing(), readyAfterCrash()]));
-  const steady = { policy: update, isPaused: false, tolerated: 0 };
-  const cases: readonly (readonly [string, StackServiceStatus, object])[] = [
-    ['a restart', { previousSpec: version(0) }, { policy: { parallelism: 0, order: 'stop-first', delaySeconds: 1 } }],
-    ['a recreation', { previousSpec: version(0, 'other') }, {}],
-    ['scaling', { previousSpec: version(1) }, {}],
-    ['a service of an earlier version', { previousSpec: v1 }, {}],
-    ['an update', { update: since('updating') }, { tolerated: 1 }],
-    ['a paused update', { update: since('paused') }, { isPaused: true }],
-    ['a paused rollback', { update: since('rollback_paused') }, { isPaused: true, policy: {} }],
-  ];
-  for (const [title, status, pace] of cases)
-    t.strictSame(decideRolloutPace(census, { currentSpec: version(1), ...status }), { ...steady, ...pace }, title);
-});
+await t.test(
+  'decideRolloutPace follows the state of the update, and stops all replicas first for a restart',
+  async (t) => {
+    const update = { parallelism: 2, order: 'start-first', delaySeconds: 1 } as const;
+    const version = (forceUpdate: number, containerId = 'c') =>
+      spec({ forceUpdate, retention: { ...retention, containerId } }, { update });
+    const census = countReplicas(subject(v2), underWay([crashing(), readyAfterCrash()]));
+    const steady = { policy: update, isPaused: false, tolerated: 0 };
+    const cases: readonly (readonly [string, StackServiceStatus, object])[] = [
+      ['a restart', { previousSpec: version(0) }, { policy: { parallelism: 0, order: 'stop-first', delaySeconds: 1 } }],
+      ['a recreation', { previousSpec: version(0, 'other') }, {}],
+      ['scaling', { previousSpec: version(1) }, {}],
+      ['a service of an earlier version', { previousSpec: v1 }, {}],
+      ['an update', { update: since('updating') }, { tolerated: 1 }],
+      ['a paused update', { update: since('paused') }, { isPaused: true }],
+      ['a paused rollback', { update: since('rollback_paused') }, { isPaused: true, policy: {} }],
+    ];
+    for (const [title, status, pace] of cases)
+      t.strictSame(decideRolloutPace(census, { currentSpec: version(1), ...status }), { ...steady, ...pace }, title);
+  },
+);
 
 const kept = (fields: Omit<StackServiceSpec, 'task'> = {}, volumesId = 'v') =>
   spec(
@@ -332,65 +354,84 @@ const volume = (slot: string, claim: string, target = '/a'): AnonymousVolume => 
 const withSpec = (currentSpec: StackServiceSpec, status: StackServiceStatus = {}, input: Partial<PlanInput> = {}) =>
   observed(stackService(currentSpec, { acceptedGeneration: 2, currentSpec, ...status }), input);
 
-await t.test('a replica inherits the claim that its slot had at the same target', async (t) => {
-  const anonymousVolumes = [volume('1', 'first'), volume('2', 'second')];
-  const named = (mount: object = {}, fields: Omit<StackServiceSpec, 'task'> = {}) => ({
-    previousSpec: spec({ retention, mounts: [{ type: 'volume', source: 'data', target: '/a', ...mount }] }, fields),
-  });
-  const cases: readonly (readonly [string, PlanInput, string | undefined])[] = [
-    ['each replica gets its own', withSpec(kept({ replicas: 2 })), 'web-1-NEW web-2-NEW'],
-    ['a global service has one for all nodes', withSpec(kept({ mode: 'global' })), 'web-node-NEW'],
-    ['scaling up adds one', withSpec(kept({ replicas: 3 }), { anonymousVolumes }), 'first second web-3-NEW'],
-    [
-      'scaling down leaves one dangling',
-      withSpec(kept(), { anonymousVolumes, update: { ...since('completed'), completedAt: now } }),
-      'first',
-    ],
-    ['renewing leaves all dangling', withSpec(kept({}, 'new'), { anonymousVolumes }), 'web-1-NEW'],
-    [
-      'but not before the update has ended',
-      withSpec(kept({}, 'new'), { anonymousVolumes, update: since('paused') }),
-      'first second web-1-NEW',
-    ],
-    [
-      'a named volume is handed on to the replicas that had it',
-      withSpec(kept({ replicas: 2 }), named()),
-      'named:data web-2-NEW',
-    ],
-    ['also in a global service', withSpec(kept({ mode: 'global' }), named({}, { mode: 'global' })), 'named:data'],
-    ['but not from a global service to a replica', withSpec(kept(), named({}, { mode: 'global' })), 'web-1-NEW'],
-    ['nor if the volumes are renewed', withSpec(kept({}, 'new'), named()), 'web-1-NEW'],
-    ['nor if only a part of it was mounted', withSpec(kept(), named({ subPath: 's' })), 'web-1-NEW'],
-    ['a bind mount is not handed on', withSpec(kept(), named({ type: 'bind' })), 'web-1-NEW'],
-    ["nor is anything of an earlier version's service", withSpec(kept(), { previousSpec: v1 }), 'web-1-NEW'],
-    [
-      'a service without anonymous volumes has no record',
-      withSpec(spec({ retention }), { anonymousVolumes }),
-      undefined,
-    ],
-    [
-      'a job leaves the record as it is',
-      withSpec(kept({ mode: 'replicated-job' }), { anonymousVolumes }),
-      'first second',
-    ],
-  ];
-  for (const [title, input, claims] of cases) {
-    const names = advanceRollout(input).anonymousVolumes?.map(({ claim, isNamed }) =>
-      isNamed ? `named:${claim}` : claim.replace(/-[0-9a-f]{8}$/, '-NEW'),
+await t.test(
+  'advanceRollout gives a replica the anonymous volume claim that its slot previously had at the same mount target',
+  async (t) => {
+    const anonymousVolumes = [volume('1', 'first'), volume('2', 'second')];
+    const named = (mount: object = {}, fields: Omit<StackServiceSpec, 'task'> = {}) => ({
+      previousSpec: spec({ retention, mounts: [{ type: 'volume', source: 'data', target: '/a', ...mount }] }, fields),
+    });
+    const cases: readonly (readonly [string, PlanInput, string | undefined])[] = [
+      ['each replica gets its own', withSpec(kept({ replicas: 2 })), 'web-1-NEW web-2-NEW'],
+      ['a global service has one for all nodes', withSpec(kept({ mode: 'global' })), 'web-node-NEW'],
+      ['scaling up adds one', withSpec(kept({ replicas: 3 }), { anonymousVolumes }), 'first second web-3-NEW'],
+      [
+        'scaling down leaves one dangling',
+        withSpec(kept(), { anonymousVolumes, update: { ...since('completed'), completedAt: now } }),
+        'first',
+      ],
+      ['renewing leaves all dangling', withSpec(kept({}, 'new'), { anonymousVolumes }), 'web-1-NEW'],
+      [
+        'renewed volumes stay recorded until the update has ended',
+        withSpec(kept({}, 'new'), { anonymousVolumes, update: since('paused') }),
+        'first second web-1-NEW',
+      ],
+      [
+        'a named volume is handed on to the replicas that had it',
+        withSpec(kept({ replicas: 2 }), named()),
+        'named:data web-2-NEW',
+      ],
+      [
+        'a global service inherits a named volume too',
+        withSpec(kept({ mode: 'global' }), named({}, { mode: 'global' })),
+        'named:data',
+      ],
+      [
+        'a replica does not inherit the named volume of a global service',
+        withSpec(kept(), named({}, { mode: 'global' })),
+        'web-1-NEW',
+      ],
+      ['a named volume is not inherited if the volumes are renewed', withSpec(kept({}, 'new'), named()), 'web-1-NEW'],
+      [
+        'a named volume is not inherited if only a subpath was mounted',
+        withSpec(kept(), named({ subPath: 's' })),
+        'web-1-NEW',
+      ],
+      ['a bind mount is not handed on', withSpec(kept(), named({ type: 'bind' })), 'web-1-NEW'],
+      [
+        'nothing is inherited from a service that an earlier version wrote',
+        withSpec(kept(), { previousSpec: v1 }),
+        'web-1-NEW',
+      ],
+      [
+        'a service without anonymous volumes has no record',
+        withSpec(spec({ retention }), { anonymousVolumes }),
+        undefined,
+      ],
+      [
+        'a job leaves the record as it is',
+        withSpec(kept({ mode: 'replicated-job' }), { anonymousVolumes }),
+        'first second',
+      ],
+    ];
+    for (const [title, input, claims] of cases) {
+      const names = advanceRollout(input).anonymousVolumes?.map(({ claim, isNamed }) =>
+        isNamed ? `named:${claim}` : claim.replace(/-[0-9a-f]{8}$/, '-NEW'),
+      );
+      t.equal(names?.join(' '), claims, title);
+    }
+    const input = withSpec(kept());
+    const later = { ...input.service, metadata: { ...input.service.metadata, generation: 3 } };
+    t.not(
+      advanceRollout({ ...input, service: later }).anonymousVolumes?.[0]?.claim,
+      advanceRollout(input).anonymousVolumes?.[0]?.claim,
+      'a dangling claim is never used again',
     );
-    t.equal(names?.join(' '), claims, title);
-  }
-  const input = withSpec(kept());
-  const later = { ...input.service, metadata: { ...input.service.metadata, generation: 3 } };
-  t.not(
-    advanceRollout({ ...input, service: later }).anonymousVolumes?.[0]?.claim,
-    advanceRollout(input).anonymousVolumes?.[0]?.claim,
-    'a dangling claim is never used again',
-  );
-});
+  },
+);
 
 await t.test(
-  'the VOLUME directories that pods report get claims, unless the task mounts something there',
+  'advanceRollout allocates claims for the image VOLUME directories that pods report, unless the task already mounts that path',
   async (t) => {
     const reporting = (...paths: readonly string[]) => ({
       pods: [pod(container({ state: { waiting: missingImageVolumes.describe(paths) } }))],
@@ -413,58 +454,64 @@ await t.test(
   },
 );
 
-await t.test('each replica mounts its recorded claims, which are created without an owner', async (t) => {
-  const volumes = {
-    imageVolumes: ['/b', '/t'],
-    anonymousVolumes: [
-      volume('2', 'a2'),
-      { ...volume('2', 'data', '/b'), isNamed: true },
-      volume('node', 'everywhere'),
-    ],
-  };
-  const mounted = (of: StackServiceSpec, slot?: string) => {
-    const {
-      metadata,
-      spec: { volumes: all = [] },
-    } = buildPodTemplate({ ...subject(of), volumes }, slot);
-    const { 'flotilla.dev/image-volumes': fromImage, 'flotilla.dev/kept-layer': layer } = metadata?.annotations ?? {};
-    return [
-      all.map(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName ?? '-').join(' '),
-      fromImage,
-      layer,
-    ];
-  };
-  t.strictSame(mounted(kept({ replicas: 2 }), '2'), ['a2 - n data', '["/b"]', 'web/c-2']);
-  t.strictSame(mounted(kept({ mode: 'global' })), ['everywhere - n -', '["/b"]', 'web/c']);
-  const claim = (name: string, slot: string, annotations: object = {}) => ({
-    apiVersion: 'v1',
-    kind: 'PersistentVolumeClaim',
-    metadata: {
-      namespace: 'shop',
-      name,
-      labels: {
-        'compose.flotilla.dev/service': 'web',
-        'compose.flotilla.dev/slot': slot,
-        'compose.flotilla.dev/anonymous': 'true',
+await t.test(
+  'each replica mounts the anonymous volume claims recorded in the status, and the claims are created without an owner reference',
+  async (t) => {
+    const volumes = {
+      imageVolumes: ['/b', '/t'],
+      anonymousVolumes: [
+        volume('2', 'a2'),
+        { ...volume('2', 'data', '/b'), isNamed: true },
+        volume('node', 'everywhere'),
+      ],
+    };
+    const mounted = (of: StackServiceSpec, slot?: string) => {
+      const {
+        metadata,
+        spec: { volumes: all = [] },
+      } = buildPodTemplate({ ...subject(of), volumes }, slot);
+      const { 'flotilla.dev/image-volumes': fromImage, 'flotilla.dev/kept-layer': layer } = metadata?.annotations ?? {};
+      return [
+        all.map(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName ?? '-').join(' '),
+        fromImage,
+        layer,
+      ];
+    };
+    t.strictSame(mounted(kept({ replicas: 2 }), '2'), ['a2 - n data', '["/b"]', 'web/c-2']);
+    t.strictSame(mounted(kept({ mode: 'global' })), ['everywhere - n -', '["/b"]', 'web/c']);
+    const claim = (name: string, slot: string, annotations: object = {}) => ({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: {
+        namespace: 'shop',
+        name,
+        labels: {
+          'compose.flotilla.dev/service': 'web',
+          'compose.flotilla.dev/slot': slot,
+          'compose.flotilla.dev/anonymous': 'true',
+        },
+        annotations: { 'compose.flotilla.dev/target': '/a', ...annotations },
       },
-      annotations: { 'compose.flotilla.dev/target': '/a', ...annotations },
-    },
-    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
-  });
-  t.strictSame(planStackService(withSpec(kept(), volumes)).claims, [
-    claim('a2', '2'),
-    claim('everywhere', 'node', { 'flotilla.dev/volume-per-node': 'true' }),
-  ]);
-  t.strictSame(planStackService(withSpec(v1)).claims, []);
-});
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+    });
+    t.strictSame(planStackService(withSpec(kept(), volumes)).claims, [
+      claim('a2', '2'),
+      claim('everywhere', 'node', { 'flotilla.dev/volume-per-node': 'true' }),
+    ]);
+    t.strictSame(planStackService(withSpec(v1)).claims, []);
+  },
+);
 
-await t.test('the headless Service tells the nodes how many writable layers to keep', async (t) => {
-  const cases = [
-    [kept({ replicas: 2 }), 'c-1=1,c-2=1'],
-    [spec({ retention }, { replicas: 3 }), 'c=3'],
-    [spec({ retention }, { mode: 'global', replicas: 3 }), 'c=1'],
-    [v1, undefined],
-  ] as const;
-  for (const [one, layers] of cases)
-    t.equal(planStackService(withSpec(one)).objects[1]?.metadata.annotations?.['flotilla.dev/kept-layers'], layers);
-});
+await t.test(
+  'planStackService annotates the headless Service with the number of writable layers that nodes must keep',
+  async (t) => {
+    const cases = [
+      [kept({ replicas: 2 }), 'c-1=1,c-2=1'],
+      [spec({ retention }, { replicas: 3 }), 'c=3'],
+      [spec({ retention }, { mode: 'global', replicas: 3 }), 'c=1'],
+      [v1, undefined],
+    ] as const;
+    for (const [one, layers] of cases)
+      t.equal(planStackService(withSpec(one)).objects[1]?.metadata.annotations?.['flotilla.dev/kept-layers'], layers);
+  },
+);

@@ -1,4 +1,4 @@
-/** Which StackServices the API server stores, and which it refuses. */
+/** These tests check which StackServices the API server accepts under the CRD's schema, and which it rejects. */
 import t from 'tap';
 import { errorMessageOf } from '@flotilla/base';
 import { type StackServiceSpec, type StackServiceStatus, type Task, stackServices } from '@flotilla/compose';
@@ -99,93 +99,100 @@ const full: Required<StackServiceSpec> = {
   source: 'text',
 };
 
-await t.test('every field and every choice of a spec and a status is stored', async (t) => {
-  const others: readonly StackServiceSpec[] = [
-    {
-      task: {
-        image: 'i',
-        pullPolicy: 'Never',
-        onUnhealthy: 'restart',
-        restart: { condition: 'none' },
-        networkMode: 'none',
+await t.test(
+  'the StackService CRD schema accepts and preserves every field and enum value of the spec and the status',
+  async (t) => {
+    const others: readonly StackServiceSpec[] = [
+      {
+        task: {
+          image: 'i',
+          pullPolicy: 'Never',
+          onUnhealthy: 'restart',
+          restart: { condition: 'none' },
+          networkMode: 'none',
+        },
+        mode: 'global',
       },
-      mode: 'global',
-    },
-    {
-      task: { image: 'i', pullPolicy: 'IfNotPresent', restart: { condition: 'on-failure' } },
-      mode: 'global-job',
-      endpointMode: 'dnsrr',
-    },
-    { task: { image: 'i' }, mode: 'replicated-job', update: { failureAction: 'rollback' } },
-  ];
-  for (const [index, spec] of others.entries()) t.strictSame(asJson((await create(`other-${index}`, spec)).spec), spec);
-  const status: Required<StackServiceStatus> = {
-    observedGeneration: 1,
-    acceptedGeneration: 1,
-    phase: 'Ready',
-    revision: 'r',
-    message: 'm',
-    replicas: { desired: 1, running: 2, ready: 3, completed: 4 },
-    ports: full.ports,
-    update: { state: 'completed', message: 'm', startedAt: 'a', completedAt: 'b' },
-    currentSpec: full,
-    previousSpec: full,
-    imageVolumes: ['/a'],
-    anonymousVolumes: [{ volumesId: 'v', slot: '1', target: '/a', claim: 'c', isNamed: true }],
-  };
-  const stored = await resource.updateStatus({ ...(await create('x'.repeat(40), full)), status });
-  t.strictSame(asJson([stored.spec, stored.status]), [full, status]);
-});
+      {
+        task: { image: 'i', pullPolicy: 'IfNotPresent', restart: { condition: 'on-failure' } },
+        mode: 'global-job',
+        endpointMode: 'dnsrr',
+      },
+      { task: { image: 'i' }, mode: 'replicated-job', update: { failureAction: 'rollback' } },
+    ];
+    for (const [index, spec] of others.entries())
+      t.strictSame(asJson((await create(`other-${index}`, spec)).spec), spec);
+    const status: Required<StackServiceStatus> = {
+      observedGeneration: 1,
+      acceptedGeneration: 1,
+      phase: 'Ready',
+      revision: 'r',
+      message: 'm',
+      replicas: { desired: 1, running: 2, ready: 3, completed: 4 },
+      ports: full.ports,
+      update: { state: 'completed', message: 'm', startedAt: 'a', completedAt: 'b' },
+      currentSpec: full,
+      previousSpec: full,
+      imageVolumes: ['/a'],
+      anonymousVolumes: [{ volumesId: 'v', slot: '1', target: '/a', claim: 'c', isNamed: true }],
+    };
+    const stored = await resource.updateStatus({ ...(await create('x'.repeat(40), full)), status });
+    t.strictSame(asJson([stored.spec, stored.status]), [full, status]);
+  },
+);
 
-await t.test('a field that is missing or out of range is named', async (t) => {
-  const inTask = (fields: object) => ({ task: { image: 'i', ...fields } });
-  const inSpec = (fields: object) => ({ ...inTask({}), ...fields });
-  const below = (prefix: string, names: string) => names.split(' ').map((name) => `${prefix}.${name}`);
-  const cases: readonly (readonly [unknown, readonly string[]])[] = [
-    [undefined, ['spec']],
-    [{}, ['spec.task']],
-    [{ task: {} }, ['spec.task.image']],
-    [
-      inTask({ image: '', tty: 'yes', user: 1, environment: { A: 1 } }),
-      below('spec.task', 'environment.A image tty user'),
-    ],
-    [
-      inTask({ groups: [-1, 2 ** 31], forceUpdate: -1, limits: { cpus: -1 } }),
-      below('spec.task', 'forceUpdate groups[0] groups[1] limits.cpus'),
-    ],
-    [
-      inTask({ mounts: [{}, { type: 'npipe', target: 'a/' }] }),
-      below('spec.task', 'mounts[0].target mounts[0].type mounts[1].target mounts[1].type'),
-    ],
-    [inTask({ files: [{ mode: 0o1000 }] }), below('spec.task.files[0]', 'key kind mode name target')],
-    [
-      inTask({ networks: [{ aliases: ['a b', 'a'.repeat(201)] }, { name: 'a_b' }] }),
-      below('spec.task', 'networks[0].aliases[0] networks[0].aliases[1] networks[0].name networks[1].name'),
-    ],
-    [inTask({ networks: Array.from({ length: 21 }, () => ({ name: 'a' })) }), ['spec.task.networks']],
-    [
-      inTask({ extraHosts: [{}], placement: { maxReplicasPerNode: 2 } }),
-      below('spec.task', 'extraHosts[0].address extraHosts[0].name placement.maxReplicasPerNode'),
-    ],
-    [inTask({ retention: {} }), below('spec.task.retention', 'containerId volumesId')],
-    [
-      inTask({ retention: { containerId: 'a/b', volumesId: 'a'.repeat(21) } }),
-      below('spec.task.retention', 'containerId volumesId'),
-    ],
-    [
-      inSpec({ ports: [{ published: 0 }, { target: 65_536 }] }),
-      below('spec', 'ports[0].published ports[0].target ports[1].target'),
-    ],
-    [
-      inSpec({ dependsOn: [{}], update: { maxFailureRatio: 1.5 } }),
-      below('spec', 'dependsOn[0].condition dependsOn[0].service update.maxFailureRatio'),
-    ],
-  ];
-  const refusedFields = (name: string, spec: unknown) =>
-    create(name, spec).then(
-      () => [],
-      (error: unknown) => [...new Set(errorMessageOf(error).match(/\b(spec|metadata)[\w.[\]]*(?=: )/g))].sort(),
-    );
-  for (const [spec, fields] of cases) t.strictSame(await refusedFields('web', spec), fields, fields.join(', '));
-  for (const name of ['a.b', 'x'.repeat(41)]) t.strictSame(await refusedFields(name, inTask({})), ['metadata.name']);
-});
+await t.test(
+  'the API server rejects a StackService with a missing or out-of-range field, and names the field',
+  async (t) => {
+    const inTask = (fields: object) => ({ task: { image: 'i', ...fields } });
+    const inSpec = (fields: object) => ({ ...inTask({}), ...fields });
+    const below = (prefix: string, names: string) => names.split(' ').map((name) => `${prefix}.${name}`);
+    const cases: readonly (readonly [unknown, readonly string[]])[] = [
+      [undefined, ['spec']],
+      [{}, ['spec.task']],
+      [{ task: {} }, ['spec.task.image']],
+      [
+        inTask({ image: '', tty: 'yes', user: 1, environment: { A: 1 } }),
+        below('spec.task', 'environment.A image tty user'),
+      ],
+      [
+        inTask({ groups: [-1, 2 ** 31], forceUpdate: -1, limits: { cpus: -1 } }),
+        below('spec.task', 'forceUpdate groups[0] groups[1] limits.cpus'),
+      ],
+      [
+        inTask({ mounts: [{}, { type: 'npipe', target: 'a/' }] }),
+        below('spec.task', 'mounts[0].target mounts[0].type mounts[1].target mounts[1].type'),
+      ],
+      [inTask({ files: [{ mode: 0o1000 }] }), below('spec.task.files[0]', 'key kind mode name target')],
+      [
+        inTask({ networks: [{ aliases: ['a b', 'a'.repeat(201)] }, { name: 'a_b' }] }),
+        below('spec.task', 'networks[0].aliases[0] networks[0].aliases[1] networks[0].name networks[1].name'),
+      ],
+      [inTask({ networks: Array.from({ length: 21 }, () => ({ name: 'a' })) }), ['spec.task.networks']],
+      [
+        inTask({ extraHosts: [{}], placement: { maxReplicasPerNode: 2 } }),
+        below('spec.task', 'extraHosts[0].address extraHosts[0].name placement.maxReplicasPerNode'),
+      ],
+      [inTask({ retention: {} }), below('spec.task.retention', 'containerId volumesId')],
+      [
+        inTask({ retention: { containerId: 'a/b', volumesId: 'a'.repeat(21) } }),
+        below('spec.task.retention', 'containerId volumesId'),
+      ],
+      [
+        inSpec({ ports: [{ published: 0 }, { target: 65_536 }] }),
+        below('spec', 'ports[0].published ports[0].target ports[1].target'),
+      ],
+      [
+        inSpec({ dependsOn: [{}], update: { maxFailureRatio: 1.5 } }),
+        below('spec', 'dependsOn[0].condition dependsOn[0].service update.maxFailureRatio'),
+      ],
+    ];
+    const refusedFields = (name: string, spec: unknown) =>
+      create(name, spec).then(
+        () => [],
+        (error: unknown) => [...new Set(errorMessageOf(error).match(/\b(spec|metadata)[\w.[\]]*(?=: )/g))].sort(),
+      );
+    for (const [spec, fields] of cases) t.strictSame(await refusedFields('web', spec), fields, fields.join(', '));
+    for (const name of ['a.b', 'x'.repeat(41)]) t.strictSame(await refusedFields(name, inTask({})), ['metadata.name']);
+  },
+);

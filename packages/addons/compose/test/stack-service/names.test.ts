@@ -1,15 +1,19 @@
+/** These tests check how `toObjectName` converts Docker names into valid Kubernetes object names. */
 import t from 'tap';
 import { toObjectName } from '@flotilla/compose';
 
-await t.test("Docker's names become distinct DNS labels, and valid ones stay", async (t) => {
-  t.equal(toObjectName('web-1'), 'web-1');
-  const names = ['a-b', 'a_b', 'a.b', 'A_b', '1st', '_', 'x'.repeat(80), 'x'.repeat(81)].map(toObjectName);
-  t.equal(new Set(names).size, names.length);
-  for (const name of names) t.match(name, /^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$/);
-});
+await t.test(
+  'toObjectName converts Docker names into distinct DNS labels, and leaves valid names unchanged',
+  async (t) => {
+    t.equal(toObjectName('web-1'), 'web-1');
+    const names = ['a-b', 'a_b', 'a.b', 'A_b', '1st', '_', 'x'.repeat(80), 'x'.repeat(81)].map(toObjectName);
+    t.equal(new Set(names).size, names.length);
+    for (const name of names) t.match(name, /^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$/);
+  },
+);
 
 await t.test(
-  "a name that has to change keeps its letters, and ends with the start of the original's SHA-256",
+  "toObjectName keeps the letters of a name that it must change, and appends a prefix of the original name's SHA-256",
   async (t) => {
     const cases = [
       ['a', 'a'],

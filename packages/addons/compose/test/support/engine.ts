@@ -1,4 +1,7 @@
-/** Swarm's API on a loopback port, over the in-memory API server. A stand-in for the controller accepts each spec when it is asked for. */
+/**
+ * This test fixture serves the Swarm API on a loopback port, backed by the in-memory API server. A fake controller
+ * accepts each new spec when its StackService is read.
+ */
 import { once } from 'node:events';
 import { type RequestListener, createServer as createHttpServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -12,10 +15,10 @@ import { engineListener } from '@flotilla/compose/swarm';
 import { createHurriedClock, createServer } from './memory-cluster.ts';
 
 const namespace = 'swarm';
-/** The time at which all objects are created, until a test advances `cluster.clock`. */
+/** The creation time of all objects, until a test advances `cluster.clock`. */
 export const createdAt = '2026-01-01T00:00:00Z';
 
-/** Returns the ID that Docker knows an object by. */
+/** Returns the ID that an object has in the Docker API. */
 export const dockerId = ({ metadata }: KubeObject): string => (metadata.uid ?? '').split('-').join('').slice(0, 25);
 
 export const serviceSpec = (Name: string, container: object = {}, fields: object = {}) => ({
@@ -37,7 +40,10 @@ async function listen(t: Test, listener: RequestListener) {
   return { url, connection };
 }
 
-/** @param serveLog answers the requests for the logs of pods */
+/**
+ * Starts the Swarm API server for a test, and returns functions to call it and to inspect the cluster.
+ * @param serveLog handles the requests for pod logs
+ */
 export async function startEngine(t: Test, serveLog: RequestListener = (_, response) => response.end()) {
   const [clusterClock, clock] = [createManualClock(), createHurriedClock()];
   const server = createServer(clusterClock);
@@ -54,9 +60,12 @@ export async function startEngine(t: Test, serveLog: RequestListener = (_, respo
   }
   const cluster = {
     clock: clusterClock,
-    /** The fields that the controller adds to the status of a new spec; undefined if no controller runs. */
+    /**
+     * The fields that the fake controller adds to the status when it accepts a new spec. Set it to undefined to
+     * simulate that no controller is running.
+     */
     verdict: {} as StackServiceStatus | undefined,
-    /** Runs before each call of the API server. */
+    /** A hook that runs before each call to the API server. */
     intercept: (_call: MemoryCall): unknown => undefined,
   };
   server.intercept = async (call) => {
@@ -73,7 +82,11 @@ export async function startEngine(t: Test, serveLog: RequestListener = (_, respo
     await setStatus(name, { observedGeneration: generation, ...accepted, ...cluster.verdict });
   };
 
-  /** @param line such as `GET /services`. A body that is a string is sent as it is. */
+  /**
+   * Sends a request to the Swarm API, and returns the response's status, headers and body. A string body is sent
+   * unchanged, and any other body as JSON.
+   * @param line the method and path, such as `GET /services`
+   */
   async function send(line: string, body?: unknown, headers: Record<string, string> = {}) {
     const [method, path = ''] = line.split(' ');
     const text = typeof body === 'string' || body === undefined ? body : JSON.stringify(body);
@@ -101,7 +114,7 @@ export async function startEngine(t: Test, serveLog: RequestListener = (_, respo
     setStatus,
     stored: (name: string) => api.resource(stackServices).get({ namespace, name }),
     objects: async <T extends KubeObject>(type: ResourceType<T>) => (await api.resource(type).list()).items,
-    /** Returns the status code and the body. */
+    /** Sends a request like `send`, and returns only the status code and the body. */
     call: (...request: Parameters<typeof send>) => send(...request).then(({ status, body }) => [status, body] as const),
     get: async <T = Record<string, unknown>>(path: string) => (await send(`GET ${path}`)).body as T,
     filter: async <T>(path: string, filters: object) =>
@@ -124,6 +137,6 @@ export async function startEngine(t: Test, serveLog: RequestListener = (_, respo
 
 interface TaskOptions extends Partial<Pick<Pod['metadata'], 'namespace' | 'annotations' | 'finalizers'>> {
   readonly revision?: string;
-  /** Empty for a pod that is not scheduled. Default: `n1`. */
+  /** The pod's node, or an empty string for an unscheduled pod. Default: `n1`. */
   readonly nodeName?: string;
 }

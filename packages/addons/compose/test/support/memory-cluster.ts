@@ -1,4 +1,7 @@
-/** The in-memory API server with the kind StackService, and a clock that lets a command's waits pass at once. */
+/**
+ * This file provides test fixtures: an in-memory API server that serves StackServices, and a clock that skips a
+ * command's waits.
+ */
 import { type CustomResourceDefinition, customKinds, customResourceDefinitions, definitionSource } from '@flotilla/api';
 import { type MemoryServer, createMemoryServer } from '@flotilla/api-client';
 import { type Clock, systemClock } from '@flotilla/base';
@@ -15,7 +18,10 @@ export function createServer(clock: Clock = systemClock): MemoryServer {
   return createMemoryServer({ clock, customKinds: kinds });
 }
 
-/** Returns a clock whose timers fire on the next turn, and move its monotonic time on by their delay. It starts at one hour. */
+/**
+ * Returns a clock whose timers fire on the next event loop iteration, and advance its monotonic time by their delay.
+ * The monotonic time starts at one hour.
+ */
 export function createHurriedClock(): Clock & { readonly waitedMs: () => number } {
   let waitedMs = 0;
   return {
@@ -32,7 +38,7 @@ export function createHurriedClock(): Clock & { readonly waitedMs: () => number 
   };
 }
 
-/** Lets all work that needs no timer and no socket finish. */
+/** Waits until pending work that needs no timers or sockets has finished. */
 export async function settle(): Promise<void> {
   for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => void setImmediate(resolve));
 }

@@ -1,4 +1,7 @@
-/** Builds the StackServices, pods and nodes that the pure functions take. The service is `web` in the namespace `shop`. */
+/**
+ * This file builds the StackServices, pods and nodes that tests pass to the pure planning functions. The service is
+ * named `web` and is in the namespace `shop`.
+ */
 import { type ContainerStatus, type Node, type Pod, type PodStatus, timestamp } from '@flotilla/api';
 import type { StackService, StackServiceSpec, StackServiceStatus, Task } from '@flotilla/compose';
 import type { PlanInput } from '../../dist/plan/plan.js';
@@ -22,7 +25,7 @@ export function subject(of: StackServiceSpec, cluster: Partial<ClusterFacts> = {
   return { namespace: 'shop', name: 'web', spec: of, cluster: { ...machines, ...cluster } };
 }
 
-/** Returns the service at its second generation. */
+/** Returns a StackService at generation 2 with this spec and status. */
 export function stackService(of: StackServiceSpec, status?: StackServiceStatus, name = 'web'): StackService {
   const metadata = { namespace: 'shop', name, uid: `uid-${name}`, generation: 2 };
   return { apiVersion: 'compose.flotilla.dev/v1alpha1', kind: 'StackService', metadata, spec: of, status };
@@ -49,7 +52,9 @@ function running(ready: string, seconds: number, fields: Partial<ContainerStatus
 
 const crash = { restartCount: 1, lastState: { terminated: { exitCode: 3 } } };
 
-/** The statuses that a kubelet reports. Each argument in seconds is the time that the pod has been in that state. */
+/**
+ * Builders for pod statuses as a kubelet reports them. A `seconds` argument is how long the pod has been in that state.
+ */
 export const podStatus = {
   creating: (): PodStatus => ({
     phase: 'Pending',
@@ -74,11 +79,14 @@ export const podStatus = {
 
 export interface PodOptions {
   readonly name?: string;
-  /** The spec that the pod runs. Default: one that no service has. */
+  /** The spec whose revision label the pod gets. Default: an earlier revision that matches no spec. */
   readonly of?: StackServiceSpec;
   readonly slot?: string;
   readonly ageSeconds?: number;
-  /** The time since the end of its grace period. Default: it is not being deleted. */
+  /**
+   * Makes the pod a terminating pod whose grace period ended this many seconds ago. Default: the pod is not
+   * terminating.
+   */
   readonly overdueSeconds?: number;
 }
 
@@ -99,7 +107,10 @@ export function pod(status: PodStatus | undefined, options: PodOptions = {}): Po
   };
 }
 
-/** Returns the workloads of a spec as they are stored: at generation 1, with their name as UID, and each with the status of its index. */
+/**
+ * Returns a spec's workloads as if read from the API server: each has generation 1 and its name as its UID. The nth
+ * workload gets the nth of `statuses`.
+ */
 export function storedWorkloads(of: Subject, ...statuses: readonly (object | undefined)[]): readonly Workload[] {
   return buildWorkloads(of, steadyPace).map((workload, index) => {
     const metadata = { ...workload.metadata, uid: workload.metadata.name, generation: 1 };

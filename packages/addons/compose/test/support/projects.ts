@@ -1,4 +1,7 @@
-/** Loads projects from temporary directories. In results, the project's directory is `/home/shop`, and the user's home is `/home`. */
+/**
+ * This test fixture writes Compose projects to temporary directories and loads them. In results, the project directory
+ * appears as `/home/shop` and the user's home directory as `/home`.
+ */
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -7,10 +10,13 @@ import type { LoadOptions } from '../../dist/project/loader/load.js';
 import { describeFailure } from './results.ts';
 
 export interface Setup {
-  /** Path below the project's directory → content. A file whose name ends in `.sh` is executable. */
+  /**
+   * The contents of additional files, keyed by their path relative to the project directory. Files whose names end in
+   * `.sh` are made executable.
+   */
   readonly tree?: Readonly<Record<string, string | Buffer>>;
   readonly env?: LoadOptions['env'];
-  /** The working directory, relative to the project's. */
+  /** The working directory, relative to the project directory. */
   readonly cwd?: string;
   readonly flags?: Omit<LoadOptions, 'cwd' | 'env' | 'warn'>;
 }
@@ -23,17 +29,20 @@ process.once('exit', () => rmSync(root, { recursive: true, force: true }));
 const homes = new RegExp(`${root.replaceAll(/\W/g, '\\$&')}/\\d+`, 'g');
 let projectCount = 0;
 
-/** Returns the value as JSON, with `/home` in place of the temporary directory. */
+/** Returns a JSON copy of the value in which the temporary directory's path is replaced by `/home`. */
 export function withFixedPaths<T>(value: T): T {
   return JSON.parse(JSON.stringify(value).replace(homes, '/home')) as T;
 }
 
 const shorten = (message: string): string => withFixedPaths(message).replaceAll('/home/shop/', '');
 
-/** Returns a file whose only service is `web`, with the image `i` and these keys. */
+/** Returns the text of a compose file whose only service is `web`, with the image `i` and the given keys. */
 export const web = (keys = ''): string => `services: {web: {image: i, ${keys}}}`;
 
-/** @param text that of `compose.yaml`; undefined if there is no such file */
+/**
+ * Writes a project's files to a new temporary directory, and returns the options for loading the project.
+ * @param text the content of `compose.yaml`, or undefined to create no such file
+ */
 function writeProject(text: string | undefined, { tree, env, cwd = '.', flags }: Setup): Omit<LoadOptions, 'warn'> {
   const home = join(root, String(projectCount++));
   const directory = join(home, 'shop');
@@ -51,19 +60,25 @@ export function load(text: string | undefined, setup: Setup = {}) {
   return { project, warnings };
 }
 
-/** Returns what `compose config` prints. */
+/** Loads a project and returns the output of `compose config` as an object. */
 export function printConfig(text: string | undefined, setup: Setup = {}): Config {
   return withFixedPaths(canonicalForm(withoutUnusedResources(load(text, setup).project))) as Config;
 }
 
-/** Returns what `compose config` prints for the service `web`, less what it prints for `web()`. */
+/**
+ * Returns the `compose config` output for the service `web`, without the keys that have the same value for a plain
+ * `web()` service.
+ */
 export function printWeb(text: string | undefined, setup: Setup = {}): Fields {
   const usual: Fields = { image: 'i', command: null, entrypoint: null, networks: { default: null } };
   const keys = Object.entries(printConfig(text, setup).services['web'] ?? {});
   return Object.fromEntries(keys.filter(([key, value]) => JSON.stringify(value) !== JSON.stringify(usual[key])));
 }
 
-/** Returns the message of the error `COMPOSE_INVALID`, with paths relative to the project, or else what `describeFailure` returns. */
+/**
+ * Runs `action` and returns the result of `describeFailure`, with paths made relative to the project directory and
+ * without the error code if it is `COMPOSE_INVALID`.
+ */
 export function describeRefusal(action: () => unknown): string {
   return shorten(describeFailure(action)).replace(/^COMPOSE_INVALID /, '');
 }
@@ -71,7 +86,10 @@ export function describeRefusal(action: () => unknown): string {
 export const loadingError = (text: string | undefined, setup: Setup = {}): string =>
   describeRefusal(() => load(text, setup));
 
-/** The three kinds of clusters that a project is translated for. */
+/**
+ * The translation options for the three kinds of cluster: a local cluster, a remote cluster, and several machines that
+ * include this one.
+ */
 export const clusters = {
   local: { sharesFiles: true },
   remote: { sharesFiles: false },
@@ -79,11 +97,14 @@ export const clusters = {
 } as const;
 
 export interface TranslationSetup extends Setup {
-  /** Default: `local`. */
+  /** The kind of cluster to translate the project for. Default: `local`. */
   readonly cluster?: keyof typeof clusters;
 }
 
-/** The warnings lack their file and line. `spec` and `task` are those of the service `web`. */
+/**
+ * Loads and translates a compose file. In the result, `spec` and `task` belong to the service `web`, and the warnings
+ * have no file and line prefix.
+ */
 export function translateFile(text: string, { cluster = 'local', ...setup }: TranslationSetup = {}) {
   const { services, warnings, ...rest } = translate(load(text, setup).project, clusters[cluster]);
   const spec = services.get('web')?.spec;

@@ -1,4 +1,7 @@
-/** These tests check what the spec of a Swarm service becomes, and which of its fields are refused or ignored. */
+/**
+ * These tests check how a Swarm service spec is translated into a StackService spec, and which fields are rejected or
+ * ignored.
+ */
 import t from 'tap';
 import type { ServiceSpec } from '../../dist/swarm/engine-api.js';
 import { toStackServiceSpec, unsupportedIn, withDefaults } from '../../dist/swarm/service-spec.js';
@@ -26,7 +29,10 @@ const plainTask = {
   placement: {},
 };
 
-/** The spec, the fields in which its task differs from `plainTask`, and the other fields of the result. */
+/**
+ * The test cases. Each has a title, a Swarm spec, the fields in which the resulting task differs from `plainTask`, and
+ * the other expected fields of the StackService spec.
+ */
 const cases: readonly (readonly [title: string, ServiceSpec, task: object, fields?: object])[] = [
   ['a task drains, and is restarted when it is unhealthy', service(), {}],
   [
@@ -210,18 +216,21 @@ const cases: readonly (readonly [title: string, ServiceSpec, task: object, field
   ],
 ];
 
-await t.test('each field that is honored reaches the StackService, without a warning', async (t) => {
-  for (const [title, spec, task, fields] of cases) {
-    const expected = { task: { ...plainTask, ...task }, mode: 'replicated', source: JSON.stringify(spec), ...fields };
-    t.strictSame(
-      asJson([toStackServiceSpec(spec, { network, pullSecrets: undefined }), unsupportedIn(spec)]),
-      asJson([expected, { warnings: [], errors: [] }]),
-      title,
-    );
-  }
-});
+await t.test(
+  'toStackServiceSpec translates each supported Swarm field, and unsupportedIn reports no warning for it',
+  async (t) => {
+    for (const [title, spec, task, fields] of cases) {
+      const expected = { task: { ...plainTask, ...task }, mode: 'replicated', source: JSON.stringify(spec), ...fields };
+      t.strictSame(
+        asJson([toStackServiceSpec(spec, { network, pullSecrets: undefined }), unsupportedIn(spec)]),
+        asJson([expected, { warnings: [], errors: [] }]),
+        title,
+      );
+    }
+  },
+);
 
-await t.test("a mode gets Swarm's defaults", async (t) => {
+await t.test("withDefaults fills in Swarm's default replica counts for each service mode", async (t) => {
   const modes = [
     [undefined, { mode: 'replicated', replicas: 1 }],
     [{ Replicated: { Replicas: 0 } }, { mode: 'replicated', replicas: 0 }],
@@ -240,7 +249,7 @@ await t.test("a mode gets Swarm's defaults", async (t) => {
   }
 });
 
-await t.test('a field without effect is named once', async (t) => {
+await t.test('unsupportedIn warns once about each Swarm field that is ignored', async (t) => {
   const files = [1, 2].map((index) => ({ SecretName: 'key', File: { Name: `${index}`, UID: '1' } }));
   const template = {
     LogDriver: { Name: 'none' },
@@ -254,23 +263,26 @@ await t.test('a field without effect is named once', async (t) => {
   });
 });
 
-await t.test('a field without which the service would do something else is refused', async (t) => {
-  const refused = [
-    [{ Sysctls: { a: '1' } }, 'Sysctls.a is not supported'],
-    [{ DNSConfig: { Nameservers: ['10.0.0.1'] } }, 'DNSConfig.Nameservers is not supported'],
-    [
-      { Mounts: [{ Target: '/a', VolumeOptions: { DriverConfig: { Options: { type: 'nfs' } } } }] },
-      'Mounts.VolumeOptions.DriverConfig.Options.type is not supported',
-    ],
-    [{ Env: ['A={{.Other}}', 'B={{.Task.Slot}}'] }, 'templates such as {{.Task.Slot}} are not supported'],
-    [{ Hostname: '{{ .Node.Hostname }}' }, 'templates such as {{ .Node.Hostname}} are not supported'],
-    [
-      { Mounts: [{ Source: '{{.Service.Name}}', Target: '/a' }] },
-      'templates such as {{.Service.Name}} are not supported',
-    ],
-    [{ Groups: ['a1'] }, 'the group "a1" must be given as a number'],
-    [{ Groups: ['1a'] }, 'the group "1a" must be given as a number'],
-  ] as const;
-  for (const [container, error] of refused)
-    t.strictSame(unsupportedIn(service(container)), { warnings: [], errors: [error] }, error);
-});
+await t.test(
+  "unsupportedIn returns an error for an unsupported field that cannot be ignored without changing the service's behavior",
+  async (t) => {
+    const refused = [
+      [{ Sysctls: { a: '1' } }, 'Sysctls.a is not supported'],
+      [{ DNSConfig: { Nameservers: ['10.0.0.1'] } }, 'DNSConfig.Nameservers is not supported'],
+      [
+        { Mounts: [{ Target: '/a', VolumeOptions: { DriverConfig: { Options: { type: 'nfs' } } } }] },
+        'Mounts.VolumeOptions.DriverConfig.Options.type is not supported',
+      ],
+      [{ Env: ['A={{.Other}}', 'B={{.Task.Slot}}'] }, 'templates such as {{.Task.Slot}} are not supported'],
+      [{ Hostname: '{{ .Node.Hostname }}' }, 'templates such as {{ .Node.Hostname}} are not supported'],
+      [
+        { Mounts: [{ Source: '{{.Service.Name}}', Target: '/a' }] },
+        'templates such as {{.Service.Name}} are not supported',
+      ],
+      [{ Groups: ['a1'] }, 'the group "a1" must be given as a number'],
+      [{ Groups: ['1a'] }, 'the group "1a" must be given as a number'],
+    ] as const;
+    for (const [container, error] of refused)
+      t.strictSame(unsupportedIn(service(container)), { warnings: [], errors: [error] }, error);
+  },
+);

@@ -1,4 +1,4 @@
-/** Writes a project to a cluster. Only objects with the project's label are ever deleted. */
+/** Writes the objects of a Compose project to a cluster. It only ever deletes objects that have the project's label. */
 import { mkdirSync } from 'node:fs';
 import { type KubeObject, configMaps, isTerminating, namespaces, persistentVolumeClaims, secrets } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
@@ -21,7 +21,10 @@ const types: Readonly<Record<External['kind'], ResourceType>> = {
   ConfigMap: configMaps,
 };
 
-/** On the pods of a service whose image was built or pulled anew, so that a new image replaces them. */
+/**
+ * A pod annotation with the ID of the service's image, set when the image has been built or pulled. A new image under
+ * the same tag thus changes the pod template and replaces the pods.
+ */
 const imageIdAnnotation = 'compose.flotilla.dev/image-id';
 
 const pollMs = 200;
@@ -29,21 +32,26 @@ const terminationPolls = 150;
 
 export interface ApplyOptions {
   readonly project: Project;
-  /** Keyed by service. One that is absent keeps the ID that it has. */
+  /** The image ID of each service, keyed by service name. A service without an entry keeps its current image ID. */
   readonly imageIds: ReadonlyMap<string, string>;
-  /** Whether services whose definition or image has changed are recreated. */
+  /** If true, services whose definition or image has changed are recreated. False for `--no-recreate`. */
   readonly recreates: boolean;
   /** The services that are recreated even if nothing has changed. */
   readonly forced: readonly string[];
-  /** Whether services that are recreated get new anonymous volumes. */
+  /** If true, recreated services get new, empty anonymous volumes. */
   readonly renewsVolumes: boolean;
-  /** Called for a volume or network that is not shared as the file says. */
+  /**
+   * Called with a warning if a volume or network cannot be shared with other projects as the Compose file specifies.
+   */
   readonly warn?: (message: string) => void;
-  /** Times the wait for an object that is being deleted. Default: the system's clock. */
+  /** The clock used while waiting for a terminating object to be deleted. Default: the system clock. */
   readonly clock?: Clock;
 }
 
-/** @returns the StackServices as they are stored, by their names in the file */
+/**
+ * Creates or updates the project's namespace, volumes, Secrets, ConfigMaps and StackServices.
+ * @returns the stored StackServices, keyed by their service names in the Compose file
+ */
 export async function applyProject(
   site: Site,
   translation: Translation,
@@ -55,7 +63,8 @@ export async function applyProject(
   const createIfAbsent = async (type: ResourceType, object: KubeObject): Promise<void> => {
     const resource = api.resource(type);
     let found = await unlessNotFound(resource.get(object.metadata));
-    // A claim outlives `down -v` by a moment.
+    // If the object is terminating, wait until it is deleted before creating it again. For example, a
+    // PersistentVolumeClaim still exists for a moment after `down -v`.
     for (let polls = 0; found && isTerminating(found); polls++) {
       if (polls === terminationPolls)
         throw new OperatingError(
@@ -84,7 +93,11 @@ export async function applyProject(
   return stored;
 }
 
-/** Docker's daemon creates it as root. @throws OperatingError `COMPOSE_INVALID` */
+/**
+ * Creates the host directory of a bind mount if it is missing. Docker's daemon does this as root, but here it is done
+ * with the user's permissions.
+ * @throws OperatingError `COMPOSE_INVALID` if the user is not allowed to create it
+ */
 function createBindSource(directory: string): void {
   try {
     mkdirSync(directory, { recursive: true });
@@ -96,7 +109,11 @@ function createBindSource(directory: string): void {
   }
 }
 
-/** Returns the StackServices to write. @throws OperatingError `COMPOSE_DATA_AT_RISK` */
+/**
+ * Returns the StackServices that `up` will write, based on the Compose file and the project's current state.
+ * @throws OperatingError `COMPOSE_DATA_AT_RISK` if replacing the pods of a service from an earlier Flotilla version
+ *   would lose data
+ */
 function nextServices(
   translation: Translation,
   state: ProjectState,
@@ -105,7 +122,10 @@ function nextServices(
   const { project, imageIds, recreates, forced, renewsVolumes } = options;
   const services = new Map<string, StackService>();
   const replaced = new Set<string>();
-  /** The names of the StackServices that get new pods, and so new networks. */
+  /**
+   * The names of the StackServices that get new pods, and so new network namespaces. Services that share such a network
+   * namespace must restart too.
+   */
   const renewed = new Set<string | undefined>();
   for (const [name, wanted] of translation.services) {
     const present = state.get(name);
@@ -126,7 +146,8 @@ function nextServices(
       replaced.add(name);
     }
     if (!present || replaced.has(name)) renewed.add(wanted.metadata.name);
-    // With --no-recreate the spec stays that of an earlier version, which a later `up` must still be able to tell.
+    // With --no-recreate, a service written by an earlier Flotilla version keeps its old spec. Do not add the project
+    // record in that case, because a later `up` recognizes old specs by its absence.
     const staysOld = present !== undefined && !recreates && !forced.includes(name) && !hasProjectRecord(present.object);
     const annotations = { ...wanted.metadata.annotations, ...(!staysOld && projectRecord(project, name)) };
     services.set(name, { ...wanted, metadata: { ...wanted.metadata, annotations }, spec });
@@ -150,7 +171,7 @@ async function checkExternal({ api, namespace }: Site, { kind, name, volume = na
   throw new OperatingError('COMPOSE_EXTERNAL_MISSING', message);
 }
 
-/** Deletes the project's Secrets and ConfigMaps that no service uses, nor would after a rollback. */
+/** Deletes the project's Secrets and ConfigMaps that no service uses, either now or after a rollback. */
 export async function pruneFiles(site: Site): Promise<void> {
   const { api, namespace } = site;
   const used = [...(await readState(site)).values()]

@@ -1,6 +1,7 @@
 /**
- * The files of a replica that does not run. A temporary pod gets the replica's image, volumes and writable layer, and only waits.
- * A layer serves one pod at a time, so whatever starts the service must end that pod first.
+ * Provides access to the files of a replica that is not running. A temporary, idle pod is started with the replica's
+ * image, volumes and writable layer. Only one pod can use a writable layer at a time, so any command that starts the
+ * service must first delete the temporary pod.
  */
 import { type Pod, type StringMap, controllerReference, dockerAnnotations, isFinished, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
@@ -13,14 +14,22 @@ import { slotLabel } from '../../stack-service/names.ts';
 import type { StackService } from '../../stack-service/stack-service.ts';
 import type { ServiceState, Site } from './project-state.ts';
 
-/** On such a pod: the name of its StackService. */
+/**
+ * The label that marks a temporary file access pod. Its value is the name of the StackService whose files the pod has.
+ */
 const filesOfLabel = 'compose.flotilla.dev/files-of';
-/** On a StackService that was stopped: the ID of the image that its replicas ran. */
+/** The annotation on a stopped StackService that records the ID of the image that its replicas last ran. */
 const lastImageAnnotation = 'compose.flotilla.dev/last-image-id';
-/** The pod of a command that was killed ends by itself after this long. */
+/**
+ * The `activeDeadlineSeconds` of a file access pod. It ends the pod if the command that created it was killed before
+ * cleaning up.
+ */
 const lifetimeSeconds = 6 * 3600;
 const pollMs = 100;
-/** The annotations of a replica that decide which files it sees, and with which owners. */
+/**
+ * The replica annotations that are copied to the file access pod, because they determine which files the pod sees and
+ * who owns them.
+ */
 const keptAnnotations: readonly string[] = [
   dockerAnnotations.keptLayer,
   dockerAnnotations.user,
@@ -29,22 +38,28 @@ const keptAnnotations: readonly string[] = [
   dockerAnnotations.protectedClaims,
 ];
 
-/** Returns the ID of the image that a replica ran last, if that is known. Its tag may name another one by now. */
+/**
+ * Returns the ID of the image that a replica last ran, or undefined if it is unknown. The service's image tag may point
+ * to a different image by now.
+ */
 export function findLastImageId({ object, pods: own }: ServiceState, index: number): string | undefined {
   return own[index - 1]?.status?.containerStatuses?.[0]?.imageID || object.metadata.annotations?.[lastImageAnnotation];
 }
 
-/** Returns the annotation by which `findLastImageId` works once the service has no pods. */
+/**
+ * Returns an annotation that records the service's current image ID, so that `findLastImageId` still works after the
+ * service's pods are deleted.
+ */
 export function recordLastImage(service: ServiceState): StringMap {
   const id = findLastImageId(service, 1);
   return id === undefined ? {} : { [lastImageAnnotation]: id };
 }
 
 /**
- * Returns the pod that has the files of a replica.
- * @param index the replica, counted from 1
- * @param imageId an image that the node must already have. Default: the one that the service's tag names
- * @throws OperatingError `COMPOSE_NOT_UP` if the cluster does not know where that replica's files are
+ * Builds a temporary pod that has the same files as one replica of a service.
+ * @param index the number of the replica, starting at 1
+ * @param imageId the ID of an image that is already on the node. Default: the service's image tag.
+ * @throws OperatingError `COMPOSE_NOT_UP` if the location of that replica's files cannot be determined
  */
 export function buildFilesPod({ object, pods: ended }: ServiceState, index: number, imageId?: string): Pod {
   const { metadata, status } = object;
@@ -55,7 +70,10 @@ export function buildFilesPod({ object, pods: ended }: ServiceState, index: numb
   const hasLayerPerReplica = subject && hasWorkloadPerReplica(subject) && !sharesLayerKey(subject);
   const isKnown = subject && !isGlobal(spec) && (hasLayerPerReplica || (spec.replicas ?? 1) === 1);
   if (!isKnown || index > (spec.replicas ?? 1))
-    throw new OperatingError('COMPOSE_NOT_UP', `replica ${index} of ${metadata.name} must run for this: start it`);
+    throw new OperatingError(
+      'COMPOSE_NOT_UP',
+      `replica ${index} of ${metadata.name} must be running for this command: start it`,
+    );
   const slot = hasWorkloadPerReplica(subject) ? (last?.metadata.labels?.[slotLabel] ?? String(index)) : undefined;
   const template = buildPodTemplate(subject, slot);
   const { volumes, affinity, securityContext, imagePullSecrets } = template.spec ?? {};
@@ -63,7 +81,8 @@ export function buildFilesPod({ object, pods: ended }: ServiceState, index: numb
   const annotations = Object.entries(template.metadata?.annotations ?? {}).filter(([key]) =>
     keptAnnotations.includes(key),
   );
-  // The pod runs the image's programs, which must not get a network that their service is kept from.
+  // Give the pod only a loopback interface if the service has no network access of its own. The pod runs programs from
+  // the service's image, which must not gain more network access than the service has.
   if (spec.task.networkMode === 'loopback' || spec.task.networkMode === 'service')
     annotations.push([dockerAnnotations.options, JSON.stringify({ network: 'loopback' })]);
   return {
@@ -89,14 +108,15 @@ export function buildFilesPod({ object, pods: ended }: ServiceState, index: numb
           imagePullPolicy: imageId === undefined ? 'IfNotPresent' : 'Never',
           command: ['sh', '-c', 'read line'],
           stdin: true,
-          // PUID and the like decide how the runtime maps the owners of files.
+          // Copy the environment, because variables such as PUID determine how the runtime maps file ownership.
           env: own?.env,
           volumeMounts: own?.volumeMounts,
           securityContext: own?.securityContext,
         },
       ],
       volumes,
-      // The node may not allow the service's sysctls without its other settings.
+      // Drop the sysctls, because the node may reject them without the service's other settings, which this pod does
+      // not have.
       securityContext: securityContext && { ...securityContext, sysctls: undefined },
       imagePullSecrets,
       nodeName: last?.spec.nodeName,
@@ -109,12 +129,15 @@ export function buildFilesPod({ object, pods: ended }: ServiceState, index: numb
   };
 }
 
-/** Whether a pod of `buildFilesPod` may exist for the service. */
+/**
+ * Returns true if the service is stopped or all its pods have finished. Only then can a file access pod from
+ * `buildFilesPod` exist for it.
+ */
 export function isAtRest({ object, pods: own }: ServiceState): boolean {
   return object.spec.stopped === true || (own.length > 0 && own.every(isFinished));
 }
 
-/** Deletes the pods that have the files of a service, and waits until they are gone. */
+/** Deletes the temporary file access pods of a service, and waits until they no longer exist. */
 export async function releaseFiles({ api, namespace }: Site, { metadata }: StackService): Promise<void> {
   const resource = api.resource(pods);
   const list = async () =>

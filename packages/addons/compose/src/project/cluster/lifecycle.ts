@@ -1,4 +1,4 @@
-/** Stops, restarts and removes the services of a project. None of this deletes a volume. */
+/** Stops, restarts and removes the services of a Compose project. None of these operations deletes a volume. */
 import { type StringMap, isFinished } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { type StackService, type StackServiceSpec, stackServices } from '../../stack-service/stack-service.ts';
@@ -10,9 +10,9 @@ import { withStopTimeout } from './stop-timeout.ts';
 
 export interface EndOptions {
   readonly followed: FollowedState;
-  /** The time between the stop signal and SIGKILL. Default: each service's own. */
+  /** The seconds between the stop signal and SIGKILL. Default: each service's configured grace period. */
   readonly timeoutSeconds?: number | undefined;
-  /** Called with a service's name in the file, and a word such as `Stopped`. */
+  /** Called to report progress, with the service's name in the Compose file and a status such as `Stopped`. */
   readonly onProgress: (name: string, text: string) => void;
 }
 
@@ -29,10 +29,11 @@ function writeSpec(
 }
 
 /**
- * Restarts services, or starts them if they are stopped. Their files stay.
- * @param services by name, each after those that it depends on
- * @returns the StackServices as they are stored
- * @throws OperatingError `COMPOSE_DATA_AT_RISK`, before anything is changed
+ * Restarts services, or starts them if they are stopped. Their writable layers and volumes are preserved.
+ * @param services the services by name, ordered so that each comes after its dependencies
+ * @returns the stored StackServices
+ * @throws OperatingError `COMPOSE_DATA_AT_RISK` if replacing a service's pods would lose data; nothing has been changed
+ *   in that case
  */
 export async function restartServices(
   site: Site,
@@ -49,14 +50,16 @@ export async function restartServices(
   return stored;
 }
 
-/** Whether all replicas have exited by themselves, and none will be started again. */
+/** Returns true if all replicas of the service have exited without being stopped, and none will be restarted. */
 export function hasExited({ object: { status }, pods }: ServiceState): boolean {
   return (status?.phase === 'Completed' || status?.phase === 'Failed') && pods.length > 0 && pods.every(isFinished);
 }
 
 /**
- * Stops services, each after those that depend on it, and waits until their pods are gone. One that has exited keeps its pods and logs.
- * @throws OperatingError `COMPOSE_DATA_AT_RISK`, before anything is changed
+ * Stops services, dependents first, and waits until their pods are deleted. A service that has already exited is
+ * skipped, and keeps its pods and logs.
+ * @throws OperatingError `COMPOSE_DATA_AT_RISK` if deleting a service's pods would lose data; nothing has been changed
+ *   in that case
  */
 export async function stopServices(site: Site, names: readonly string[], options: EndOptions): Promise<void> {
   const { followed, onProgress, timeoutSeconds: seconds } = options;
@@ -71,14 +74,15 @@ export async function stopServices(site: Site, names: readonly string[], options
       const now = state.get(name);
       if (now?.object.metadata.uid !== metadata.uid) return true;
       const isObserved = (now?.object.status?.observedGeneration ?? 0) >= (metadata.generation ?? 0);
-      // Another command may have started the service again.
+      // Also stop waiting if the spec is no longer `stopped`, because another command may have started the service
+      // again.
       return isObserved && (now?.object.spec.stopped !== true || now.pods.length === 0);
     });
     onProgress(name, 'Stopped');
   });
 }
 
-/** Removes services, each after those that depend on it, and waits until their pods are gone. */
+/** Deletes services, dependents first, and waits until their pods are deleted. */
 export async function removeServices(site: Site, names: readonly string[], options: EndOptions): Promise<void> {
   const { followed, onProgress, timeoutSeconds: seconds } = options;
   const present = [...followed.current()].filter(([name]) => names.includes(name));
@@ -92,14 +96,14 @@ export async function removeServices(site: Site, names: readonly string[], optio
   });
 }
 
-/** Calls `end` for each service once it has returned for all the services that depend on that one. */
+/** Calls `end` for each service, but only after `end` has completed for all services that depend on it. */
 async function dependentsFirst(
   services: readonly (readonly [string, ServiceState])[],
   end: (name: string, service: ServiceState) => Promise<void>,
 ): Promise<void> {
   const endings = new Map<string, Promise<void>>();
   async function endAfterDependents(name: string, service: ServiceState): Promise<void> {
-    // Lets the loop below fill `endings` first.
+    // Yield first, so that the loop below has added every service to `endings` before this function reads the map.
     await Promise.resolve();
     const dependents = services.filter(([, { object }]) =>
       object.spec.dependsOn?.some((one) => one.service === service.object.metadata.name),

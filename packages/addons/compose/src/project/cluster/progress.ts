@@ -1,4 +1,7 @@
-/** Decides from a project's state how far a service has come since it was written. */
+/**
+ * Determines from a project's state how far a service has progressed toward started or healthy since a command wrote
+ * its spec.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { isFinished, isTerminating } from '@flotilla/api';
 import type { StackService } from '../../stack-service/stack-service.ts';
@@ -6,19 +9,25 @@ import type { ProjectState, ServiceState } from './project-state.ts';
 
 export interface Progress {
   readonly outcome: 'pending' | 'done' | 'failed';
-  /** For people, such as `Healthy` or `Waiting: …`. */
+  /** The status text to show to the user, such as `Healthy` or `Waiting: …`. */
   readonly text: string;
 }
 
 export interface Goal {
-  /** The object as its write returned it. */
+  /**
+   * The StackService as the API server returned it when the command wrote it. Its UID and generation identify the spec
+   * to wait for.
+   */
   readonly written: StackService;
   readonly until: 'started' | 'healthy';
 }
 
-/** A container that waits for one of these reasons won't start unless somebody changes something. */
+/** Matches container waiting reasons that mean that the container will not start until the user fixes something. */
 const hopelessReasons = /^(ErrImage|ImagePullBackOff|InvalidImageName|CreateContainer|RunContainerError)/;
-/** Many programs exit a few times until their database is up. */
+/**
+ * The number of container restarts after which waiting for a healthy service fails. A few are tolerated because many
+ * programs exit repeatedly until their database is up.
+ */
 const toleratedRestarts = 3;
 
 export function assessServiceProgress(state: ProjectState, name: string, { written, until }: Goal): Progress {
@@ -61,7 +70,10 @@ function containersOf(service: ServiceState | undefined) {
     .flatMap(({ status }) => status?.containerStatuses ?? []);
 }
 
-/** Whether no replica runs, because of a failure that the kubelet may not retry for minutes. */
+/**
+ * Returns true if none of the service's containers is running, and each has crashed or failed to start. The kubelet's
+ * backoff may delay the next attempt by minutes.
+ */
 export function isStuck(service: ServiceState | undefined): boolean {
   const containers = containersOf(service);
   return (
@@ -83,7 +95,10 @@ function startingProgress(service: ServiceState, until: Goal['until']): Progress
   return restarts > toleratedRestarts ? { outcome: 'failed', text: 'Failed: it keeps exiting' } : undefined;
 }
 
-/** Returns the exit code of a service that has ended for good, and otherwise undefined. One that could never start has 1. */
+/**
+ * Returns the exit code of a service that has exited permanently, or undefined if it has not. A service that failed
+ * without ever starting has exit code 1.
+ */
 export function findFinalExitCode(
   service: ServiceState | undefined,
   { written }: Pick<Goal, 'written'>,
@@ -95,7 +110,10 @@ export function findFinalExitCode(
   return codes.findLast(Boolean) ?? 1;
 }
 
-/** Whether the status describes what was written. */
+/**
+ * Returns true if the service's status reflects the given write: it has the same UID, and has observed at least that
+ * generation.
+ */
 function isCurrent(service: ServiceState | undefined, { metadata }: StackService): service is ServiceState {
   const { metadata: found, status } = service?.object ?? {};
   return found?.uid === metadata.uid && (status?.observedGeneration ?? 0) >= (metadata.generation ?? 0);

@@ -1,4 +1,4 @@
-/** A project's StackServices and pods, kept current by watches. */
+/** Reads the StackServices and pods of a Compose project, either once or continuously through watches. */
 import { EventEmitter, once } from 'node:events';
 import { type Pod, pods } from '@flotilla/api';
 import { type ApiClient, createInformer, unlessNotFound } from '@flotilla/api-client';
@@ -10,14 +10,17 @@ import { nameAnnotation } from '../translation/service.ts';
 
 export interface ServiceState {
   readonly object: StackService;
-  /** In the order of their slots, and then oldest first. */
+  /** The service's pods, sorted by slot (replica number) and then oldest first. */
   readonly pods: readonly Pod[];
 }
 
-/** Keyed by the services' names in the compose file, and for one-off containers by `oneOffKey`. */
+/**
+ * The state of each service of a project, keyed by its name in the Compose file. One-off containers are keyed by
+ * `oneOffKey`.
+ */
 export type ProjectState = ReadonlyMap<string, ServiceState>;
 
-/** A project's place in a cluster. */
+/** The cluster (as an API client) and the namespace in which a Compose project lives. */
 export interface Site {
   readonly api: ApiClient;
   readonly namespace: string;
@@ -38,7 +41,7 @@ export function buildProjectState(objects: readonly StackService[], allPods: rea
 
 export async function readState({ api, namespace }: Site): Promise<ProjectState> {
   const [services, { items }] = await Promise.all([
-    // Until the add-on is enabled there is no such kind.
+    // Treat NotFound as an empty list, because the StackService resource does not exist until the add-on is enabled.
     unlessNotFound(api.resource(stackServices).list({ namespace, labelSelector: projectLabel })),
     api.resource(pods).list({ namespace, labelSelector: serviceLabel }),
   ]);
@@ -47,13 +50,19 @@ export async function readState({ api, namespace }: Site): Promise<ProjectState>
 
 export interface FollowedState {
   current(): ProjectState;
-  /** Whether a StackService, which may be gone, has pods. */
+  /** Returns true if any pods of the named StackService exist, even if the StackService itself has been deleted. */
   hasPods(objectName: string): boolean;
-  /** Calls `check` now and after each change, until it returns true or throws, or the group is closed. */
+  /**
+   * Calls `check` now and after each change of the project's state, until it returns true or throws, or the task group
+   * is closed.
+   */
   until(check: (state: ProjectState) => boolean): Promise<void>;
 }
 
-/** Follows for as long as the group lives. The add-on must be enabled. */
+/**
+ * Starts watching a project's StackServices and pods until `group` is closed, and resolves after the initial sync. The
+ * Compose add-on must be enabled.
+ */
 export async function followState({ api, namespace }: Site, group: TaskGroup): Promise<FollowedState> {
   const services = createInformer(api, stackServices, { namespace, labelSelector: projectLabel });
   const replicas = createInformer(api, pods, { namespace, labelSelector: serviceLabel });

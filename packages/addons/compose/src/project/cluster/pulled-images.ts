@@ -1,19 +1,26 @@
-/** Pulls images on the nodes of a cluster, and tells `up` which services run an image that a pull has outdated. */
+/**
+ * Pulls images on the nodes of a cluster, and marks the services that run an older image than the pulled one, so that
+ * `up` recreates them.
+ */
 import { type Node, type Pod, isReady, nodes, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, sleep, systemClock } from '@flotilla/base';
 import { stackServices } from '../../stack-service/stack-service.ts';
 import type { ProjectState, ServiceState, Site } from './project-state.ts';
 
-/** On a StackService: the ID of the image that `pullOnNodes` got for its tag, if its replicas had another. */
+/**
+ * The StackService annotation in which `pullOnNodes` records the ID of a newly pulled image, if the service's replicas
+ * run a different one.
+ */
 const pulledAnnotation = 'compose.flotilla.dev/pulled-image-id';
 const pollMs = 250;
 
 const imageIdOf = ({ status }: Pod): string => status?.containerStatuses?.[0]?.imageID ?? '';
 
 /**
- * Returns the ID of the image that a service's tag names now, if a replica has another one.
- * @param storedId that ID, if the nodes use this machine's image store
+ * Returns the ID of the image that the service's tag now points to, if any replica runs a different image. Otherwise
+ * returns undefined.
+ * @param storedId the tag's image ID in this machine's image store, if the nodes use that store
  */
 export function findNewerImageId(
   { object, pods: own }: ServiceState,
@@ -26,12 +33,18 @@ export function findNewerImageId(
 export interface NodePull {
   readonly image: string;
   readonly policy: 'Always' | 'IfNotPresent';
-  /** The services of the project. Those with an older image are marked for `findNewerImageId`. */
+  /**
+   * The services of the project. Those that run an older image than the pulled one are annotated for
+   * `findNewerImageId`.
+   */
   readonly state: ProjectState;
   readonly signal: AbortSignal;
 }
 
-/** Makes each node that takes pods pull an image, by a pod that can't start. @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Pulls an image on every schedulable node, by creating on each node a pod whose command does not exist.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if no node is ready or a pull fails
+ */
 export async function pullOnNodes(site: Site, pull: NodePull): Promise<void> {
   const { api } = site;
   const names = (await api.resource(nodes).list()).items.filter(takesPods).map(({ metadata }) => metadata.name);
@@ -55,7 +68,10 @@ function takesPods(node: Node): boolean {
   return isReady(node) && !node.spec?.taints?.some(({ effect }) => effect !== 'PreferNoSchedule');
 }
 
-/** Returns the pod, whose status names the image. */
+/**
+ * Pulls an image on one node by means of a temporary pod, which is deleted afterwards. Returns that pod, whose status
+ * contains the image ID.
+ */
 async function pullOnNode(
   { api, namespace }: Site,
   nodeName: string,

@@ -1,11 +1,11 @@
 /**
- * Decides what `up`, `start` and `restart` do to a service that exists, in Docker Compose's terms:
+ * Decides what `up`, `start` and `restart` do to an existing service. The outcomes are those of Docker Compose:
  *
- * | outcome   | pods     | writable layer | anonymous volumes            |
- * | --------- | -------- | -------------- | ---------------------------- |
- * | unchanged | stay     | stays          | stay                         |
- * | restarted | replaced | stays          | stay                         |
- * | recreated | replaced | ends           | stay, unless they are renewed |
+ * | outcome   | pods     | writable layer | anonymous volumes             |
+ * | --------- | -------- | -------------- | ----------------------------- |
+ * | unchanged | kept     | kept           | kept                          |
+ * | restarted | replaced | kept           | kept                          |
+ * | recreated | replaced | discarded      | kept, unless they are renewed |
  */
 import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -18,17 +18,26 @@ import type { ServiceState } from './project-state.ts';
 import { hasProjectRecord } from './stored-project.ts';
 
 export interface RecreationOptions {
-  /** `changed` recreates a service whose definition or image has changed. */
+  /**
+   * When to recreate the service's containers. `changed` recreates them only if the service's definition or image has
+   * changed.
+   */
   readonly recreate: 'changed' | 'always' | 'never';
-  /** Whether a service that is recreated gets new anonymous volumes. */
+  /** If true, a recreated service gets new, empty anonymous volumes. */
   readonly renewsVolumes: boolean;
-  /** Whether it must restart because a dependency with `restart: true` does. */
+  /**
+   * True if the service must restart because a dependency is being replaced: one declared with `restart: true`, or one
+   * whose network namespace it shares.
+   */
   readonly followsDependency: boolean;
 }
 
 const newId = (): string => randomBytes(5).toString('hex');
 
-/** Returns the spec that `up` writes for a service whose file now says `wanted`. */
+/**
+ * Returns the spec that `up` writes for a service, given the spec translated from the Compose file (`wanted`) and the
+ * service's current state.
+ */
 export function specAfterUp(
   wanted: StackServiceSpec,
   present: ServiceState | undefined,
@@ -60,10 +69,12 @@ function containerSettings({ task, ports }: StackServiceSpec): object {
 }
 
 /**
- * Whether the user has changed a service whose settings differ from the stored ones. Any other difference only restarts it:
- * - `withKeptIds` adds and removes its annotation because of the other services.
- * - Earlier versions wrote no flags for a tmpfs.
- * - Earlier versions translated many keys differently or not at all, so only a new image is sure to be the user's change.
+ * Returns true if the difference between the wanted and the stored settings comes from a change by the user, which
+ * recreates the service. The following differences have other causes, and only restart it:
+ * - `withKeptIds` adds and removes its annotation depending on the other services of the project.
+ * - Earlier Flotilla versions stored no flags for tmpfs mounts.
+ * - Earlier versions translated many Compose keys differently or not at all. For a spec that they wrote, only a
+ *   different image counts as a user's change.
  */
 function hasUserChanged(wanted: StackServiceSpec, present: StackService): boolean {
   const { task } = present.spec;
@@ -83,12 +94,18 @@ function needsAnotherRun({ status = {}, spec }: StackService): boolean {
   return hasEnded || status.update?.state === 'paused' || isRolledBack === true;
 }
 
-/** Returns the spec of the service's replicas. After a rollback, that is not the one that was last written. */
+/**
+ * Returns the spec that the service's replicas actually run. After a rollback, this differs from the StackService's
+ * `spec`.
+ */
 export function runningSpec({ spec, status }: StackService): StackServiceSpec {
   return (status?.update?.state.startsWith('rollback') ? status.currentSpec : undefined) ?? spec;
 }
 
-/** Returns a spec whose new pods continue with the files of the present ones. */
+/**
+ * Returns a spec that replaces the service's pods, while the new pods keep the writable layers and volumes of the
+ * current ones.
+ */
 export function restartedSpec(spec: StackServiceSpec, present: ServiceState): StackServiceSpec {
   const { stopped: _, ...running } = spec;
   const forceUpdate = (present.object.spec.task.forceUpdate ?? 0) + 1;
@@ -100,22 +117,26 @@ export function stoppedSpec(present: ServiceState): StackServiceSpec {
   return { ...spec, stopped: true, task: withLastNodes(spec.task, present) };
 }
 
-/** Records where the writable layers are. A service of an earlier version begins to keep its data here. */
+/**
+ * Returns the task with the nodes of the current pods recorded, so that new pods prefer the nodes that hold their
+ * writable layers. It also adds `retention` to a service from an earlier Flotilla version that lacks it.
+ */
 function withLastNodes(task: Task, { pods }: ServiceState): Task {
   const { retention = { containerId: newId(), volumesId: newId() } } = task;
   const nodes = [...new Set(pods.flatMap(({ spec }) => spec.nodeName ?? []))].sort();
   return { ...task, retention: { ...retention, ...(nodes.length > 0 && { nodes }) } };
 }
 
-/** Whether the replicas of `present` end if `next` is written. */
+/** Returns true if writing the spec `next` would replace the current replicas of the service. */
 export function replacesReplicas(next: StackServiceSpec, present: ServiceState): boolean {
   return !isDeepStrictEqual(next.task, present.object.spec.task);
 }
 
 /**
- * Earlier versions kept anonymous volumes in the pod, and the image's VOLUME directories in the container. No command may end those
- * without being asked to.
- * @throws OperatingError `COMPOSE_DATA_AT_RISK`
+ * Checks that replacing a service's pods will not lose data. Earlier Flotilla versions stored anonymous volumes in the
+ * pod and the image's VOLUME directories in the container, and no command may delete that data unless the user asks for
+ * it.
+ * @throws OperatingError `COMPOSE_DATA_AT_RISK` if the service was started by such a version and may have such data
  */
 export function checkDataOutlivesPods(name: string, { object: { spec }, pods }: ServiceState): void {
   if (spec.task.retention || isJob(spec)) return;

@@ -1,6 +1,7 @@
 /**
- * The cluster-wide parts of a project's networks: the labels of its Namespace by which projects join each other's networks
- * (`dockerNetworkLabels`), and a ServiceCIDR for each subnet that has fixed addresses. Only an administrator may write either.
+ * Manages the cluster-scoped parts of a project's networks: the Namespace labels (`dockerNetworkLabels`) through which
+ * projects join each other's networks, and a ServiceCIDR for each subnet with fixed addresses. Writing either requires
+ * administrator permissions.
  */
 import {
   type Namespace,
@@ -20,18 +21,24 @@ import { type ProjectNetwork, projectLabel } from '../translation/context.ts';
 import { type Site, readState } from './project-state.ts';
 import { ownedByNamespace, unlessForbidden } from './shared-volumes.ts';
 
-/** On the ServiceCIDR of a subnet: the network's name in the cluster. */
+/**
+ * The label on a subnet's ServiceCIDR. Its value is the cluster-wide name of the network that the subnet belongs to.
+ */
 const subnetLabel = 'compose.flotilla.dev/network';
 
 export interface Joining extends Site {
   /** The project's namespace. */
   readonly home: Namespace;
-  /** Creates an object unless it exists. It waits for one that is being deleted. */
+  /** Creates a ServiceCIDR unless it exists. If one of that name is being deleted, it waits for the deletion first. */
   readonly create: (object: ServiceCIDR) => Promise<void>;
   readonly warn: (message: string) => void;
 }
 
-/** @throws OperatingError `COMPOSE_NETWORK_UNAVAILABLE` */
+/**
+ * Joins a project to its networks: labels its Namespace, and reserves the subnets of fixed addresses with ServiceCIDRs.
+ * @throws OperatingError `COMPOSE_NETWORK_UNAVAILABLE` if a subnet is unknown or already in use, or if the user may not
+ *   create ServiceCIDRs
+ */
 export async function joinNetworks(joining: Joining, networks: readonly ProjectNetwork[]): Promise<void> {
   await labelNamespace(joining, networks);
   try {
@@ -70,14 +77,17 @@ async function labelNamespace({ api, home, warn }: Joining, networks: readonly P
   } catch (error) {
     if (!isForbidden(error)) throw error;
     for (const { name } of shared)
-      warn(`network ${name} joins only this project's services: you may not label the namespace ${home.metadata.name}`);
+      warn(
+        `network ${name} connects only this project's services, because you may not label the namespace ${home.metadata.name}`,
+      );
   }
 }
 
 /**
- * Returns the subnet that a project has reserved for the network. A guess would not do: an external network is often a macvlan in the
- * user's LAN, and no pod reaches a host whose address lies in a ServiceCIDR.
- * @param address as a /32
+ * Returns the subnet that contains `address`, among those that projects have reserved for an external network. The
+ * subnet must not be guessed: an external network is often a macvlan on the user's LAN, and pods cannot reach a LAN
+ * host whose address is inside a ServiceCIDR.
+ * @param address the fixed address, as a /32 CIDR
  */
 async function findExternalSubnet({ api }: Joining, { name, address }: { name: string; address: string }) {
   const number = parseIpRange(address)?.first ?? 0n;
@@ -126,7 +136,8 @@ async function reserveSubnet(joining: Joining, { name, subnet }: { name: string;
   await create({
     apiVersion: serviceCidrs.apiVersion,
     kind: serviceCidrs.kind,
-    // Other Services get their addresses from the ServiceCIDR whose name comes first, which must stay `kubernetes`.
+    // The name must sort after `kubernetes`, because ordinary Services get their cluster IPs from the ServiceCIDR whose
+    // name sorts first.
     metadata: { name: `network-${home.metadata.name}-${shortHash(cidr, 6)}`, labels, ...ownedByNamespace(home) },
     spec: { cidrs: [cidr] },
   });
@@ -142,8 +153,8 @@ async function warnOfMissingIpv6({ api, warn }: Joining, networks: readonly Proj
 }
 
 /**
- * Takes the project off the networks that none of its services is on. An internal network keeps its labels while another project is on it,
- * because that project's services would otherwise get egress.
+ * Removes the Namespace labels of networks that none of the project's services uses. The labels of an internal network
+ * are kept while another project is on that network, because that project's services would otherwise gain egress.
  */
 export async function leaveNetworks(site: Site): Promise<void> {
   const { memberPrefix, internalPrefix } = dockerNetworkLabels;
@@ -167,7 +178,7 @@ export async function leaveNetworks(site: Site): Promise<void> {
   await unlessForbidden(unlessNotFound(resource.patch(home.metadata, { type: 'application/merge-patch+json', body })));
 }
 
-/** Frees the project's subnets once it has no services. */
+/** Deletes the ServiceCIDRs that the project has reserved, if the project has no services left. */
 export async function releaseSubnets(site: Site): Promise<void> {
   const labelSelector = `${projectLabel}=${site.namespace}`;
   const own = (await unlessForbidden(site.api.resource(serviceCidrs).list({ labelSelector })))?.items ?? [];

@@ -1,4 +1,7 @@
-/** The volumes and networks that a project has in common with others: what `up` prepares before any service starts, and `down` releases. */
+/**
+ * Manages the volumes and networks that a project shares with other projects. `up` prepares them before any service
+ * starts, and `down` releases them.
+ */
 import { type KubeObject, namespaces, persistentVolumeClaims, persistentVolumes, serviceCidrs } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 import { assert } from '@flotilla/base';
@@ -8,7 +11,9 @@ import { joinNetworks, leaveNetworks, releaseSubnets } from './shared-networks.t
 import { removeUnusedLinks, shareVolume } from './shared-volumes.ts';
 
 interface Preparation {
-  /** Waits for an object that is being deleted. */
+  /**
+   * Creates an object unless it exists. If an object of that name is being deleted, it waits for the deletion first.
+   */
   readonly createIfAbsent: (type: ResourceType, object: KubeObject) => Promise<void>;
   readonly warn?: ((message: string) => void) | undefined;
 }
@@ -16,8 +21,9 @@ interface Preparation {
 const types: readonly ResourceType[] = [persistentVolumeClaims, persistentVolumes, serviceCidrs];
 
 /**
- * The project's namespace must exist.
- * @throws OperatingError `COMPOSE_VOLUME_UNSHARED`, `COMPOSE_NETWORK_UNAVAILABLE`
+ * Joins the project's networks and makes its shared volumes available. The project's namespace must already exist.
+ * @throws OperatingError `COMPOSE_VOLUME_UNSHARED` if a volume cannot be shared, or `COMPOSE_NETWORK_UNAVAILABLE` if a
+ *   network's subnet cannot be reserved
  */
 export async function prepareSharedResources(
   { api, namespace }: Site,
@@ -34,7 +40,10 @@ export async function prepareSharedResources(
   for (const volume of sharedVolumes) await shareVolume(context, volume);
 }
 
-/** Releases what no service of the project uses any more. It deletes no data. */
+/**
+ * Releases the shared volumes, networks and subnets that no service of the project uses any more. It never deletes
+ * volume data.
+ */
 export async function releaseSharedResources(site: Site): Promise<void> {
   await removeUnusedLinks(site);
   await leaveNetworks(site);

@@ -1,9 +1,11 @@
 /**
- * Volumes that projects share by `name` or `external`. A claim can't leave its namespace. So the data belongs to the claim that was created
- * first, and each further project gets a link: a claim that is bound to a second PersistentVolume with the same directory.
+ * Shares volumes between Compose projects that refer to them by `name` or as `external`. A PersistentVolumeClaim cannot
+ * be used outside its namespace. So the data belongs to the claim that was created first, and every other project gets
+ * a "link": a claim that is bound to a second PersistentVolume pointing to the same directory.
  *
- * Only an administrator may create a PersistentVolume, and a tenant's claim is never linked, so a tenant can neither read a project's
- * volume nor slip it one of its own.
+ * Only an administrator may create a PersistentVolume, and a claim in a tenant's namespace is never used as the source
+ * of a link. So a tenant can neither read another project's volume nor trick that project into mounting the tenant's
+ * volume.
  */
 import {
   type Namespace,
@@ -25,12 +27,18 @@ import { anonymousVolumeLabel, shortHash, toObjectName, volumeNameAnnotation } f
 import { type SharedVolume, projectLabel } from '../translation/context.ts';
 import { type Site, readState } from './project-state.ts';
 
-/** A cluster-wide object with this owner is deleted with the namespace. */
+/**
+ * Returns the `ownerReferences` that make a cluster-scoped object get garbage collected when the given Namespace is
+ * deleted.
+ */
 export function ownedByNamespace({ metadata: { name, uid = '' } }: Namespace) {
   return { ownerReferences: [{ apiVersion: 'v1', kind: 'Namespace', name, uid }] };
 }
 
-/** Resolves to undefined for a user who may only work in some namespaces. */
+/**
+ * Resolves to the result of `request`, or to undefined if it fails with Forbidden, as it does for a user whose
+ * permissions are limited to some namespaces.
+ */
 export function unlessForbidden<T>(request: Promise<T>): Promise<T | undefined> {
   return request.catch((error: unknown) => {
     if (!isForbidden(error)) throw error;
@@ -41,19 +49,23 @@ export function unlessForbidden<T>(request: Promise<T>): Promise<T | undefined> 
 export interface Sharing extends Site {
   /** The project's namespace. */
   readonly home: Namespace;
-  /** Creates an object unless it exists. It waits for one that is being deleted. */
+  /**
+   * Creates an object unless it exists. If an object of that name is being deleted, it waits for the deletion first.
+   */
   readonly create: (object: PersistentVolume | PersistentVolumeClaim) => Promise<void>;
   readonly warn: (message: string) => void;
 }
 
-/** Whether a claim holds the data of the volume that has this name in Docker. */
+/** Returns true if the PersistentVolumeClaim holds the data of the volume whose Docker name is `name`. */
 function isClaimOfVolume({ metadata }: PersistentVolumeClaim, name: string): boolean {
   const { namespace, labels = {}, annotations = {} } = metadata;
   if (sharedVolumeLabel in labels || anonymousVolumeLabel in labels) return false;
   if (volumeNameAnnotation in annotations) return annotations[volumeNameAnnotation] === name;
-  // Any other claim belongs to some Kubernetes workload, whose data a file must not get by choosing a name such as `data`.
+  // A claim without the project label belongs to an ordinary Kubernetes workload. A Compose file must not get access to
+  // its data just by naming a volume, such as `data`.
   if (!(projectLabel in labels)) return false;
-  // The default name is PROJECT_KEY, and both parts may have underscores.
+  // Docker's default volume name is `<project>_<key>`. Both parts may contain underscores, so try each underscore as
+  // the separator.
   return [...name.matchAll(/_/g)].some(
     ({ index }) =>
       toObjectName(name.slice(0, index)) === namespace && toObjectName(name.slice(index + 1)) === metadata.name,
@@ -61,8 +73,9 @@ function isClaimOfVolume({ metadata }: PersistentVolumeClaim, name: string): boo
 }
 
 /**
- * Gives the project a claim for a volume that exists elsewhere. It does nothing if the volume exists nowhere.
- * @throws OperatingError `COMPOSE_VOLUME_UNSHARED`
+ * Gives the project a PersistentVolumeClaim for a volume that already exists in another namespace. Does nothing if no
+ * namespace has the volume.
+ * @throws OperatingError `COMPOSE_VOLUME_UNSHARED` if the volume exists but cannot be shared
  */
 export async function shareVolume(sharing: Sharing, volume: SharedVolume): Promise<void> {
   const { api, namespace, warn } = sharing;
@@ -73,17 +86,23 @@ export async function shareVolume(sharing: Sharing, volume: SharedVolume): Promi
   const others = await findOtherClaims(sharing, volume.name);
   const [origin] = others ?? [];
   if (hasOwn) {
-    // Earlier versions did not record the name.
+    // Add the volume name annotation if it is missing, because earlier Flotilla versions did not set it.
     const annotations = { [volumeNameAnnotation]: volume.name };
     if (own.metadata.annotations?.[volumeNameAnnotation] === undefined)
       await claims.patch(own.metadata, { type: 'application/merge-patch+json', body: { metadata: { annotations } } });
-    if (origin) warn(`volume ${volume.name} is not shared: namespace ${origin.metadata.namespace} has another one`);
+    if (origin)
+      warn(
+        `volume ${volume.name} is not shared: namespace ${origin.metadata.namespace} has a different volume of that name`,
+      );
   } else if (origin) await (origin.spec.volumeName ? link(sharing, volume, origin) : adopt(sharing, volume, origin));
   else if (!others && !volume.isExternal)
     warn(`volume ${volume.name} is not shared with other projects: you may not list the claims of all namespaces`);
 }
 
-/** Returns the volume's claims in other namespaces, the oldest first; undefined if the user may not look for them. */
+/**
+ * Returns the claims in other, non-tenant namespaces that hold the named volume, oldest first. Returns undefined if the
+ * user may not list claims and namespaces cluster-wide.
+ */
 async function findOtherClaims({ api, namespace }: Site, name: string) {
   const lists = Promise.all([api.resource(persistentVolumeClaims).list(), api.resource(namespaces).list()]);
   const [claims, spaces] = (await unlessForbidden(lists)) ?? [];
@@ -101,11 +120,14 @@ function unshared({ name }: SharedVolume, { metadata }: PersistentVolumeClaim, p
   return new OperatingError('COMPOSE_VOLUME_UNSHARED', message);
 }
 
-/** A volume of `flotilla volume create` gets its directory with its first pod, so its claim moves to the project that uses it first. */
+/**
+ * Moves an unbound claim that `flotilla volume create` made into this project's namespace. Such a claim gets its
+ * directory only when a pod first uses it, so there is nothing to link to yet.
+ */
 async function adopt({ api, namespace, create }: Sharing, volume: SharedVolume, origin: PersistentVolumeClaim) {
   const { labels = {}, annotations = {}, uid = '', resourceVersion = '' } = origin.metadata;
   if (projectLabel in labels || !(volumeNameAnnotation in annotations))
-    throw unshared(volume, origin, 'which no pod has used yet: start what uses it there first');
+    throw unshared(volume, origin, 'which no pod has used yet: first start a service that uses it in that namespace');
   await api.resource(persistentVolumeClaims).delete(origin.metadata, { preconditions: { uid, resourceVersion } });
   await create({ ...buildVolumeClaim(namespace, volume.name, volume.claim), spec: origin.spec });
 }
@@ -116,12 +138,17 @@ async function link(sharing: Sharing, volume: SharedVolume, origin: PersistentVo
   const { api, namespace, home, create } = sharing;
   const source = await api.resource(persistentVolumes).get({ name: origin.spec.volumeName ?? '' });
   if (volumeDirectoryName(source) === undefined || nodeOfVolume(source) === everyNode)
-    throw unshared(volume, origin, "and only one directory of Flotilla's own StorageClass can be shared");
+    throw unshared(
+      volume,
+      origin,
+      "but a volume can be shared only if it is a single directory of Flotilla's own StorageClass",
+    );
   const { hostPath, local, nodeAffinity, capacity, accessModes } = source.spec;
   const labels = { [projectLabel]: namespace, [sharedVolumeLabel]: source.metadata.name };
   const name = linkVolumeName(namespace, volume.claim);
   const common = { accessModes, storageClassName: '' };
-  // A link whose claim was deleted can't be bound again.
+  // Delete any leftover PersistentVolume of an earlier link, because it cannot be bound again after its claim was
+  // deleted.
   await unlessNotFound(api.resource(persistentVolumes).delete({ name }));
   await create({
     apiVersion: 'v1',
@@ -143,7 +170,10 @@ async function link(sharing: Sharing, volume: SharedVolume, origin: PersistentVo
   });
 }
 
-/** Deletes the project's links that no service uses. That deletes no data. */
+/**
+ * Deletes the project's links (claim and PersistentVolume) to shared volumes that no service uses. The shared data is
+ * not deleted.
+ */
 export async function removeUnusedLinks(site: Site): Promise<void> {
   const { api, namespace } = site;
   const claims = api.resource(persistentVolumeClaims);
@@ -155,12 +185,16 @@ export async function removeUnusedLinks(site: Site): Promise<void> {
   ]);
   for (const { metadata } of links.filter((claim) => !used.includes(claim.metadata.name))) {
     await unlessNotFound(claims.delete(metadata));
-    // The claim's own `volumeName` is not trusted: a tenant may have written the claim.
+    // Compute the PersistentVolume's name instead of using the claim's `volumeName`. A tenant could have written the
+    // claim to make this command delete another volume.
     await unlessNotFound(api.resource(persistentVolumes).delete({ name: linkVolumeName(namespace, metadata.name) }));
   }
 }
 
-/** Returns the names of the PersistentVolumes that other projects have links to. A user who may not see them has none. */
+/**
+ * Returns the names of the PersistentVolumes that other projects share through links. Returns an empty set if the user
+ * may not list PersistentVolumes.
+ */
 export async function listLinkedVolumes(api: ApiClient): Promise<ReadonlySet<string | undefined>> {
   const listing = api.resource(persistentVolumes).list({ labelSelector: sharedVolumeLabel });
   const items = (await unlessForbidden(listing))?.items ?? [];
@@ -178,8 +212,9 @@ function buildVolumeClaim(namespace: string, name: string, claim = toObjectName(
 }
 
 /**
- * Creates a volume that projects can use as `external`. Like `docker volume create`, it leaves one alone that exists in any namespace.
- * @returns the volume's claim, and whether that is new
+ * Creates a named volume that projects can use as `external`. Like `docker volume create`, it does nothing if the
+ * volume already exists, in any namespace.
+ * @returns the volume's claim, and whether this call created it
  */
 export async function createNamedVolume(site: Site, name: string) {
   const [existing] = (await findOtherClaims(site, name)) ?? [];

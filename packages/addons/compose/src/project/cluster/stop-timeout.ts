@@ -1,13 +1,17 @@
-/** `--timeout` of the commands that stop services. A workload deletes its pods without a grace period of its own, so the pods carry it. */
+/**
+ * Implements the `--timeout` option of the commands that stop services. Workload controllers delete pods without
+ * specifying a grace period, so the timeout is stored in an annotation on the pods beforehand.
+ */
 import { type Pod, dockerAnnotations, isFinished, isTerminating, pods, stopTimeoutSeconds } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, isRecord } from '@flotilla/base';
 import type { ServiceState, Site } from './project-state.ts';
 
 /**
- * Calls `stop`, which makes the service's pods end, and gives them this long between the stop signal and SIGKILL.
- * @param seconds undefined leaves them their own grace period
- * @throws OperatingError `COMPOSE_UNSUPPORTED` if the cluster would not honor it; nothing is stopped then
+ * Sets the stop timeout on a service's pods, and then calls `stop`, which must cause those pods to be deleted.
+ * @param seconds the time between the stop signal and SIGKILL; if undefined, the pods use their configured grace period
+ * @throws OperatingError `COMPOSE_UNSUPPORTED` if the API server would ignore the timeout; nothing is stopped in that
+ *   case
  */
 export async function withStopTimeout<T>(
   site: Site,
@@ -16,7 +20,8 @@ export async function withStopTimeout<T>(
 ): Promise<T> {
   const running = service.pods.filter((pod) => !isFinished(pod));
   if (seconds === undefined) {
-    // A restart that was interrupted while it waited for a dependency has left its timeout on the pods.
+    // Remove any stale timeout annotation. A restart that was interrupted while it waited for a dependency may have
+    // left one on the pods.
     const marked = running.filter((pod) => !isTerminating(pod) && stopTimeoutSeconds(pod) !== undefined);
     await Promise.all(marked.map((pod) => unlessNotFound(annotate(site, pod, null))));
     return stop();
@@ -25,7 +30,7 @@ export async function withStopTimeout<T>(
     await Promise.all(running.map((pod) => unlessNotFound(setTimeoutOf(site, pod, seconds))));
     return await stop();
   } catch (error) {
-    // The pods go on, and a later stop must not inherit this timeout.
+    // Remove the annotation again, because the pods keep running and a later stop must not use this timeout.
     await Promise.allSettled(running.map((pod) => annotate(site, pod, null)));
     throw error;
   }
@@ -33,15 +38,18 @@ export async function withStopTimeout<T>(
 
 async function setTimeoutOf(site: Site, pod: Pod, seconds: number): Promise<void> {
   const resource = site.api.resource(pods);
-  // A replica that drains gets its stop signal only afterwards.
+  // Add the preStop sleep to the timeout, because a replica that drains connections receives its stop signal only after
+  // that sleep.
   const total = seconds === 0 ? 0 : seconds + (pod.spec.containers[0]?.lifecycle?.preStop?.sleep?.seconds ?? 0);
   const gracePeriodSeconds = Math.max(1, total);
   await annotate(site, pod, String(total));
-  // A grace period that has begun can only be shortened.
+  // If the pod is already terminating, delete it again with the new grace period. The API server applies it only if it
+  // is shorter.
   if (isTerminating(pod)) return void (await resource.delete(pod.metadata, { gracePeriodSeconds }));
   const tried: unknown = await resource.delete(pod.metadata, {}, { dryRun: true });
   const granted = isRecord(tried) && isRecord(tried['metadata']) && tried['metadata']['deletionGracePeriodSeconds'];
-  // A pod that does not run gets no grace period.
+  // The dry run shows whether the API server honors the annotation. A result without a grace period is also fine,
+  // because a pod that is not running is deleted immediately.
   if (!granted || granted === gracePeriodSeconds) return;
   throw new OperatingError(
     'COMPOSE_UNSUPPORTED',

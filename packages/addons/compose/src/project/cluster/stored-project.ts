@@ -1,4 +1,7 @@
-/** The record that `up` leaves of a project, so that commands can work by the project's name alone. */
+/**
+ * Records project information in annotations on StackServices during `up`, and reads it back, so that later commands
+ * can work with just the project name and no Compose file.
+ */
 import { type KubeObject, type StringMap, pods } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { serviceLabel } from '../../stack-service/names.ts';
@@ -9,14 +12,23 @@ import { buildDictionary } from '../loader/shapes.ts';
 import { projectLabel } from '../translation/context.ts';
 import { type ProjectState, buildProjectState } from './project-state.ts';
 
-/** On a StackService: the name of its project, which its namespace may not show. */
+/**
+ * The StackService annotation that holds the original project name, which may differ from the name of the project's
+ * namespace.
+ */
 const projectAnnotation = 'compose.flotilla.dev/project-name';
-/** On a StackService: the paths of its compose files, with commas. */
+/** The StackService annotation that holds the comma-separated paths of the project's Compose files. */
 const filesAnnotation = 'compose.flotilla.dev/config-files';
-/** On a StackService: its dependencies with `restart: true`, with commas. */
+/**
+ * The StackService annotation that holds the comma-separated names of the service's dependencies that have
+ * `restart: true`.
+ */
 const restartsWithAnnotation = 'compose.flotilla.dev/restarts-with';
 
-/** Returns the annotations for the StackService of one service. */
+/**
+ * Returns the annotations that record the project's name and files, and the service's restart dependencies, on a
+ * service's StackService.
+ */
 export function projectRecord({ name, files, services }: Project, service: string): StringMap {
   const restartsWith = Object.entries(services[service]?.depends_on ?? {}).flatMap(([other, { restart }]) =>
     restart ? other : [],
@@ -28,7 +40,10 @@ export function projectRecord({ name, files, services }: Project, service: strin
   };
 }
 
-/** False for a service whose spec an earlier version has translated. */
+/**
+ * Returns true if the StackService has the project annotations. They are missing if its spec was translated by an
+ * earlier Flotilla version.
+ */
 export function hasProjectRecord({ metadata }: StackService): boolean {
   return metadata.annotations?.[projectAnnotation] !== undefined;
 }
@@ -36,11 +51,17 @@ export function hasProjectRecord({ metadata }: StackService): boolean {
 interface StoredProjectOptions {
   readonly name: string;
   readonly environment: ReadonlyMap<string, string>;
-  /** Names that count as services although the cluster does not have them: without the file, nobody can tell a typo from a removed service. */
+  /**
+   * Service names from the command line, which are treated as valid even if the cluster has no such service. Without
+   * the Compose file, a typo cannot be distinguished from a service that was already removed.
+   */
   readonly mentioned: readonly string[];
 }
 
-/** Returns a project that has the services of a cluster, with their dependencies and nothing else. It can't be translated. */
+/**
+ * Reconstructs a minimal `Project` from the StackServices in a cluster. It has only service names and dependencies, so
+ * it must not be passed to `translate`.
+ */
 export function storedProject(state: ProjectState, { name, environment, mentioned }: StoredProjectOptions): Project {
   const names = new Map([...state].map(([key, { object }]) => [object.metadata.name, key]));
   const stored = [...state].flatMap(([key, { object }]): (readonly [string, Service])[] => {
@@ -71,15 +92,18 @@ export function storedProject(state: ProjectState, { name, environment, mentione
 
 export interface ListedProject {
   readonly name: string;
-  /** Empty if an earlier version has started all its services. */
+  /**
+   * The paths of the project's Compose files. Empty if all its services were started by an earlier Flotilla version,
+   * which did not record them.
+   */
   readonly files: readonly string[];
   readonly state: ProjectState;
 }
 
-/** Returns the projects that have services in any namespace, ordered by name. */
+/** Returns all Compose projects that have services in the cluster, across all namespaces, sorted by name. */
 export async function listProjects(api: ApiClient): Promise<readonly ListedProject[]> {
   const [services, replicas] = await Promise.all([
-    // Until the add-on is enabled there is no such kind.
+    // Treat NotFound as an empty list, because the StackService resource does not exist until the add-on is enabled.
     unlessNotFound(api.resource(stackServices).list({ labelSelector: projectLabel })),
     api.resource(pods).list({ labelSelector: serviceLabel }),
   ]);

@@ -1,4 +1,4 @@
-/** Lists and deletes the claims of a project's volumes. */
+/** Lists and deletes the PersistentVolumeClaims that hold a Compose project's volumes. */
 import { isTerminating, persistentVolumeClaims } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { anonymousVolumeLabel, borrowedAnnotation, serviceLabel, targetAnnotation } from '../../stack-service/names.ts';
@@ -10,22 +10,31 @@ import { type Site, readState } from './project-state.ts';
 import { listLinkedVolumes } from './shared-volumes.ts';
 
 export interface ProjectVolume {
-  /** The name of its PersistentVolumeClaim. */
+  /** The name of the volume's PersistentVolumeClaim. */
   readonly claim: string;
-  /** For an anonymous volume: the StackService that it was created for, and where that mounted it. */
+  /**
+   * Set only for an anonymous volume: the StackService for which it was created, and the path at which it was mounted.
+   */
   readonly anonymous: { readonly service: string; readonly target: string } | undefined;
-  /** Whether a service has it, also a stopped one or one of another project. An anonymous volume that is not in use is dangling. */
+  /**
+   * True if any service uses the volume, including stopped services and services of other projects. An anonymous volume
+   * that is not in use is "dangling" in Docker's terms.
+   */
   readonly isInUse: boolean;
-  /** Set if the file has called it `external`, or if `run --volume` has created it. */
+  /**
+   * Set if the project does not consider the volume its own: the Compose file has declared it `external`, or
+   * `run --volume` created it.
+   */
   readonly isBorrowed?: true;
-  /** An RFC 3339 time. */
+  /** The creation time of the volume's claim, in RFC 3339 format. */
   readonly createdAt: string;
 }
 
 /** Returns the named and anonymous volumes that were created for the project. */
 export async function listVolumes(site: Site): Promise<readonly ProjectVolume[]> {
   const { items } = await site.api.resource(persistentVolumeClaims).list({ namespace: site.namespace });
-  // A service records a claim before the claim is created, so in this order a new claim never seems dangling.
+  // Read the services after listing the claims. A service records a claim in its status before the claim is created, so
+  // in this order a new claim never looks dangling.
   const services = [...(await readState(site)).values()];
   const used = new Set(
     services.flatMap(({ object: { spec, status }, pods }) => [
@@ -48,14 +57,14 @@ export async function listVolumes(site: Site): Promise<readonly ProjectVolume[]>
     });
 }
 
-/** Returns the claims of the project's named volumes that are not external. */
+/** Returns the PersistentVolumeClaim names of the project's named volumes, excluding external volumes. */
 export function namedClaims(project: Project): readonly string[] {
   return Object.entries(project.volumes).flatMap(([key, { external }]) =>
     external ? [] : volumeClaimName(project, key),
   );
 }
 
-/** Returns the claims of the anonymous volumes that the service's replicas have now. */
+/** Returns the PersistentVolumeClaim names of the anonymous volumes that the service's replicas currently use. */
 export function attachedAnonymousClaims({ status }: StackService): readonly string[] {
   const current = status?.currentSpec?.task.retention?.volumesId;
   return (status?.anonymousVolumes ?? [])
@@ -63,7 +72,10 @@ export function attachedAnonymousClaims({ status }: StackService): readonly stri
     .map(({ claim }) => claim);
 }
 
-/** Deletes the chosen volumes with their data, except those that are in use. @returns those that it has deleted */
+/**
+ * Deletes the volumes for which `isChosen` returns true, including their data. Volumes that are in use are skipped.
+ * @returns the volumes that were deleted
+ */
 export async function removeVolumes(
   site: Site,
   isChosen: (volume: ProjectVolume) => boolean,
@@ -74,7 +86,10 @@ export async function removeVolumes(
   return removed;
 }
 
-/** Records on the project's own claims that the file now calls them `external`, which users do to protect a volume from `down -v`. */
+/**
+ * Annotates claims that the project created itself but that the Compose file now declares `external`. Users make that
+ * change to protect a volume from `down -v`.
+ */
 export async function markBorrowedClaims({ api, namespace }: Site, externals: readonly External[]): Promise<void> {
   const resource = api.resource(persistentVolumeClaims);
   for (const { name } of externals.filter(({ kind }) => kind === 'PersistentVolumeClaim')) {

@@ -1,13 +1,22 @@
-/** The rules that span several keys, checked after all files are merged. */
+/**
+ * Validates the rules of a Compose project that involve more than one key. They are checked after all Compose files
+ * have been merged.
+ */
 import { invalidFileError } from './document.ts';
 import { type Project, resourceKinds, resourcesUsedBy } from './project.ts';
 import type { Service } from './schema.ts';
 import { isZero } from './shapes.ts';
 
-/** The keys from the offending one's service or section down to it, and what is wrong. */
+/**
+ * A validation error: the path of the offending key, relative to its service or starting at its top-level section, and
+ * the error message.
+ */
 type Problem = readonly [path: readonly string[], message: string];
 
-/** @throws OperatingError `COMPOSE_INVALID` for the first problem */
+/**
+ * Checks a merged project for undefined references, conflicting keys and dependency cycles.
+ * @throws OperatingError `COMPOSE_INVALID` for the first problem found
+ */
 export function checkConsistency(project: Project): void {
   for (const [path, message] of resourceProblems(project)) throw invalidFileError(project.positionOf(path), message);
   for (const [name, service] of Object.entries(project.services)) {

@@ -1,6 +1,7 @@
 /**
- * A YAML document as a tree in which each value knows its file, line and key. Anchors and merge keys are resolved, and plain scalars get
- * the types that Go's YAML library gives them: `0440` is octal, and `yes` is a string.
+ * Parses a YAML document into a tree in which each value carries its file, line and key path. Anchors and merge keys
+ * are resolved. Plain scalars get the same types as in Go's YAML library: `0440` is an octal number, and `yes` is a
+ * string.
  */
 import { OperatingError } from '@flotilla/base';
 import { type Path, pathText } from '@flotilla/base/schema';
@@ -25,7 +26,7 @@ export interface Position {
 
 export interface Scalar {
   readonly type: 'string' | 'number' | 'boolean' | 'null';
-  /** For a number, its decimal form. */
+  /** The scalar's value as text. Numbers are normalized to decimal. */
   readonly text: string;
 }
 
@@ -38,7 +39,10 @@ export type Node = Position &
 
 export interface Document {
   readonly root: Node;
-  /** The keys tagged `!reset` or `!override`, whose earlier values are discarded. */
+  /**
+   * The paths of keys tagged `!reset` or `!override`. When files are merged, earlier values of these keys are
+   * discarded.
+   */
   readonly resets: readonly Path[];
 }
 
@@ -51,19 +55,25 @@ export function invalidFileError(position: Position, message: string): Operating
   return new OperatingError('COMPOSE_INVALID', messageAt(position, message));
 }
 
-/** Returns the node at `path`, or its nearest ancestor. */
+/** Returns the node at the given key path. If that path does not exist, returns its deepest existing ancestor. */
 export function findNearestNode(node: Node, [key, ...rest]: Path): Node {
   const child = node.type === 'mapping' && key !== undefined ? node.entries.get(String(key)) : undefined;
   return child ? findNearestNode(child, rest) : node;
 }
 
-/** Counts work, in values. @throws OperatingError `COMPOSE_INVALID` when a project has needed too much */
+/**
+ * A function that charges the processing of a number of YAML values against the project's loading budget.
+ * @throws OperatingError `COMPOSE_INVALID` if the budget is exceeded
+ */
 export type Spend = (position: Position, values: number) => void;
 
-/** A text of this length counts as one more value. */
+/** The number of characters of text that count as one additional value against the loading budget. */
 export const valueLength = 100;
 
-/** `include`, `extends`, `env_file`, aliases and ranges all multiply what is written. */
+/**
+ * Creates the budget that limits the total work of loading one project. A limit is needed because `include`, `extends`,
+ * `env_file`, YAML aliases and ranges can each expand a small file enormously.
+ */
 export function newBudget(): Spend {
   let left = 1_000_000;
   return (position, values) => {
@@ -71,15 +81,23 @@ export function newBudget(): Spend {
   };
 }
 
-/** Aliases can make a small file expand exponentially, or forever. */
+/**
+ * The maximum number of nodes in a document after YAML aliases are expanded. Aliases can make a small file expand
+ * exponentially or infinitely.
+ */
 const maxNodes = 200_000;
 export const maxDepth = 100;
 
-/** @throws OperatingError `COMPOSE_INVALID` */
+/**
+ * Parses all YAML documents in the text of a Compose file.
+ * @throws OperatingError `COMPOSE_INVALID` if the YAML is malformed, expands too much, or is not a mapping at the top
+ *   level
+ */
 export function parseDocuments(text: string, file: string): readonly Document[] {
   const lineCounter = new LineCounter();
   const at = (offset: number, path: Path): Position => ({ file, line: lineCounter.linePos(offset).line, path });
-  // The library's own search for duplicate keys and for anchors takes quadratic time.
+  // Duplicate keys and anchors are handled here rather than by the YAML library, because the library's checks take
+  // quadratic time.
   return parseAllDocuments(text, { schema: 'failsafe', lineCounter, prettyErrors: false, uniqueKeys: false }).map(
     (document) => {
       const [error] = document.errors;
@@ -96,7 +114,10 @@ export function parseDocuments(text: string, file: string): readonly Document[] 
         return anchored.get(yaml);
       }
 
-      /** A mapping's own keys win over those of `<<`, among which the first wins. */
+      /**
+       * Returns the entries of a mapping, with `<<` merge keys expanded. The mapping's own keys override merged keys,
+       * and among merged mappings the first one wins.
+       */
       function pairsOf(
         map: YAMLMap,
         position: Position,
@@ -126,7 +147,7 @@ export function parseDocuments(text: string, file: string): readonly Document[] 
         return pairs;
       }
 
-      /** Returns nothing for a value tagged `!reset`. */
+      /** Converts a YAML value to a list of one `Node`. Returns an empty list for a value tagged `!reset`. */
       function convert(source: unknown, position: Position): Node[] {
         const yaml = resolved(source, position);
         if (!isMap(yaml) && !isSeq(yaml) && !isScalar(yaml)) return [{ ...position, type: 'null', text: '' }];
@@ -157,7 +178,7 @@ export function parseDocuments(text: string, file: string): readonly Document[] 
   );
 }
 
-/** An alias stands for the last value with its anchor that comes before it. */
+/** Maps each alias in the document to its value, which is the closest preceding value with that anchor. */
 function anchoredValues(document: YamlDocument): ReadonlyMap<Alias, unknown> {
   const [anchors, values] = [new Map<string, unknown>(), new Map<Alias, unknown>()];
   visit(document, {
@@ -180,7 +201,7 @@ function plainScalar(text: string): Scalar {
   return isFloat ? { type: 'number', text: goFloatText(Number(digits)) } : { type: 'string', text };
 }
 
-/** Formats a float as Go's `%v` does, which is what a container finds in its environment. */
+/** Formats a float as Go's `%v` does, so that a container's environment gets the same text as with Docker Compose. */
 function goFloatText(value: number): string {
   const exponential = value.toExponential();
   const exponent = Number(exponential.split('e')[1]);

@@ -1,4 +1,6 @@
-/** Compose's dialect of `.env` files, which `env_file` and `label_file` use too. */
+/**
+ * Parses Docker Compose's dialect of `.env` files. The files named by `env_file` and `label_file` use the same format.
+ */
 import { type Position, type Spend, invalidFileError, valueLength } from './document.ts';
 import { type Variables, interpolate } from './interpolation.ts';
 
@@ -22,9 +24,9 @@ export interface DotenvFile {
 }
 
 /**
- * Adds the file's variables to `values`. Unless it is in single quotes, a value is interpolated: from `variables`, or else from
- * `values`. A name without a value takes that of `variables`.
- * @throws OperatingError `COMPOSE_INVALID`
+ * Parses a `.env` file and adds its variables to `values`. Values that are not single-quoted are interpolated, with
+ * names looked up first in `variables` and then in `values`. A name without `=` takes its value from `variables`.
+ * @throws OperatingError `COMPOSE_INVALID` if the file is malformed
  */
 export function readDotenv({ file, text, spend }: DotenvFile, values: Map<string, string>, variables: Variables): void {
   spend({ file, line: 1, path: [] }, text.length / valueLength);
@@ -65,7 +67,10 @@ export function readDotenv({ file, text, spend }: DotenvFile, values: Map<string
   }
 }
 
-/** Reads `format: raw`, as `docker run --env-file` does: quotes and `$` are part of the value. */
+/**
+ * Parses an env file with `format: raw` and adds its variables to `values`. As with `docker run --env-file`, quotes and
+ * `$` are literal parts of a value.
+ */
 export function readRawEnv({ file, text, spend }: DotenvFile, values: Map<string, string>, variables: Variables): void {
   for (const [index, line] of text.split(/\r?\n/).entries()) {
     const [, name, value = variables.lookup(name ?? '')] = /^\s*([^\s#=][^=]*)(?:=(.*))?$/.exec(line) ?? [];

@@ -1,4 +1,7 @@
-/** Variable substitution: `$V`, `${V}`, `${V:-default}`, `${V:?error}`, `${V:+replacement}` and their forms without the colon. */
+/**
+ * Implements variable interpolation in Compose files: `$V`, `${V}`, `${V:-default}`, `${V:?error}`,
+ * `${V:+replacement}`, and the same forms without the colon.
+ */
 import { type Node, type Position, type Spend, invalidFileError, valueLength } from './document.ts';
 
 export type Warn = (position: Position, message: string) => void;
@@ -9,10 +12,15 @@ export interface Variables {
 }
 
 const maxNesting = 100;
-/** `A=$A$A` doubles with each line of a `.env`. */
+/**
+ * The maximum number of characters by which interpolation may lengthen one value. Without a limit, repeating `A=$A$A`
+ * in a `.env` file would double the value with each line.
+ */
 const growthMaxLength = 1 << 20;
 
-/** Interpolates all values. Keys stay as they are. */
+/**
+ * Returns a copy of the YAML tree with variables interpolated in all string values. Mapping keys are not interpolated.
+ */
 export function interpolateNode(node: Node, variables: Variables & { readonly spend: Spend }): Node {
   variables.spend(node, 1);
   if (node.type === 'string') {
@@ -26,7 +34,10 @@ export function interpolateNode(node: Node, variables: Variables & { readonly sp
   return { ...node, entries: new Map(entries) };
 }
 
-/** @throws OperatingError `COMPOSE_INVALID` for malformed syntax, or a required variable without a value */
+/**
+ * Replaces the variable references in `template` with their values.
+ * @throws OperatingError `COMPOSE_INVALID` if the syntax is malformed or a required variable has no value
+ */
 export function interpolate(template: string, position: Position, variables: Variables, nesting = 0): string {
   const malformed = () =>
     invalidFileError(position, `invalid interpolation format in ${JSON.stringify(template)}; write $$ for a literal $`);
@@ -65,7 +76,10 @@ export function interpolate(template: string, position: Position, variables: Var
   return result + template.slice(done);
 }
 
-/** Returns the index of the brace that closes the one before `start`. If braces are unbalanced, it is the last one. */
+/**
+ * Returns the index of the `}` that matches the `{` just before `start`. If the braces are unbalanced, returns the
+ * index of the last `}`, or -1 if there is none.
+ */
 function closingBrace(text: string, start: number): number {
   let depth = 1;
   let last = -1;

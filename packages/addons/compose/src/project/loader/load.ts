@@ -1,4 +1,6 @@
-/** Finds a project's files, environment and name as Docker Compose does, and loads it. */
+/**
+ * Loads a Compose project. It determines the project's files, environment and name in the same way as Docker Compose.
+ */
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -16,14 +18,17 @@ import { type Dictionary, buildDictionary, readMappingEntries, mapValues } from 
 export interface LoadOptions {
   readonly cwd: string;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Default: `$COMPOSE_FILE`, or the nearest `compose.yaml` and its override. `-` stands for `stdin`. */
+  /**
+   * The Compose files to load; `-` means the text in `stdin`. Default: `$COMPOSE_FILE`, or else the nearest
+   * `compose.yaml` and its override file.
+   */
   readonly files?: readonly string[] | undefined;
   readonly stdin?: string | undefined;
   readonly envFiles?: readonly string[] | undefined;
   readonly name?: string | undefined;
   readonly directory?: string | undefined;
   readonly profiles?: readonly string[] | undefined;
-  /** Services named on the command line, whose profiles are enabled. */
+  /** The services named on the command line. Their profiles are activated automatically. */
   readonly services?: readonly string[] | undefined;
   readonly warn: (message: string) => void;
 }
@@ -34,7 +39,11 @@ const overrideNames = ['compose', 'docker-compose'].flatMap((stem) => [
   `${stem}.override.yaml`,
 ]);
 
-/** @throws OperatingError `COMPOSE_NOT_FOUND`; `COMPOSE_INVALID`, with the file, line and key */
+/**
+ * Finds, parses, merges and validates the files of a Compose project.
+ * @throws OperatingError `COMPOSE_NOT_FOUND` if there is no Compose file, or `COMPOSE_INVALID` (with file, line and
+ *   key) if the project is invalid
+ */
 export function loadProject(options: LoadOptions): Project {
   const warned = new Set<string>();
   const warn: Warn = (position, message) => {
@@ -96,7 +105,10 @@ export function loadProject(options: LoadOptions): Project {
   return project;
 }
 
-/** The current directory's `.env` may set `COMPOSE_FILE`, so it is read before the files are known, and the project's after. */
+/**
+ * Determines the project's Compose files, directory and environment. The current directory's `.env` is read first,
+ * because it may set `COMPOSE_FILE`. The project directory's `.env` is read once the files are known.
+ */
 function findFiles(
   options: LoadOptions,
   reading: Pick<Loading, 'warn' | 'spend'>,

@@ -1,6 +1,7 @@
 /**
- * Merges Compose files into one model. Each document is interpolated and read by itself; then its `include`s go under it, its `extends`
- * are resolved, and the result goes over the documents before it.
+ * Merges Compose files into one model. Each YAML document is interpolated and parsed separately. It is then merged on
+ * top of the files that it `include`s, its `extends` keys are resolved, and the result is merged on top of the
+ * preceding documents.
  */
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -26,20 +27,26 @@ export type Environment = ReadonlyMap<string, string>;
 
 export interface Loading extends Reading {
   readonly environment: Environment;
-  /** Parses a file, or returns its cached documents. `from` is where it was named. */
+  /**
+   * Returns the parsed YAML documents of a file, using a cache. `from` is the position that referenced the file, for
+   * error messages.
+   */
   readonly documentsOf: (file: string, from?: Position) => readonly Document[];
-  /** The files whose `include`s are being loaded. */
+  /** The chain of files whose `include`s are currently being loaded. It is used to detect include cycles. */
   readonly including: readonly string[];
-  /** Collects the interpolated documents, in the order in which they take effect. */
+  /** An output list to which each interpolated document is appended, in merge order. */
   readonly roots: Node[];
 }
 
 const fileMaxBytes = 4 << 20;
 const maxServices = 1000;
-/** The cost of loading a document, in values. */
+/** The fixed amount charged against the loading budget for each document, expressed as a number of YAML values. */
 const documentCost = 200;
 
-/** The file may be a pipe, which has no size. */
+/**
+ * Reads a file as UTF-8, and throws if it exceeds `fileMaxBytes`. It counts bytes while reading, because the file may
+ * be a pipe, whose size is not known in advance.
+ */
 function readLimited(file: string): string {
   const [descriptor, bytes] = [openSync(file, 'r'), Buffer.allocUnsafe(fileMaxBytes + 1)];
   try {
@@ -54,7 +61,10 @@ function readLimited(file: string): string {
   }
 }
 
-/** @throws OperatingError `COMPOSE_INVALID` */
+/**
+ * Reads a text file of the project. `from` is the position that referenced the file, for error messages.
+ * @throws OperatingError `COMPOSE_INVALID` if the file is missing, unreadable or too large
+ */
 export function readText(file: string, from?: Position): string {
   try {
     return readLimited(file);
@@ -74,7 +84,10 @@ export function documentCache(stdin: string | undefined): Loading['documentsOf']
   };
 }
 
-/** Adds the variables of `files`, or else of the directory's `.env`. Those that are set already win. */
+/**
+ * Returns `environment` extended with the variables from `files`, or from the directory's `.env` if no files are given.
+ * Variables that are already set take precedence.
+ */
 export function withEnvFiles(
   environment: Environment,
   source: { files: readonly string[]; directory: string; from?: Position } & Pick<Reading, 'warn' | 'spend'>,
@@ -83,7 +96,7 @@ export function withEnvFiles(
   const values = new Map<string, string>();
   const variables = { lookup: (name: string) => environment.get(name), warn: source.warn };
   for (const file of files) {
-    // A Python virtual environment is often called .env.
+    // Skip the path if it is a directory, because Python virtual environments are often named `.env`.
     if (existsSync(`${file}/.`)) continue;
     readDotenv({ file, text: readText(file, source.from), spend: source.spend }, values, variables);
   }
@@ -128,12 +141,15 @@ function readDocument(document: Document, loading: Loading): Model {
   return { ...model, services: mapValues(model.services, (one, name) => extended({ name, one, source }, loading, [])) };
 }
 
-/** A document in which `extends` looks for a service. */
+/** A Compose document in which `extends` can look up a base service by name. */
 interface Source extends Document {
   readonly serviceNamed: (name: string) => Service | undefined;
 }
 
-/** @param chain the services that extend this one */
+/**
+ * Resolves a service's `extends` key recursively, and returns the service merged on top of its base.
+ * @param chain the services that extend this one, used to detect cycles
+ */
 function extended(
   { name, one, source }: { name: string; one: Service; source: Source },
   loading: Loading,
@@ -163,7 +179,10 @@ function countValues(value: unknown): number {
   return children.reduce<number>((sum, child) => sum + countValues(child), 1);
 }
 
-/** Only the services that are extended are read, with paths relative to their own file. */
+/**
+ * Loads another file as a source for `extends`. Only the services that are actually extended are validated, and their
+ * relative paths are resolved against that file's directory.
+ */
 function sourceOf(file: string, from: Position, loading: Loading): Source {
   const [parsed] = loading.documentsOf(file, from);
   if (!parsed) throw invalidFileError(from, `${file} is empty`);
@@ -186,7 +205,10 @@ function without<T>(value: T, paths: readonly Path[]): T {
   return buildDictionary(entries) as T;
 }
 
-/** Applies the defaults that depend on the project's directory, which an included project has of its own. */
+/**
+ * Applies the defaults that depend on the project directory: the build context, and the device path of bind volumes. An
+ * included project uses its own directory.
+ */
 function withDirectoryDefaults(model: Model, reading: Reading): Model {
   return {
     ...model,

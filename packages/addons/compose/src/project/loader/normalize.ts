@@ -1,4 +1,7 @@
-/** Makes explicit what a merged service implies: defaults, implicit dependencies, and the contents of its `env_file`s. */
+/**
+ * Normalizes a merged service: fills in defaults, adds implicit dependencies, and reads the variables of its
+ * `env_file`s.
+ */
 import { existsSync } from 'node:fs';
 import { type Position, type Spend, invalidFileError } from './document.ts';
 import { readDotenv, readRawEnv } from './dotenv.ts';
@@ -11,7 +14,7 @@ export interface ServiceContext {
   readonly environment: Environment;
   readonly warn: Warn;
   readonly spend: Spend;
-  /** Returns the position of a key of this service. */
+  /** Returns the source position (file and line) of a key within this service, for error messages. */
   readonly at: (...path: string[]) => Position;
 }
 
@@ -54,7 +57,10 @@ function impliedDependencies(service: Service) {
   ];
 }
 
-/** Reads `env_file` and `label_file`, over which `environment` and `labels` win. */
+/**
+ * Returns the service with the contents of its `env_file` and `label_file` merged into `environment` and `labels`.
+ * Values set directly in the service take precedence.
+ */
 export function withFilesRead({ env_file: envFiles = [], ...service }: Service, context: ServiceContext): Service {
   const { warn, spend, at } = context;
   const lookup = (name: string) => context.environment.get(name) ?? service.environment?.[name] ?? undefined;

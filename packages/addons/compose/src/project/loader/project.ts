@@ -1,4 +1,4 @@
-/** A loaded project, and the questions that commands ask of it. */
+/** Defines `Project`, a fully loaded Compose project, and the functions with which commands query and filter it. */
 import { readFileSync, statSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
@@ -11,23 +11,35 @@ export type ResourceKind = (typeof resourceKinds)[number];
 
 export interface Project extends Required<Pick<Model, 'name' | 'services' | ResourceKind>> {
   readonly directory: string;
-  /** The compose files that were named or found. Empty for a project that was read back from a cluster. */
+  /**
+   * The paths of the project's Compose files, whether specified or found by default. Empty for a project that was
+   * reconstructed from a cluster.
+   */
   readonly files: readonly string[];
-  /** The shell's variables over those of `.env`. */
+  /** The variables for interpolation: those from `.env`, overridden by the shell's environment. */
   readonly environment: ReadonlyMap<string, string>;
   /** The services that no active profile enables, or that were not selected. */
   readonly disabledServices: Dictionary<Service>;
-  /** The top-level `x-` keys. */
+  /** The Compose file's top-level extension fields, whose keys start with `x-`. */
   readonly extensions: Dictionary<unknown>;
-  /** Returns where a key was last set, or its nearest ancestor. */
+  /**
+   * Returns the file and line at which a key was last set. If the key is not set anywhere, returns the position of its
+   * closest ancestor.
+   */
   readonly positionOf: (path: Path) => Position;
 }
 
-/** Returns the image that a service runs. One that is only built is named as Compose names it. */
+/**
+ * Returns the name of the image that a service runs. A service with only `build` gets Docker Compose's default name,
+ * `<project>-<service>`.
+ */
 export const resolveServiceImage = (project: Project, name: string): string =>
   project.services[name]?.image || `${project.name}-${name}`.toLowerCase();
 
-/** @throws OperatingError `COMPOSE_NO_SERVICE` */
+/**
+ * Returns the enabled service with the given name.
+ * @throws OperatingError `COMPOSE_NO_SERVICE` if the project has no such enabled service
+ */
 export function requireService(project: Project, name: string): Service {
   const service = project.services[name];
   if (service) return service;
@@ -35,7 +47,10 @@ export function requireService(project: Project, name: string): Service {
   throw new OperatingError('COMPOSE_NO_SERVICE', `no such service: ${name} (the project has ${known || 'none'})`);
 }
 
-/** Disables all services but the named ones and, if asked, those that they depend on. No names means all. */
+/**
+ * Returns the project with only the named services enabled, plus their dependencies if `options.dependencies` is set.
+ * If `names` is empty, the project is returned unchanged.
+ */
 export function selectServices(
   project: Project,
   names: readonly string[],
@@ -77,13 +92,16 @@ export function withoutUnusedResources(project: Project): Project {
   return { ...project, ...Object.fromEntries(kept) };
 }
 
-/** Returns what `docker compose config` prints. Each `$` is doubled, so that the result can be loaded again. */
+/**
+ * Returns the project in the form that `docker compose config` prints. Each `$` is escaped as `$$`, so that the output
+ * can be loaded again.
+ */
 export function canonicalForm(project: Project): unknown {
   const document = { ...(printValue<Model>(composeFile, project) as object), ...project.extensions };
   return JSON.parse(JSON.stringify(document).replaceAll('$', () => '$$'));
 }
 
-/** Returns the services, each after those that it depends on. */
+/** Returns the project's services, ordered so that each comes after its dependencies. */
 export function inDependencyOrder(project: Project): readonly (readonly [name: string, service: Service])[] {
   const ordered = new Map<string, Service>();
   function visit(name: string): void {
@@ -96,7 +114,10 @@ export function inDependencyOrder(project: Project): readonly (readonly [name: s
   return [...ordered];
 }
 
-/** Reads a secret or a config. @throws OperatingError `COMPOSE_INVALID` */
+/**
+ * Returns the content of a top-level secret or config, from its file, its environment variable or its inline `content`.
+ * @throws OperatingError `COMPOSE_INVALID` if the file or the variable does not exist
+ */
 export function readSecretOrConfig(project: Project, section: 'secrets' | 'configs', name: string): Buffer {
   const { file, environment, content }: Project['configs'][string] = project[section][name] ?? {};
   const fail = (message: string) => invalidFileError(project.positionOf([section, name]), message);

@@ -1,10 +1,17 @@
-/** The shapes of single values. Numbers and booleans may be written as strings, since that is what interpolation yields. */
+/**
+ * Defines the parsers ("shapes") for scalar values in a Compose file. Numbers and booleans are also accepted as
+ * strings, because variable interpolation always produces strings.
+ */
 import { isAbsolute, join, resolve } from 'node:path';
 import { durationMs } from '@flotilla/base';
 import { type Node, invalidFileError } from './document.ts';
 import type { Reading, Shape } from './shapes.ts';
 
-/** @param parse returns undefined for a text that is not `meaning` */
+/**
+ * Creates a shape that parses a scalar value.
+ * @param meaning describes valid values in the error message, as in "must be an integer"
+ * @param parse converts the text, and returns undefined if it is invalid
+ */
 function scalar<T>(meaning: string, parse: (text: string, node: Node) => T | undefined): Shape<T> {
   return {
     read(node) {
@@ -20,7 +27,7 @@ function scalar<T>(meaning: string, parse: (text: string, node: Node) => T | und
 
 export const string = scalar('a string (quote it)', (text, node) => (node.type === 'string' ? text : undefined));
 
-/** Any scalar, as text. */
+/** A shape that accepts any scalar and returns it as a string. */
 export const text = scalar('a string, a number or a boolean', (value) => value);
 
 export const stringMatching = (pattern: RegExp, meaning: string): Shape<string> =>
@@ -47,7 +54,7 @@ export const deviceCount = scalar('all or an integer', (value) =>
   value === 'all' ? -1 : /^-?\d+$/.test(value) ? Number(value) : undefined,
 );
 
-/** In a string, the digits are octal. */
+/** A shape for file permissions. A quoted value is parsed as octal digits, and a YAML number is used as it is. */
 export const fileMode: Shape<number> = {
   ...scalar('a file mode such as 0440', (value, node) => {
     if (node.type === 'number') return /^\d+$/.test(value) ? Number(value) : undefined;
@@ -57,7 +64,10 @@ export const fileMode: Shape<number> = {
   printsZero: true,
 };
 
-/** Returns the bytes of a size such as `512m` or `1.5GiB`. All units are powers of 1024. */
+/**
+ * Parses a size such as `512m` or `1.5GiB` to bytes. All units are powers of 1024. Returns undefined if the size is
+ * malformed.
+ */
 export function parseBytes(size: string): number | undefined {
   const [, number, unit] = /^(-1|\d+(?:\.\d*)?|\.\d+) ?(?:([kmgtp])(?:i?b)?|b)?$/.exec(size.toLowerCase()) ?? [];
   return number === undefined ? undefined : Math.trunc(Number(number) * 1024 ** ' kmgtp'.indexOf(unit ?? ' '));
@@ -65,7 +75,10 @@ export function parseBytes(size: string): number | undefined {
 
 export const bytes: Shape<number> = { ...scalar('a size such as 512m', parseBytes), print: String };
 
-/** In milliseconds. Compose adds days and weeks to Go's units. */
+/**
+ * A shape that parses a duration to milliseconds. Like Docker Compose, it accepts days (`d`) and weeks (`w`) in
+ * addition to Go's units.
+ */
 export const duration: Shape<number> = {
   ...scalar('a duration such as 1m30s', (value) =>
     durationMs(
@@ -91,7 +104,10 @@ export function absolutePath(given: string, { directory, home }: Pick<Reading, '
 
 export const path: Shape<string> = { read: (node, reading) => absolutePath(string.read(node, reading), reading) };
 
-/** A build context is a path, unless it is a URL, a Git repository or another service. */
+/**
+ * Resolves a build context to an absolute path. URLs, Git repositories and `service:` references are returned
+ * unchanged.
+ */
 export function contextPath(given: string, reading: Reading): string {
   return /:\/\/|^(git@|github\.com\/|service:)/.test(given) ? given : absolutePath(given, reading);
 }

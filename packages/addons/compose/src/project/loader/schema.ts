@@ -1,6 +1,7 @@
 /**
- * Every key of the Compose Specification, as Docker Compose 5.5 reads, merges and prints it. Canonical values keep the file's key names.
- * Paths are absolute, durations are milliseconds, and sizes are bytes.
+ * The schema of every key in the Compose Specification, describing how Docker Compose 5.5 parses, merges and prints it.
+ * Parsed values keep the key names of the file. Paths are absolute, durations are in milliseconds, and sizes are in
+ * bytes.
  */
 import { type Node, invalidFileError } from './document.ts';
 import {
@@ -49,7 +50,10 @@ function assignment(item: string): readonly [name: string, value: string | null]
 const strings = list(string);
 const stringSet = uniqueByKey(strings);
 const labels = dictionary(text, (item) => [assignment(item)[0], assignment(item)[1] ?? '']);
-/** A name without a value is `null`, until it is looked up in the project's environment. */
+/**
+ * The shape of `environment` and build `args`. A variable listed without a value is `null` until it is later looked up
+ * in the project's environment.
+ */
 const variables = dictionary(replacedOnMerge(nullable(text)), assignment);
 const command = alwaysPrinted(replacedOnMerge(orShort(nullable(strings), splitWords)), null);
 
@@ -126,7 +130,10 @@ const watchRule = struct(
 );
 export type WatchRule = ValueOf<typeof watchRule>;
 
-/** Compose prints these with the names of its Go fields. */
+/**
+ * Wraps a shape so that its keys are printed capitalized. Docker Compose prints the `blkio_config` entries that way,
+ * using the names of its Go struct fields.
+ */
 function capitalized<T>(shape: Shape<T>): Shape<T> {
   const capitalize = ([key, value]: [string, unknown]) => [key.replace(/^./, (c) => c.toUpperCase()), value] as const;
   return {
@@ -212,7 +219,10 @@ const healthcheck = struct({
 
 const logging = struct({ driver: string, options: dictionary(text) });
 type Logging = ValueOf<typeof logging>;
-/** One driver's options mean nothing to another. */
+/**
+ * Merges two `logging` sections. If they name different drivers, the override replaces the base entirely, because
+ * options are specific to a driver.
+ */
 const mergeLogging = (base: Logging, override: Logging): Logging =>
   base.driver && override.driver && base.driver !== override.driver ? override : mergeValues(logging, base, override);
 
@@ -253,7 +263,7 @@ const ports = uniqueByKey<Port>(
 const bindOptions = struct({
   selinux: oneOf('z', 'Z'),
   propagation: string,
-  /** Default: true, if there is a `bind` at all. */
+  /** Whether a missing source directory is created on the host. Default: true if the mount has a `bind` section. */
   create_host_path: withZero(boolean),
   recursive: oneOf('enabled', 'disabled', 'writable', 'readonly'),
 });
@@ -397,7 +407,10 @@ export const service = struct({
 });
 export type Service = ValueOf<typeof service>;
 
-/** A top-level network, volume, secret or config. It may be empty, and may use the old spelling `external: {name: …}`. */
+/**
+ * Wraps the shape of a top-level network, volume, secret or config, so that it also accepts an empty value and the
+ * deprecated syntax `external: {name: …}`.
+ */
 function resource<T extends object>(shape: Shape<T>): Shape<T> {
   function read(node: Node, reading: Reading): T {
     const entries = new Map(node.type === 'null' ? [] : readMappingEntries(node));

@@ -1,6 +1,7 @@
 /**
- * The combinators in which `schema.ts` describes a Compose file. A shape says all that there is to know about a key: how each of its
- * spellings is read into one canonical value, how an override is merged into that value, and how `config` prints it.
+ * Defines the combinators with which `schema.ts` describes a Compose file. A `Shape` fully describes one key: how each
+ * of its syntaxes is parsed into one canonical value, how an override is merged into that value, and how
+ * `compose config` prints it.
  */
 import { stableJson } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
@@ -8,7 +9,7 @@ import { type Node, type Spend, invalidFileError } from './document.ts';
 import type { Warn } from './interpolation.ts';
 
 export interface Reading {
-  /** The base of relative paths. */
+  /** The directory against which relative paths are resolved. */
   readonly directory: string;
   readonly home: string;
   readonly warn: Warn;
@@ -16,16 +17,21 @@ export interface Reading {
 }
 
 export interface Shape<T> {
-  /** @throws OperatingError `COMPOSE_INVALID` */
+  /**
+   * Parses a YAML node into the canonical value.
+   * @throws OperatingError `COMPOSE_INVALID` if the node is not valid for this shape
+   */
   read(node: Node, reading: Reading): T;
-  /** Default: the override replaces the base. */
+  /** Merges the value from an override file into the base value. Default: the override replaces the base. */
   merge?(base: T, override: T): T;
   print?(value: T): unknown;
-  /** Zero, false and empty values are printed only if this is set. */
+  /**
+   * If true, `compose config` prints the key even if its value is zero, false or empty. Such keys are normally omitted.
+   */
   readonly printsZero?: boolean;
-  /** Printed when the key is absent. */
+  /** The value that `compose config` prints for this key if it is not set. Default: the key is omitted. */
   readonly absent?: unknown;
-  /** `null` is a value. Elsewhere it is the same as leaving the key out. */
+  /** If true, `null` is a meaningful value for this key. Otherwise `null` is treated as if the key were absent. */
   readonly takesNull?: boolean;
 }
 
@@ -56,7 +62,7 @@ export const alwaysPrinted = <T>(shape: Shape<T>, absent: unknown): Shape<T> => 
   absent,
 });
 
-/** Adds a short syntax: a scalar is read by `parse`. */
+/** Extends a shape with a short syntax: a string or number is parsed by `parse`, and any other value by `shape`. */
 export function orShort<T>(
   shape: Shape<T>,
   parse: (text: string, node: Node, reading: Reading) => NoInfer<T>,
@@ -85,7 +91,10 @@ export function readMappingEntries(node: Node): ReadonlyMap<string, Node> {
   return node.entries;
 }
 
-/** An override appends the items that the base lacks. */
+/**
+ * Returns the shape of a list. When files are merged, the override's items are appended unless the base already
+ * contains them.
+ */
 export function list<T>(item: Shape<T>): Shape<readonly T[]> {
   return {
     read: (node, reading) => readSequenceItems(node).map((one) => item.read(one, reading)),
@@ -97,7 +106,10 @@ export function list<T>(item: Shape<T>): Shape<readonly T[]> {
   };
 }
 
-/** An item replaces an earlier one with the same key, in its place. */
+/**
+ * Wraps a list shape so that its items are unique by `keyOf`. A later item replaces an earlier item with the same key,
+ * at the earlier item's position.
+ */
 export function uniqueByKey<T>(shape: Shape<readonly T[]>, keyOf: (item: T) => unknown = (item) => item): typeof shape {
   const distinct = (items: readonly T[]): T[] => [...new Map(items.map((item) => [keyOf(item), item])).values()];
   return {
@@ -107,13 +119,16 @@ export function uniqueByKey<T>(shape: Shape<readonly T[]>, keyOf: (item: T) => u
   };
 }
 
-/** A single string stands for a list of one. */
+/** Wraps a list shape so that it also accepts a single string, as a list of one item. */
 export function orOne<T>(shape: Shape<readonly T[]>): typeof shape {
   const asList = (node: Node): Node => (node.type === 'string' ? { ...node, type: 'list', items: [node] } : node);
   return { ...shape, read: (node, reading) => shape.read(asList(node), reading) };
 }
 
-/** A mapping with keys of the user's choice. With `parseItem` it may also be written as a list. */
+/**
+ * Returns the shape of a mapping with user-defined keys. If `parseItem` is given, the mapping may also be written as a
+ * list of strings, such as `KEY=value`.
+ */
 export function dictionary<T>(
   value: Shape<T>,
   parseItem?: (text: string, node: Node, reading: Reading) => readonly [string, NoInfer<T>],
@@ -147,7 +162,10 @@ type Struct<F extends Fields, R extends keyof F> = { readonly [K in keyof F]?: V
   readonly [K in R]: ValueOf<F[K]>;
 };
 
-/** A mapping with known keys. Those that begin with `x-` are ignored. */
+/**
+ * Returns the shape of a mapping with a fixed set of keys. Unknown keys are rejected, except for `x-` extension keys,
+ * which are ignored.
+ */
 export function struct<F extends Fields, R extends keyof F & string = never>(
   fields: F,
   required: readonly R[] = [],

@@ -1,4 +1,7 @@
-/** Parsers for the one-line forms of ports, volumes, devices, hosts and commands. Each throws `COMPOSE_INVALID`. */
+/**
+ * Parses the short (single-string) syntax of ports, volumes, devices, extra hosts and commands. Each parser throws
+ * `COMPOSE_INVALID` on malformed input.
+ */
 import { isIP } from 'node:net';
 import { posix } from 'node:path';
 import { type Position, invalidFileError } from './document.ts';
@@ -30,7 +33,8 @@ export function parsePorts(spec: string, position: Position, { spend }: Reading)
     protocol,
     target: targets.first + index,
     ...(address !== '' && { host_ip: address }),
-    // A range of host ports for one container port means any one of them.
+    // If a range of host ports is given for a single container port, keep the whole range: it means that any one of
+    // those ports may be used.
     ...(hosts && { published: hosts.length > targets.length ? host : String(hosts.first + index) }),
   }));
 }
@@ -79,7 +83,10 @@ export function parseHosts(spec: string, position: Position): string[] {
   return addresses.split(',').map((address) => `${host}=${address.replace(/^\[(.*)\]$/, '$1')}`);
 }
 
-/** Splits a command into words by the shell's rules of quoting. No shell runs it, and Compose drops all from the first operator on. */
+/**
+ * Splits a command string into words using shell quoting rules. The command is not run by a shell, so, as in Docker
+ * Compose, everything from the first shell operator (such as `;` or `|`) onward is dropped.
+ */
 export function splitWords(command: string, position: Position, { warn }: Reading): string[] {
   const token = /(\s+)|'([^']*)'|"((?:[^"\\]|\\[^])*)"|(`[^`]*`|\$\([^()]*\))|(\\[^]|[^'"`()\\;&|<>])|([;&|<>])/y;
   const unescape = (text: string): string =>
@@ -92,8 +99,9 @@ export function splitWords(command: string, position: Position, { warn }: Readin
       throw invalidFileError(position, 'unbalanced quotes or parentheses; quote them, or write the command as a list');
     const [, space, single, double, substitution, plain, operator] = match;
     if (operator !== undefined) {
-      warn(position, `no shell runs this command, so all from "${operator}" on is dropped; use sh -c '…'`);
-      // The 2 of `2>file` belongs to the operator.
+      warn(position, `no shell runs this command, so everything from "${operator}" on is dropped; use sh -c '…'`);
+      // Also drop a file descriptor number before `>`, such as the 2 in `2>file`, because it is part of the
+      // redirection.
       if (operator === '>' && /^\d/.test(word ?? '')) word = undefined;
       break;
     }

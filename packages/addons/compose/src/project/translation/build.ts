@@ -1,9 +1,12 @@
-/** The keys of a build whose absence would change what goes into the image, and the comparison of platforms. */
+/**
+ * Checks a service's `build` section for unsupported keys that cannot be ignored because they affect the image's
+ * content, and compares platforms with this machine's.
+ */
 import { invalidFileError } from '../loader/document.ts';
 import type { Project } from '../loader/project.ts';
 import { isZero } from '../loader/shapes.ts';
 
-/** Other spellings of architectures, among them Node's. */
+/** Maps alternative architecture names, including those of Node.js, to the names that Docker uses. */
 const architectures: Readonly<Record<string, string>> = {
   x64: 'amd64',
   x86_64: 'amd64',
@@ -13,7 +16,10 @@ const architectures: Readonly<Record<string, string>> = {
 
 export const machineArchitecture = architectures[process.arch] ?? process.arch;
 
-/** @param platform e.g. `linux/arm64/v8`, `amd64` or `linux` */
+/**
+ * Returns true if a Docker platform string matches this machine's architecture.
+ * @param platform for example `linux/arm64/v8`, `amd64` or `linux`
+ */
 export function isMachinePlatform(platform: string): boolean {
   const [architecture = machineArchitecture] = platform
     .toLowerCase()
@@ -23,8 +29,9 @@ export function isMachinePlatform(platform: string): boolean {
 }
 
 /**
- * Refuses a build that would use another network or other sources than the file says, or yield an image for another platform.
- * @throws OperatingError `COMPOSE_INVALID`
+ * Rejects a build that Flotilla cannot run as the Compose file specifies, because it would use a different network or
+ * different sources, or produce an image for a different platform.
+ * @throws OperatingError `COMPOSE_INVALID` if the build uses such a setting
  */
 export function checkBuild(project: Project, name: string): void {
   const { platform, build = {} } = project.services[name] ?? {};
@@ -44,7 +51,9 @@ export function checkBuild(project: Project, name: string): void {
   if (build.platforms?.length && !build.platforms.some(isMachinePlatform)) refuse(['build', 'platforms'], only);
 }
 
-/** Returns the keys of a build that are honored only in part, with what is missing. */
+/**
+ * Returns the `build` keys of a service that are only partially supported, each with a description of the limitation.
+ */
 export function findBuildLimits(project: Project, name: string): readonly (readonly [key: string, text: string])[] {
   const { network, platforms = [] } = project.services[name]?.build ?? {};
   const limits = {

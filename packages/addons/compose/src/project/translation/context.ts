@@ -1,60 +1,72 @@
-/** The context that the parts of the translation share, and the metadata of their objects. */
+/**
+ * Defines the context shared by all parts of the translation from a Compose project to Kubernetes objects, and builds
+ * the metadata of those objects.
+ */
 import { type KubeObject, type StringMap, labelProblems } from '@flotilla/api';
 import { toObjectName } from '../../stack-service/names.ts';
 import type { Project } from '../loader/project.ts';
 
-/** On all objects that `flotilla compose up` writes: the project's namespace. */
+/** The label on every object that `flotilla compose up` writes. Its value is the project's namespace. */
 export const projectLabel = 'compose.flotilla.dev/project';
 
 export const projectNamespace = (project: Project): string => toObjectName(project.name);
 
-/** An `external` volume, secret or config, which must exist. */
+/**
+ * A volume, secret or config that the Compose file declares `external`, and that must therefore already exist in the
+ * cluster.
+ */
 export interface External {
   readonly kind: 'PersistentVolumeClaim' | 'Secret' | 'ConfigMap';
   readonly name: string;
-  /** For a claim: the volume's name in Docker. */
+  /** The volume's Docker name. Set only if `kind` is PersistentVolumeClaim. */
   readonly volume?: string;
 }
 
-/** A volume with a `name` or `external`, which another project may have already. */
+/** A volume that has an explicit `name` or is `external`, and so may already exist in another project. */
 export interface SharedVolume {
-  /** Its name in Docker. */
+  /** The volume's Docker name, which is the same across projects. */
   readonly name: string;
-  /** The name of its claim in the project's namespace. */
+  /** The name of the volume's PersistentVolumeClaim in the project's namespace. */
   readonly claim: string;
   readonly isExternal: boolean;
 }
 
-/** A network that the project's services are on. */
+/** A Docker network to which at least one of the project's services is attached. */
 export interface ProjectNetwork {
-  /** Its name in Docker, by which other projects join it. */
+  /** The network's Docker name, which other projects use to join it. */
   readonly name: string;
-  /** Its name in the project's StackServices. */
+  /** The name by which the project's StackServices refer to the network. */
   readonly ownName: string;
-  /** `default`: the file gives it no name, so it is not meant to be shared. */
+  /**
+   * How the network got its name. `default` means that the Compose file sets no name, so the network is not meant to be
+   * shared with other projects.
+   */
   readonly naming: 'default' | 'named' | 'external';
   readonly isInternal: boolean;
   readonly wantsIpv6: boolean;
-  /** The CIDR of a service's fixed address. For an external network it is that address alone. */
+  /**
+   * The CIDR of the subnet that contains a service's fixed address. For an external network, whose subnet is unknown,
+   * it is the address itself as a /32.
+   */
   readonly subnet?: string | undefined;
 }
 
 export interface Context {
   readonly project: Project;
-  /** Whether the cluster is one of `flotilla up`. */
+  /** True if the target is a local cluster started by `flotilla up`. */
   readonly isLocal: boolean;
-  /** Whether the service's nodes see this machine's files. */
+  /** True if the nodes that run the service can access this machine's file system. */
   readonly sharesFiles: boolean;
-  /** This machine's node, for a service that must run there although the cluster has other machines. */
+  /** The name of this machine's node. Set if the service must run on this machine in a multi-machine cluster. */
   readonly node?: string | undefined;
-  /** Reports that a key has no effect, or not its usual one. */
+  /** Records a warning that the Compose key at `path` is ignored or behaves differently than in Docker. */
   readonly warn: (path: readonly string[], message: string) => undefined;
   readonly addObject: (object: KubeObject) => void;
   readonly addExternal: (external: External) => void;
   readonly addVolume: (volume: SharedVolume) => void;
-  /** Called for each service on the network. */
+  /** Records a network that the project uses. It is called once for each service that is attached to the network. */
   readonly addNetwork: (network: ProjectNetwork) => void;
-  /** Asks for a directory on this machine. */
+  /** Records a bind mount's source directory that must be created on this machine. */
   readonly addDirectory: (path: string) => void;
 }
 
@@ -68,7 +80,10 @@ export function projectObjectMetadata(
   return { name, namespace, labels, ...(Object.keys(annotations).length > 0 && { annotations }) };
 }
 
-/** Docker's labels become annotations, whose keys have stricter rules. */
+/**
+ * Converts Docker labels to Kubernetes annotations. Annotation keys have stricter rules, so labels with invalid keys
+ * are dropped with a warning.
+ */
 export function labelsToAnnotations(
   labels: StringMap | undefined,
   path: readonly string[],

@@ -1,8 +1,14 @@
-/** The keys that the translation or the build looks at. Any other key that is set gets a warning, so a key that the loader learns is never silently ignored. */
+/**
+ * Lists the Compose keys that the translation or the image build supports. Any other key that is set produces a
+ * warning, so a key that is added to the loader is never silently ignored.
+ */
 import { isRecord } from '@flotilla/base';
 import { isZero } from '../loader/shapes.ts';
 
-/** A key with all below it, or some of its own keys. `*` stands for any key, and lists are looked through. */
+/**
+ * A tree of supported keys. `true` covers a key and everything under it, and a nested object lists the supported
+ * subkeys. `*` matches any key. For a list, the tree applies to each item.
+ */
 interface Keys {
   readonly [key: string]: true | Keys;
 }
@@ -17,7 +23,8 @@ const service: Keys = {
     pull_policy read_only restart runtime scale security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty
     ulimits user userns_mode uts volumes_from working_dir`),
   build: {
-    // A cache from elsewhere would only save time.
+    // `cache_from` is listed although it is not implemented. It would only speed up the build, so ignoring it needs no
+    // warning.
     ...all(`args cache_from context dockerfile dockerfile_inline isolation labels network no_cache no_cache_filter platforms pull
       tags target`),
     secrets: all('source target'),
@@ -36,7 +43,8 @@ const service: Keys = {
   networks: { '*': all('aliases ipv4_address') },
   volumes: {
     ...all('consistency read_only source target type'),
-    // No container has an SELinux label, so `:z` has nothing to do.
+    // `selinux` (`:z`) is accepted without a warning. Containers have no SELinux labels here, so there is nothing to
+    // relabel.
     bind: all('create_host_path propagation selinux'),
     tmpfs: all('size'),
     volume: all('nocopy subpath'),
@@ -56,12 +64,12 @@ const honored: Keys = {
   configs: { '*': all('content environment external file labels name') },
 };
 
-/** Returns the paths of the keys that are set and have no effect. */
+/** Returns the paths of all keys that are set in `value` but are not supported. */
 export function ignoredKeys(value: unknown, keys: Keys = honored): readonly (readonly string[])[] {
   if (Array.isArray(value)) return value.flatMap((item) => ignoredKeys(item, keys));
   return Object.entries(isRecord(value) ? value : {}).flatMap(([key, child]) => {
     const below = keys['*'] ?? keys[key];
-    // For this key, 0 is a setting and not the default.
+    // Zero and empty values count as unset, except for `mem_swappiness`, where 0 is an explicit setting.
     if (below === true || (isZero(child) && key !== 'mem_swappiness')) return [];
     return below ? ignoredKeys(child, below).map((path) => [key, ...path]) : [[key]];
   });

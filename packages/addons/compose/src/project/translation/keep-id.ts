@@ -1,6 +1,8 @@
 /**
- * A service that runs as the user beside a bind mount keeps the user's ids, and the node prepares its named volumes for that. The services that
- * share those volumes must then keep the ids too, whichever starts first, so they all get the annotation that asks for it.
+ * Decides which services get the keep-id annotation, which maps the host user's UID and GID to the same IDs inside the
+ * container. A service needs this mapping if it runs as the host user and has a bind mount, and the node then converts
+ * the file ownership in its named volumes to match. All services that share those volumes need the same mapping,
+ * regardless of which starts first, so they all get the annotation.
  */
 import { dockerAnnotations } from '@flotilla/api';
 import { type Project, withServices } from '../loader/project.ts';
@@ -16,9 +18,10 @@ const hasAnnotation = ({ annotations, labels }: Service): boolean =>
   ({ ...annotations, ...labels })[dockerAnnotations.keepId] === 'true';
 
 /**
- * Gives the annotation to the services with `userns_mode: keep-id`. As in Podman, they also run as the user unless they have a `user`:
- * the files of their root would belong to a subordinate id.
- * @param user `UID:GID`; undefined unless the nodes are an ordinary user's, on this machine
+ * Adds the keep-id annotation to services with `userns_mode: keep-id`. As in Podman, those services also run as the
+ * host user unless they set `user`, because files created by the container's root would belong to a subordinate ID on
+ * the host.
+ * @param user the host user's `UID:GID`; undefined unless the nodes run on this machine as a non-root user
  */
 export function applyUserNamespaceMode(project: Project, user: string | undefined): Project {
   return withServices(project, (service) =>
@@ -28,20 +31,26 @@ export function applyUserNamespaceMode(project: Project, user: string | undefine
   );
 }
 
-/** A user's name, and the image's own user, are known only to the node. */
+/**
+ * Returns true if the service's `user` key, or an environment variable such as `PUID`, is set to the numeric `uid`.
+ * User names and the image's default user are not detected, because only the node can resolve them.
+ */
 function runsAs({ user = '', environment = {} }: Service, uid: number): boolean {
   const variables = Object.entries(environment).filter(([name]) => /(UID|USER_?ID)$/i.test(name));
   return [user.split(':')[0], ...variables.map(([, value]) => value)].includes(String(uid));
 }
 
-/** Returns the functions that tell what the services of a project mount, and which of them keep the ids of the user `uid`. */
+/**
+ * Returns helper functions that report which volumes and bind mounts a service of the project has, and whether it needs
+ * the keep-id mapping for the host user `uid`.
+ */
 function inspectMounts(project: Project, uid: number) {
   const all = { ...project.services, ...project.disabledServices };
   const mountsOf = ({ volumes = [], volumes_from: sources = [] }: Service): readonly Mount[] => [
     ...volumes,
     ...sources.flatMap((entry) => all[entry.split(':')[0] ?? '']?.volumes ?? []),
   ];
-  // A named volume with a device is a bind mount.
+  // A named volume with the driver option `device` is really a bind mount, so treat it as one.
   const isBind = ({ type, source = '' }: Mount): boolean =>
     type === 'bind' || project.volumes[source]?.driver_opts?.['device'] !== undefined;
   const hasBind = (service: Service): boolean => mountsOf(service).some(isBind);
@@ -58,9 +67,10 @@ function inspectMounts(project: Project, uid: number) {
 }
 
 /**
- * Returns the project with the annotation on the services that need it. The services that a command has not selected count too.
- * Otherwise `run` and `up SERVICE` would take the annotation away, and so restart a service.
- * @param uid that of the user who runs the command, if the nodes see that user's files
+ * Returns the project with the keep-id annotation added to services that share a volume with a keep-id service.
+ * Services that the command has not selected are considered too. Otherwise `run` and `up SERVICE` would remove the
+ * annotation from a service, which would restart it.
+ * @param uid the UID of the user who runs the command; undefined unless the nodes can access that user's files
  */
 export function withKeptIds(project: Project, uid: number | undefined): Project {
   if (uid === undefined || uid === 0) return project;
@@ -69,25 +79,27 @@ export function withKeptIds(project: Project, uid: number | undefined): Project 
   const sharers = (service: Service): readonly Service[] =>
     services.filter((other) => other !== service && volumesOf(other).some((name) => volumesOf(service).includes(name)));
   const keeping = new Set(services.filter((service) => keepsIds(service) && sharers(service).length > 0));
-  // The iteration also visits the entries that it adds.
+  // Iterating over a Set also visits entries added during the loop, so this finds services that share volumes
+  // indirectly too.
   for (const service of keeping) for (const other of sharers(service)) keeping.add(other);
   return withServices(project, (service) => (keeping.has(service) ? withAnnotation(service) : service));
 }
 
 interface OneOffChange {
-  /** The project as its file has it. */
+  /** The project as the Compose file defines it, before the flags of `compose run` were applied. */
   readonly original: Project;
-  /** The service that the flags of `run` have changed. */
+  /** The name of the service to which the flags of `compose run` were applied. */
   readonly name: string;
-  /** That of the user who runs the command, if the nodes see that user's files. */
+  /** The UID of the user who runs the command. Undefined unless the nodes can access that user's files. */
   readonly uid: number | undefined;
   readonly warn: (message: string) => void;
 }
 
 /**
- * The flags of `run` can make a container keep the user's ids although its service does not, or give one that keeps them another service's
- * volume. The node would then convert the owners in its volumes for good, even under a running service. Returns the changed project with the
- * annotation that forbids that for the volumes of others.
+ * Returns the project with an annotation on the one-off container that forbids the node to convert file ownership in
+ * volumes that other services use. The flags of `compose run` can give a container the keep-id mapping although its
+ * service does not have it, or mount another service's volume into a keep-id container. Without the annotation, the
+ * node would then permanently change the ownership in those volumes, even while a service is using them.
  */
 export function protectVolumesOfServices(changed: Project, { original, name, uid, warn }: OneOffChange): Project {
   const [oneOff, service] = [changed.services[name], original.services[name]];
@@ -99,7 +111,7 @@ export function protectVolumesOfServices(changed: Project, { original, name, uid
   const { all } = inspectMounts(withKeptIds(original, uid), uid);
   const isProtected = (volume: string): boolean => {
     const users = Object.entries(all).filter(([, other]) => volumesOf(other).includes(volume));
-    // A volume that no service of the file mounts may be another project's.
+    // Protect a volume that no service in the Compose file mounts, because it may belong to another project.
     if (users.length === 0) return true;
     return !users.every(([key, other]) => keepsIds(other) || runsAs(other, uid) || (key === name && !hasOtherUser));
   };
@@ -107,7 +119,7 @@ export function protectVolumesOfServices(changed: Project, { original, name, uid
   if (volumes.length === 0) return changed;
   if (keepsIds(oneOff))
     warn(
-      `a volume's owners are not converted for \`run\`, so uid ${uid} and root may have changed places in ${volumes.join(', ')}`,
+      `file ownership in volumes is not converted for \`run\`, so uid ${uid} and root may appear swapped in ${volumes.join(', ')}`,
     );
   const claims = volumes.map((volume) => volumeClaimName(changed, volume)).join();
   const annotations = { ...oneOff.annotations, [dockerAnnotations.protectedClaims]: claims };

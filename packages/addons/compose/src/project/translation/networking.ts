@@ -1,4 +1,4 @@
-/** The keys of a service for its networks and names. */
+/** Translates a Compose service's keys for networks, hostnames and DNS. */
 import { isIP } from 'node:net';
 import { ipNumber, parseIpRange } from '@flotilla/base';
 import { toObjectName } from '../../stack-service/names.ts';
@@ -9,14 +9,16 @@ import type { Service } from '../loader/schema.ts';
 import type { Context } from './context.ts';
 import { type Subject, givenEntries, unlessEmpty } from './subject.ts';
 
-/** The limit of resolv.conf. */
+/** The maximum number of name servers that resolv.conf supports. */
 const nameServersMax = 3;
 
 const allServices = (project: Project) => ({ ...project.services, ...project.disabledServices });
 
 /**
- * Returns the service whose network this one has, which may be itself.
- * @throws OperatingError `COMPOSE_INVALID`
+ * Returns the name and definition of the service whose network namespace the given service uses, following
+ * `network_mode: service:…` and `container:…`. Without such a mode, that is the service itself.
+ * @throws OperatingError `COMPOSE_INVALID` if the referenced service is not in the project, or the references form a
+ *   cycle
  */
 export function findNetworkOwner({ name, service, context, refuse }: Subject): readonly [string, Service] {
   const services = Object.entries(allServices(context.project));
@@ -30,7 +32,7 @@ export function findNetworkOwner({ name, service, context, refuse }: Subject): r
       services.find(isTarget) ??
       refuse('network_mode', `${target} is not in this project, and the service must not run outside of its network`);
   }
-  return refuse('network_mode', "the services use each other's networks in a circle");
+  return refuse('network_mode', "the services refer to each other's networks in a cycle");
 }
 
 export function translateNetworking(subject: Subject): Partial<Task> {
@@ -41,9 +43,11 @@ export function translateNetworking(subject: Subject): Partial<Task> {
   if (mode === 'none') return { ...namesOf(subject), networkMode: 'loopback' };
   if (ownerName !== name) {
     for (const key of ['hostname', 'domainname', 'extra_hosts', 'dns', 'dns_search', 'dns_opt'] as const) {
-      if (service[key]?.length) subject.refuse(key, `the service has the network of ${ownerName}: set the key there`);
+      if (service[key]?.length)
+        subject.refuse(key, `the service shares the network of ${ownerName}: set this key on that service`);
     }
-    // The owner's name resolves to the address that they share.
+    // Use the hostname of the service that owns the network namespace, because that name resolves to the address that
+    // both services share.
     const networkService = toObjectName(ownerName);
     return { hostname: owner.hostname || networkService, networkMode: 'service', networkService };
   }
@@ -53,7 +57,10 @@ export function translateNetworking(subject: Subject): Partial<Task> {
   return { ...namesOf(subject), networks };
 }
 
-/** Says how the node of a local cluster differs from the machine, and what to write. See docs/decisions/compose-host-network.md. */
+/**
+ * Returns warnings for `network_mode: host` on a local cluster. They explain how the node's network differs from the
+ * machine's, and what to configure instead. See docs/decisions/compose-host-network.md.
+ */
 function describeNodeNetwork({ ports = [] }: Service): readonly string[] {
   const served = [...new Set(ports.map(({ target }) => target))].join(', ');
   return [
@@ -80,7 +87,7 @@ function namesOf({ service, warn, refuse }: Subject): Partial<Task> {
   const servers = givenEntries(service.dns);
   for (const server of servers?.slice(nameServersMax) ?? [])
     warn('dns', `${server} is ignored: a service has at most ${nameServersMax} name servers`);
-  // For Docker, "." stands for no search domain.
+  // Strip the trailing dot. This also drops the entry ".", which in Docker means no search domain.
   const domains = givenEntries(service.dns_search?.map((domain) => domain.toLowerCase().replace(/\.$/, '')));
   for (const domain of domains ?? []) {
     const isValid = domain.split('.').every((label) => /^_?[a-z0-9]([-\w]{0,61}[a-z0-9])?$/.test(label));
@@ -96,16 +103,21 @@ function namesOf({ service, warn, refuse }: Subject): Partial<Task> {
   };
 }
 
-/** Any other `network_mode` is the name of a network in Docker. */
+/**
+ * Returns the network attachment for a `network_mode` that is not one of the special modes. Docker treats such a value
+ * as the name of a network.
+ */
 function attachmentByMode(mode: string, subject: Subject): NetworkAttachment {
   const { project, addNetwork } = subject.context;
   if (mode.includes(':')) subject.refuse('network_mode', `${mode} is not supported`);
   const name = mode === 'default' ? 'bridge' : mode;
   const [key] = Object.entries(project.networks).find(([, network]) => network.name === name) ?? [];
   if (key !== undefined) return attachmentOf(key, subject);
-  // A key of the file may be the same word, and mean another network.
+  // Add a suffix if the Compose file has a network key with the same name, because that key refers to a different
+  // network.
   const ownName = toObjectName(name in project.networks ? `${name}.mode` : name);
-  // Each project has a `bridge` of its own. On a shared one, the name `db` would also lead to the databases of other projects.
+  // Do not share the `bridge` network between projects. If it were shared, a name such as `db` would also resolve to
+  // other projects' databases.
   if (name !== 'bridge') addNetwork({ name, ownName, naming: 'external', isInternal: false, wantsIpv6: false });
   return { name: ownName, aliases: aliasesOf([], subject) };
 }
@@ -144,7 +156,10 @@ function aliasesOf(own: readonly string[], { name, service, context, warn }: Sub
   return unlessEmpty([...new Set(names)].filter((alias) => alias !== toObjectName(name) && isValid(alias)));
 }
 
-/** Options of Docker's drivers that keep traffic from somewhere or encrypt it, with the values that do not. */
+/**
+ * Docker network driver options that restrict or encrypt traffic. Each maps to a pattern for the values that impose no
+ * restriction, and so are safe to ignore.
+ */
 const restrictingOptions: ReadonlyMap<string, RegExp> = new Map([
   ['com.docker.network.bridge.enable_icc', /^(true|1)$/],
   ['com.docker.network.bridge.enable_ip_masquerade', /^(true|1)$/],
@@ -153,7 +168,11 @@ const restrictingOptions: ReadonlyMap<string, RegExp> = new Map([
   ['encrypted', /^false$/],
 ]);
 
-/** @throws OperatingError `COMPOSE_INVALID` if the services would be on another kind of network, or on a more open one */
+/**
+ * Checks a top-level network's driver and options, and warns about those that are ignored.
+ * @throws OperatingError `COMPOSE_INVALID` if ignoring a setting would put the services on a different type of network
+ *   or a less restricted one
+ */
 function checkNetwork(key: string, { project, warn }: Context): void {
   const { driver, driver_opts: options = {}, enable_ipv4: ipv4, ipam = {} } = project.networks[key] ?? {};
   const path = (...keys: string[]): string[] => ['networks', key, ...keys];
@@ -164,7 +183,8 @@ function checkNetwork(key: string, { project, warn }: Context): void {
         project.positionOf(position),
         'not supported, and the network would be more open without it',
       );
-    // There is no bridge on the machine that could have a name.
+    // The bridge name option is ignored without a warning, because no bridge interface is created on the machine for
+    // the network.
     if (!restrictingOptions.has(option) && option !== 'com.docker.network.bridge.name')
       warn(position, 'ignored: not supported');
   }
@@ -173,9 +193,9 @@ function checkNetwork(key: string, { project, warn }: Context): void {
   if (driver && driver !== 'bridge' && driver !== 'overlay') {
     const problem =
       driver === 'macvlan' || driver === 'ipvlan'
-        ? "the services would have the machine's address in your LAN, past the rules for their own addresses or their VLAN: " +
+        ? "the services would use the machine's address on your LAN, bypassing any rules for their own addresses or their VLAN: " +
           'remove the driver, ipam and ipv4_address, and publish their ports with `ports`'
-        : 'the traffic would take another way';
+        : 'the traffic would take a different route than with this driver';
     throw invalidFileError(project.positionOf(path('driver')), `not supported, and ${problem}`);
   }
   if (ipam.config?.length) {
@@ -184,7 +204,10 @@ function checkNetwork(key: string, { project, warn }: Context): void {
   }
 }
 
-/** An external network does not say what its subnet is, so the result is then the address alone, as a /32. */
+/**
+ * Returns the subnet, from the network's `ipam` configuration, that contains a fixed address. An external network has
+ * no known subnet, so for it the result is the address itself as a /32.
+ */
 function findSubnet(key: string, address: string, { context, refuse }: Subject): string {
   const { external, ipam } = context.project.networks[key] ?? {};
   if (isIP(address) !== 4) refuse('networks', `"${address}" is not an IPv4 address`);

@@ -1,4 +1,7 @@
-/** The container of `compose run`: a service with the changes that the flags ask for, as a StackService of its own. */
+/**
+ * Builds the one-off container of `compose run`: a separate StackService, copied from a service of the project and
+ * modified by the command's flags.
+ */
 import { readFileSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { borrowedAnnotation, toObjectName } from '../../stack-service/names.ts';
@@ -11,7 +14,7 @@ import { type Reading, buildDictionary } from '../loader/shapes.ts';
 import { parseMount, parsePorts, splitWords } from '../loader/short-syntax.ts';
 import { nameAnnotation } from './service.ts';
 
-/** The flags of `compose run` that change the service, as they were typed. */
+/** The flags of `compose run` that override the service's settings, as unparsed strings from the command line. */
 export interface ServiceOverrides {
   readonly command: readonly string[];
   readonly entrypoint?: string | undefined;
@@ -27,12 +30,18 @@ export interface ServiceOverrides {
   readonly capDrop?: readonly string[] | undefined;
 }
 
-/** The shell in which the flags were typed. Unlike in the file, a relative path starts at its directory. */
+/**
+ * The environment of the shell in which the command runs. Relative paths in flags are resolved against its working
+ * directory, not against the Compose file's directory.
+ */
 export interface Shell extends Pick<Reading, 'directory' | 'home'> {
   readonly warn: (message: string) => void;
 }
 
-/** Returns the project with one service changed. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Returns the project with the flags of `compose run` applied to the named service.
+ * @throws OperatingError `INVALID_OPTIONS` if a flag's value is malformed
+ */
 export function overrideService(project: Project, name: string, flags: ServiceOverrides, shell: Shell): Project {
   const { command, capAdd = [], capDrop = [] } = flags;
   const service = requireService(project, name);
@@ -50,7 +59,8 @@ export function overrideService(project: Project, name: string, flags: ServiceOv
   const isReplaced = (target: string): boolean => mounts.some((mount) => mount.target === target);
   const changed: Service = {
     ...service,
-    // As with the key `entrypoint`, the flag discards the command.
+    // `--entrypoint` also clears the service's command, just as the Compose key `entrypoint` clears the image's
+    // command.
     ...(entrypoint && { entrypoint, command: null }),
     ...(command.length > 0 && { command }),
     ...(flags.user && { user: flags.user }),
@@ -67,7 +77,8 @@ export function overrideService(project: Project, name: string, flags: ServiceOv
     cap_add: [...(service.cap_add ?? []).filter((one) => !capDrop.includes(one)), ...capAdd],
     cap_drop: [...(service.cap_drop ?? []).filter((one) => !capAdd.includes(one)), ...capDrop],
   };
-  // As in Docker, a volume that the file does not declare is created under the name that was typed.
+  // As in Docker, a `--volume` that the Compose file does not declare is created with exactly the given name, without
+  // the project prefix.
   const typed = mounts.flatMap((mount) =>
     mount.type === 'volume' && 'source' in mount && mount.source
       ? [[mount.source, { name: mount.source, labels: { [borrowedAnnotation]: 'true' } }] as const]
@@ -79,14 +90,20 @@ export function overrideService(project: Project, name: string, flags: ServiceOv
   };
 }
 
-/** A volume of the file may also be given by its name in Docker, such as `shop_data` for the key `data`. */
+/**
+ * If the mount refers to a volume of the Compose file by its Docker name, such as `shop_data`, replaces that name with
+ * the volume's key, such as `data`.
+ */
 function withVolumeKey(mount: Mount, { volumes }: Project): Mount {
   const { type, source } = mount;
   if (type !== 'volume' || !source || source in volumes) return mount;
   return { ...mount, source: Object.keys(volumes).find((key) => volumes[key]?.name === source) ?? source };
 }
 
-/** `--env` wins over `--env-from-file`. A name without a value takes that of the shell or of `.env`, if there is one. */
+/**
+ * Returns the environment variables from `--env-from-file` and `--env`, where `--env` takes precedence. A name without
+ * a value gets its value from the shell or `.env`, and is omitted if neither sets it.
+ */
 function readVariables({ env = [], envFromFile = [] }: ServiceOverrides, { environment }: Project, shell: Shell) {
   const variables = new Map<string, string>();
   for (const file of envFromFile) {
@@ -109,37 +126,50 @@ function parseLabel(label: string): readonly [string, string] {
   return [name, value];
 }
 
-/** No service can have a colon in its name. */
+/**
+ * The prefix of a one-off container's key in `ProjectState`. It cannot collide with a service name, because those
+ * cannot contain a colon.
+ */
 const keyPrefix = 'run:';
 
-/** Returns the key that a one-off container has among the services of a `ProjectState`. */
+/** Returns the key under which a one-off container is stored in a `ProjectState`. */
 export const oneOffKey = (name: string): string => keyPrefix + name;
 
-/** Returns the name of the one-off container with this key, or undefined for the key of a service. */
+/**
+ * Returns the name of the one-off container that has the given `ProjectState` key, or undefined if the key belongs to a
+ * regular service.
+ */
 export const oneOffNameOf = (key: string): string | undefined =>
   key.startsWith(keyPrefix) ? key.slice(keyPrefix.length) : undefined;
 
 export interface OneOffOptions {
-  /** The container's name, by which the other containers reach it. */
+  /** The one-off container's name, which is also its DNS name for other containers. */
   readonly name: string;
   readonly tty: boolean;
   readonly isDetached: boolean;
   readonly isRemoved: boolean;
-  /** Whether it also answers to the names of its service. */
+  /** If true, the DNS name and aliases of the service also resolve to this container (`--use-aliases`). */
   readonly usesAliases: boolean;
 }
 
-/** An attached client removes its container itself, once it has the exit code. A detached one must only see whether it has started. */
+/**
+ * How long after a `--rm` container exits the controller deletes it. An attached client normally deletes the container
+ * itself after reading the exit code, so that delay is a long fallback. A detached client only needs time to see that
+ * the container started.
+ */
 const removalDelaySeconds = { attached: 60, detached: 5 };
 
-/** Turns a translated service into a container that runs once. All else in its task stays. */
+/**
+ * Converts a translated service into the StackService of a one-off container, which runs once and is never restarted.
+ * The task's other settings are preserved.
+ */
 export function toOneOff({ metadata, spec, ...type }: StackService, options: OneOffOptions): StackService {
   const { name, tty, isDetached, isRemoved, usesAliases } = options;
   const { task, ports, dependsOn } = spec;
   const key = oneOffKey(name);
   const networks = task.networks?.map((network) => ({
     ...network,
-    // The fixed address stays the service's.
+    // A one-off container does not get the fixed IP address, which remains assigned to the service.
     address: undefined,
     aliases: [name, ...(usesAliases ? [metadata.name, ...(network.aliases ?? [])] : [])],
   }));
@@ -153,9 +183,11 @@ export function toOneOff({ metadata, spec, ...type }: StackService, options: One
         tty,
         stdin: true,
         restart: { condition: 'none' },
-        // Nothing waits for its health, and its program may not be the one that the check is for.
+        // Disable the health check. Nothing waits for a one-off container to be healthy, and it may run a different
+        // program than the one the check is meant for.
         healthcheck: { test: ['NONE'] },
-        // The kubelet would run the hook before the client lets the program start, and the hook may wait for the program. So the client runs it.
+        // For an attached container, the client runs the postStart hook instead of the kubelet. The kubelet would run
+        // the hook before the client lets the program start, which would deadlock if the hook waits for the program.
         postStart: isDetached ? task.postStart : undefined,
       },
       ports,
@@ -168,6 +200,6 @@ export function toOneOff({ metadata, spec, ...type }: StackService, options: One
       },
     },
   };
-  // JSON has no `undefined`.
+  // The JSON round trip removes all properties that are `undefined`.
   return JSON.parse(JSON.stringify(object)) as StackService;
 }

@@ -1,4 +1,7 @@
-/** On a cluster of several machines, some services mean the one on which the command runs. They are placed there. */
+/**
+ * Finds the services that depend on the machine where the command runs, because they use its addresses or files. In a
+ * multi-machine cluster, those services are pinned to that machine's node.
+ */
 import { statSync } from 'node:fs';
 import type { Project } from '../loader/project.ts';
 import type { Service } from '../loader/schema.ts';
@@ -11,15 +14,17 @@ export const namedVolumesOf = ({ volumes = [] }: Service): readonly string[] =>
   volumes.flatMap(({ type, source }) => (type === 'volume' && source ? source : []));
 
 /**
- * The services that use this machine's addresses or the project's files, and those that share a volume with them, which lies on one node.
- * A service that says where it runs is left alone.
+ * Returns the names of the services that must run on this machine: those that use its addresses or the project's files,
+ * and those that share a named volume with such a service, since a volume is stored on one node. Global services and
+ * services with placement constraints are never pinned.
  */
 export function pinnedServices(project: Project): ReadonlySet<string> {
   const candidates = Object.entries({ ...project.services, ...project.disabledServices }).filter(
     ([, service]) => !isGlobalService(service) && !service.deploy?.placement?.constraints?.length,
   );
   const pinned = new Map(candidates.filter(([, service]) => needsMachine(service, project)));
-  // The iteration also visits the entries that it adds.
+  // Iterating over a Map also visits entries added during the loop, so this pins services that share volumes indirectly
+  // too.
   for (const service of pinned.values()) {
     const volumes = namedVolumesOf(service);
     for (const [name, other] of candidates)
@@ -28,7 +33,10 @@ export function pinnedServices(project: Project): ReadonlySet<string> {
   return new Set(pinned.keys());
 }
 
-/** A file that is only read can be copied to any node. */
+/**
+ * Returns true if the service publishes a port on a specific host address, or bind-mounts a path inside the project
+ * directory. A read-only mount of a single file does not count, because the file can be copied to any node.
+ */
 function needsMachine({ ports = [], volumes = [] }: Service, { directory }: Project): boolean {
   const isCopied = (source: string): boolean => statSync(source, { throwIfNoEntry: false })?.isFile() === true;
   return (

@@ -1,4 +1,4 @@
-/** The published ports of a service. */
+/** Translates the `ports` of a Compose service into the published ports of a StackService. */
 import { isLoopbackAddress } from '@flotilla/base';
 import type { PublishedPort } from '../../stack-service/stack-service.ts';
 import type { Port } from '../loader/schema.ts';
@@ -13,21 +13,22 @@ export function translatePorts(subject: Subject): readonly PublishedPort[] | und
   const { ports = [] } = service;
   if (ports.length === 0) return undefined;
   const [owner, { network_mode: mode }] = findNetworkOwner(subject);
-  if (owner !== name) refuse('ports', `the service has the network of ${owner}: publish the ports there`);
+  if (owner !== name) refuse('ports', `the service shares the network of ${owner}: publish the ports on that service`);
   if (mode === 'none' || (mode === 'host' && !context.isLocal)) return warn('ports', `ignored in network mode ${mode}`);
   const translated = ports.map((port) => portOf(port, subject));
-  // A service on the machine's network would answer at the port that it listens at.
+  // In network mode host, ignore the mapping and publish each container port under the same number on localhost, as if
+  // the service were really on the machine's network.
   const served =
     mode === 'host'
       ? translated.map(({ target, protocol }) => ({ target, published: target, protocol, hostIP: localhost }))
       : translated;
-  // `0.0.0.0:80:80` and `[::]:80:80` are one port here.
+  // Remove duplicates. For example, `0.0.0.0:80:80` and `[::]:80:80` translate to the same port.
   return [...new Map(served.map((port) => [JSON.stringify(port), port])).values()];
 }
 
 function portOf({ target, published = '', protocol, mode, host_ip: address }: Port, subject: Subject): PublishedPort {
   const { choose, refuse } = subject;
-  // Any port of a range will do.
+  // For a range of host ports, any port is acceptable, so use the first.
   const [, first = '0'] = /^(?:(\d+)(?:-\d+)?)?$/.exec(published) ?? refuse('ports', `"${published}" is not a port`);
   if (target < 1 || Math.max(target, Number(first)) > 65_535) refuse('ports', 'a port must be from 1 to 65535');
   return {
@@ -39,7 +40,10 @@ function portOf({ target, published = '', protocol, mode, host_ip: address }: Po
   };
 }
 
-/** Undefined for all addresses. A local cluster opens nothing to the network. */
+/**
+ * Returns the host IP to which a published port is bound, or undefined for the cluster's default of all addresses. A
+ * local cluster never exposes a port to the network, so it serves every requested address on localhost only.
+ */
 function hostAddressOf(address: string, { context: { isLocal }, warn }: Subject): string | undefined {
   const isPrivate = isLoopbackAddress(address);
   if (address !== localhost && (isLocal || isPrivate))

@@ -1,4 +1,7 @@
-/** The keys of a service that shape its process: its init process, signals, limits, sysctls and hooks. */
+/**
+ * Translates the keys of a Compose service that configure its process: command, init process, stop signal, limits,
+ * sysctls and lifecycle hooks.
+ */
 import { constants } from 'node:os';
 import { type StringMap, type Ulimit, kernelMaxPids } from '@flotilla/api';
 import type { Task } from '../../stack-service/stack-service.ts';
@@ -7,7 +10,7 @@ import { type Subject, toWholeSeconds, unlessEmpty } from './subject.ts';
 const lastSignal = 64;
 /** SIGRTMIN as the C library defines it on Linux. */
 const firstRealTimeSignal = 34;
-/** The default of the kubelet's `--pod-max-pids`. */
+/** The default per-pod process limit, that is, the default of the kubelet's `--pod-max-pids`. */
 const usualPodMaxPids = 4096;
 
 export function translateProcess(subject: Subject): Partial<Task> {
@@ -16,7 +19,7 @@ export function translateProcess(subject: Subject): Partial<Task> {
   if (workingDir && !workingDir.startsWith('/')) refuse('working_dir', 'must be an absolute path');
   if (service.pre_start?.length) refuse('pre_start', 'not supported: use a service that this one depends on');
   return {
-    // For Docker, an entrypoint of one empty word is none.
+    // In Docker, the entrypoint `[""]` clears the image's entrypoint, just like an empty list.
     entrypoint: entrypoint?.length === 1 && entrypoint[0] === '' ? [] : (entrypoint ?? undefined),
     command: service.command ?? undefined,
     workingDir: workingDir || undefined,
@@ -39,7 +42,7 @@ function ulimitsOf({ service }: Subject): readonly Ulimit[] {
   );
 }
 
-/** For Docker, a negative limit is none. */
+/** Returns the service's process limit, or undefined if it has none. As in Docker, a negative limit means unlimited. */
 function maxPidsOf({ service, warn }: Subject): number | undefined {
   const limit = service.pids_limit || service.deploy?.resources?.limits?.pids || 0;
   if (limit < 0 || limit > usualPodMaxPids) {
@@ -49,7 +52,10 @@ function maxPidsOf({ service, warn }: Subject): number | undefined {
   return limit > 0 ? Math.min(limit, kernelMaxPids) : undefined;
 }
 
-/** Like Docker, it allows the sysctls of the namespaces that the container has for itself. */
+/**
+ * Validates and returns the service's sysctls. As in Docker, a sysctl is allowed only if it belongs to a network or IPC
+ * namespace that the container does not share.
+ */
 function sysctlsOf({ service, refuse }: Subject): StringMap | undefined {
   const { sysctls, network_mode: mode = '', ipc } = service;
   for (const name of Object.keys(sysctls ?? {})) {
@@ -63,7 +69,10 @@ function sysctlsOf({ service, refuse }: Subject): StringMap | undefined {
   return sysctls;
 }
 
-/** Returns a name with `SIG`, or the number of a real-time signal. */
+/**
+ * Normalizes the service's `stop_signal` to a name such as `SIGTERM`. Real-time and numeric signals are returned as a
+ * number in a string.
+ */
 function stopSignalOf({ service: { stop_signal: given }, refuse }: Subject): string | undefined {
   if (!given) return undefined;
   const name = given.toUpperCase().replace(/^SIG/, '');
@@ -76,7 +85,11 @@ function stopSignalOf({ service: { stop_signal: given }, refuse }: Subject): str
 
 const quote = (word: string): string => `'${word.replaceAll("'", String.raw`'\''`)}'`;
 
-/** A container has one hook of each kind, so several commands, a directory and variables need a shell. */
+/**
+ * Returns a single command that runs the service's `post_start` or `pre_stop` hooks. A Kubernetes container has only
+ * one hook of each kind, so multiple hooks, or a hook with a working directory or environment, are wrapped in
+ * `/bin/sh -c`.
+ */
 function hookCommand(key: 'post_start' | 'pre_stop', { service, refuse }: Subject): readonly string[] | undefined {
   const hooks = (service[key] ?? []).filter(({ command }) => command?.length);
   if (hooks.some(({ user, privileged }) => (user && user !== service.user) || (privileged && !service.privileged)))

@@ -1,6 +1,7 @@
 /**
- * The keys of a service that give or take rights. A right that is not granted gets a warning. A restriction that is not applied is
- * refused, because the service would run with more rights than its author has allowed.
+ * Translates the keys of a Compose service that grant or restrict privileges. A privilege that cannot be granted
+ * produces a warning. A restriction that cannot be applied is an error, because the service would otherwise run with
+ * more privileges than its author intended.
  */
 import type { Task } from '../../stack-service/stack-service.ts';
 import { type Subject, givenEntries, unlessEmpty } from './subject.ts';
@@ -9,7 +10,7 @@ export function translateSecurity(subject: Subject): Partial<Task> {
   const { service, warn } = subject;
   checkIsolation(subject);
   const groups = givenEntries(service.group_add)?.flatMap((group) =>
-    /^\d+$/.test(group) ? Number(group) : (warn('group_add', `${group} is ignored: give its number`) ?? []),
+    /^\d+$/.test(group) ? Number(group) : (warn('group_add', `${group} is ignored: use the numeric group ID`) ?? []),
   );
   return {
     user: service.user || undefined,
@@ -51,7 +52,7 @@ function securityOptionsOf({ service, warn, refuse }: Subject): Pick<Task, 'noNe
       if (value === 'unconfined') unconfined.add(key);
       else if (value !== 'builtin') refuse('security_opt', `the service would run without the profile of ${option}`);
     }
-    // No container has an SELinux label.
+    // `label=disable` needs no warning, because containers have no SELinux labels here anyway.
     else if (key !== 'label' || value !== 'disable') warn('security_opt', `${option} is ignored: not supported`);
   }
   if (noNewPrivileges && service.privileged)

@@ -1,4 +1,4 @@
-/** One service of a project as a StackService. */
+/** Translates one service of a Compose project into a StackService. */
 import { buildRestartPolicy } from '../../plan/subject.ts';
 import { toObjectName } from '../../stack-service/names.ts';
 import {
@@ -19,7 +19,7 @@ import { translateSecurity } from './security.ts';
 import { translateStorage } from './storage.ts';
 import { type Subject, unlessAllUndefined, createSubject, toWholeSeconds, unlessEmpty } from './subject.ts';
 
-/** On a StackService: its name in the compose file. */
+/** The StackService annotation that holds the service's original name in the Compose file. */
 export const nameAnnotation = 'compose.flotilla.dev/name';
 
 const conditions = {
@@ -28,7 +28,7 @@ const conditions = {
   service_completed_successfully: 'completed',
 } as const;
 
-/** The period of the kernel's CPU quota, in microseconds. */
+/** The default period of the kernel's CPU quota, in microseconds, used if `cpu_period` is not set. */
 const defaultCpuPeriod = 100_000;
 
 export function translateService(name: string, service: Service, context: Context): StackService {
@@ -38,10 +38,11 @@ export function translateService(name: string, service: Service, context: Contex
   const task = taskOf(subject);
   for (const { action } of service.develop?.watch ?? []) {
     if (!service.build && action === 'rebuild')
-      subject.warn('develop.watch', 'rebuild brings no files into a service without a build');
+      subject.warn('develop.watch', 'the action rebuild cannot update the files of a service that has no build');
   }
   const [owner] = findNetworkOwner(subject);
-  // `network_mode: container:NAME` implies no dependency in the loader.
+  // Add a dependency on the service that owns the network namespace. The loader adds it for
+  // `network_mode: service:NAME`, but not for `container:NAME`.
   const implied = owner === name ? {} : { [owner]: { condition: 'service_started', required: true } as const };
   const dependsOn = Object.entries({ ...implied, ...service.depends_on })
     .filter(([other]) => other in project.services)
@@ -66,7 +67,8 @@ export function translateService(name: string, service: Service, context: Contex
       replicaName: service.container_name ? undefined : `${project.name}-${name}`,
       endpointMode: subject.choose('deploy.endpoint_mode', deploy.endpoint_mode, ['vip', 'dnsrr']),
       dependsOn: unlessEmpty(dependsOn),
-      // Compose replaces all containers at once, whatever becomes of them.
+      // Without `update_config`, behave like Docker Compose: replace all containers at once, and continue even if the
+      // new ones fail.
       update: policyOf('update_config', subject) ?? { parallelism: 0, monitorSeconds: 0, failureAction: 'continue' },
       rollback: policyOf('rollback_config', subject),
     },
@@ -133,12 +135,15 @@ function healthcheckOf({ healthcheck = {} }: Service): Task['healthcheck'] {
     timeoutSeconds: toWholeSeconds(healthcheck.timeout),
     retries: healthcheck.retries || undefined,
     startPeriodSeconds: toWholeSeconds(healthcheck.start_period),
-    // Docker uses it only during the start period.
+    // Set the start interval only if there is a start period, because Docker uses it only during that period.
     startIntervalSeconds: healthcheck.start_period ? toWholeSeconds(healthcheck.start_interval) : undefined,
   });
 }
 
-/** Compose's default is not to restart. A service that uses Swarm's modes or rolling updates gets Swarm's default. */
+/**
+ * Returns the service's restart policy. If none is set, the service is not restarted, as in Docker Compose. However, a
+ * service that uses Swarm's modes or rolling updates gets Swarm's default policy, for which this returns undefined.
+ */
 function restartOf(subject: Subject): RestartPolicy | undefined {
   const { service, choose } = subject;
   const { restart, deploy = {} } = service;
@@ -166,7 +171,10 @@ function placementOf(subject: Subject): Task['placement'] {
   });
 }
 
-/** A node pulls the image for its own platform, and emulates no other. */
+/**
+ * Converts the service's `platform` to a placement constraint on the node's architecture. A platform other than this
+ * machine's is ignored with a warning, because nodes pull images for their own platform and do not emulate others.
+ */
 function platformConstraints({ service: { platform }, context, warn }: Subject): readonly string[] {
   if (!platform) return [];
   if (!isMachinePlatform(platform))

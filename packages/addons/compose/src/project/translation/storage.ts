@@ -1,4 +1,7 @@
-/** A service's volumes, secrets and configs, with the claims, Secrets and ConfigMaps behind them. */
+/**
+ * Translates a service's volumes, secrets and configs into mounts, and builds the PersistentVolumeClaims, Secrets and
+ * ConfigMaps that back them.
+ */
 import { isUtf8 } from 'node:buffer';
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, posix } from 'node:path';
@@ -21,7 +24,10 @@ import { type Context, labelsToAnnotations, projectObjectMetadata } from './cont
 import { isGlobalService, namedVolumesOf } from './pinning.ts';
 import { type Subject, givenEntries, unlessEmpty } from './subject.ts';
 
-/** The only key of each Secret and ConfigMap, also of an external one. */
+/**
+ * The data key under which a Secret or ConfigMap stores its content. External Secrets and ConfigMaps must use this key
+ * too.
+ */
 export const contentKey = 'content';
 const contentMaxBytes = 1024 * 1024;
 
@@ -45,8 +51,9 @@ export function translateStorage(subject: Subject): { mounts: Mount[]; files: Fi
 }
 
 /**
- * Returns the project with `volumes_from` replaced by the mounts that it stands for.
- * @throws OperatingError `COMPOSE_INVALID` if a volume can't be shared: a backup would silently find an empty directory
+ * Returns the project with each `volumes_from` expanded into the mounts of the referenced service.
+ * @throws OperatingError `COMPOSE_INVALID` if one of those volumes cannot be shared. Ignoring it would be dangerous: a
+ *   backup container would silently see an empty directory.
  */
 export function withInheritedVolumes(project: Project, warn: Context['warn']): Project {
   const services = { ...project.services, ...project.disabledServices };
@@ -82,7 +89,10 @@ function deviceOf(device: NonNullable<Service['devices']>[number], subject: Subj
   return { type: 'device', source, target: posix.resolve('/', target) };
 }
 
-/** The namespace already says which project a claim belongs to, so a default name loses its prefix. */
+/**
+ * Returns the PersistentVolumeClaim name for a volume of the Compose file. The project prefix of Docker's default
+ * volume name is dropped, because the namespace already identifies the project.
+ */
 export function volumeClaimName(project: Project, key: string): string {
   const name = project.volumes[key]?.name ?? key;
   return toObjectName(name === `${project.name}_${key}` ? key : name);
@@ -157,7 +167,8 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
     context.addDirectory(source);
     return hostPath;
   }
-  // A path outside of the project, such as /etc/localtime, means the node's own.
+  // A path outside the project directory, such as /etc/localtime, is taken to mean that path on whichever node runs the
+  // service.
   if (!`${source}/`.startsWith(`${project.directory}/`)) return hostPath;
   const stats = statSync(source, { throwIfNoEntry: false });
   if (!stats?.isFile() || stats.size > contentMaxBytes) {
@@ -170,17 +181,26 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
   return { kind: 'Secret', name, key: contentKey, target, mode: stats.mode & 0o111 ? 0o555 : undefined };
 }
 
-/** Docker Compose sends no such file to a remote engine, so the user does not expect a stranger's project to name one. */
+/**
+ * Warns if a file that will be copied to the cluster is outside the project directory. Docker Compose never sends such
+ * files to a remote engine, so a user would not expect a third-party project to upload them.
+ */
 function warnIfOutsideProject(file: string, path: readonly string[], { project, warn }: Context): void {
   const realPath = realpathSync(file);
   if (posix.relative(realpathSync(project.directory), realPath).startsWith('../'))
     warn(path, `${realPath} is outside the project, and is copied to the cluster`);
 }
 
-/** Every tmpfs is writable for all users, so it suits any `uid` and `gid`. */
+/**
+ * Matches the tmpfs options that need no warning. `uid` and `gid` are accepted because every tmpfs is writable by all
+ * users anyway.
+ */
 const usualTmpfsOption = /^(r[ow]|(no)?exec|(no)?suid|nodev|mode=[01]?777|[ug]id=\d+|)$/;
 
-/** As in Docker, a tmpfs is `noexec` and `nosuid`, unless `exec` or `suid` is the last option that speaks of it. */
+/**
+ * Returns the mount flags of a tmpfs. As in Docker, `noexec` and `nosuid` are set by default. Each is removed if `exec`
+ * or `suid` appears in `options` and is not followed by its negation.
+ */
 function tmpfsFlags(options: readonly string[]): readonly MountFlag[] | undefined {
   const isLifted = (flag: MountFlag): boolean =>
     options.lastIndexOf(flag.slice('no'.length)) > options.lastIndexOf(flag);
@@ -225,7 +245,10 @@ function fileOf(
   return { ...mount, name: addContent({ kind, stem: source, content, annotations }, context) };
 }
 
-/** Returns the object's name. It has a hash of the content, so that a change replaces the replicas. */
+/**
+ * Adds an immutable Secret or ConfigMap with the given content to the translation, and returns its name. The name
+ * includes a hash of the content, so that changing the content replaces the service's pods.
+ */
 function addContent(
   file: { kind: FileMount['kind']; stem: string; content: Buffer; annotations?: StringMap },
   { project, addObject }: Context,

@@ -1,18 +1,30 @@
-/** The translation's context, narrowed to one service, and the small conversions that all its parts use. */
+/**
+ * Defines `Subject`, the translation context for a single service, and small conversion functions that all parts of the
+ * translation use.
+ */
 import { invalidFileError } from '../loader/document.ts';
 import type { Service } from '../loader/schema.ts';
 import { isZero } from '../loader/shapes.ts';
 import type { Context } from './context.ts';
 
-/** Keys are dotted paths below the service. */
+/**
+ * The service being translated, with functions that report problems in it. Their `key` parameter is a dotted path
+ * within the service, such as `deploy.mode`.
+ */
 export interface Subject {
   readonly name: string;
   readonly service: Service;
   readonly context: Context;
   readonly warn: (key: string, message: string) => undefined;
-  /** For a value that is invalid, or that must not be ignored. @throws OperatingError `COMPOSE_INVALID` */
+  /**
+   * Rejects the value at `key`, because it is invalid, or unsupported and unsafe to ignore.
+   * @throws OperatingError `COMPOSE_INVALID` always
+   */
   readonly refuse: (key: string, message: string) => never;
-  /** @throws OperatingError `COMPOSE_INVALID` if `value` is none of `choices` */
+  /**
+   * Returns `value` narrowed to one of `choices`, or undefined if it is not set.
+   * @throws OperatingError `COMPOSE_INVALID` if `value` is not one of `choices`
+   */
   readonly choose: <const T extends string>(key: string, value: string | undefined, choices: T[]) => T | undefined;
 }
 
@@ -38,10 +50,13 @@ export const toWholeSeconds = (ms: number | undefined): number | undefined => (m
 
 export const unlessEmpty = <T>(value: T): T | undefined => (isZero(value) ? undefined : value);
 
-/** Returns a list without its empty entries, which come from variables that are not set; undefined if none is left. */
+/**
+ * Returns the list without empty strings, which result from interpolating unset variables. Returns undefined if no
+ * entries remain.
+ */
 export const givenEntries = (list: readonly string[] | undefined): readonly string[] | undefined =>
   unlessEmpty(list?.filter((entry) => entry !== ''));
 
-/** Returns undefined for an object without a defined value. */
+/** Returns the object unchanged, or undefined if all its properties are undefined. */
 export const unlessAllUndefined = <T extends object>(value: T): T | undefined =>
   Object.values(value).some((one) => one !== undefined) ? value : undefined;

@@ -1,4 +1,7 @@
-/** Turns a project into the objects that describe it. It reads the files that the project names, and changes nothing. */
+/**
+ * Translates a Compose project into the Kubernetes objects that represent it. It reads the files that the project
+ * references, but writes nothing to disk or to the cluster.
+ */
 import type { KubeObject } from '@flotilla/api';
 import { findSpecProblems } from '../../plan/problems.ts';
 import type { StackService } from '../../stack-service/stack-service.ts';
@@ -14,21 +17,24 @@ import { translateService } from './service.ts';
 import { withInheritedVolumes } from './storage.ts';
 
 export interface Translation {
-  /** Keyed by their names in the file, each after those that it depends on. */
+  /**
+   * The StackServices, keyed by their service names in the Compose file, and ordered so that each comes after its
+   * dependencies.
+   */
   readonly services: ReadonlyMap<string, StackService>;
-  /** The claims, Secrets and ConfigMaps. */
+  /** The PersistentVolumeClaims, Secrets and ConfigMaps that the services use. */
   readonly objects: readonly KubeObject[];
   readonly externals: readonly External[];
   readonly sharedVolumes: readonly SharedVolume[];
-  /** A network with fixed addresses in several subnets is listed for each. */
+  /** The networks that the services use. A network with fixed addresses in several subnets appears once per subnet. */
   readonly networks: readonly ProjectNetwork[];
-  /** The sources of bind mounts that have to be created. */
+  /** The source directories of bind mounts that do not exist yet and must be created. */
   readonly directories: readonly string[];
-  /** One for each key that is not honored, with its file and line. */
+  /** One warning, with file and line, for each Compose key that is ignored or only partially supported. */
   readonly warnings: readonly string[];
 }
 
-/** Returns the warnings about `build` alone. */
+/** Returns only the warnings about the `build` sections of the project's services. */
 export function buildWarnings(project: Project): readonly string[] {
   const ignored = ignoredKeys({ services: mapValues(project.services, ({ build }) => ({ build })) });
   return [
@@ -41,7 +47,11 @@ export function buildWarnings(project: Project): readonly string[] {
   ];
 }
 
-/** @throws OperatingError `COMPOSE_INVALID` */
+/**
+ * Translates a loaded Compose project into StackServices and their supporting objects.
+ * @throws OperatingError `COMPOSE_INVALID` if the project has an invalid setting, or an unsupported one that is unsafe
+ *   to ignore
+ */
 export function translate(given: Project, { sharesFiles, node }: Pick<Context, 'sharesFiles' | 'node'>): Translation {
   const objects = new Map<string, KubeObject>();
   const externals: External[] = [];
@@ -75,7 +85,8 @@ export function translate(given: Project, { sharesFiles, node }: Pick<Context, '
     if (!service.image && !service.build)
       throw invalidFileError(position, 'needs an image or a build: providers are not supported');
     const own = pinned?.has(name) ? { ...context, sharesFiles: true, node } : context;
-    // JSON has no `undefined`, and the spec is compared with the stored one.
+    // The JSON round trip removes `undefined` properties, so that the spec can later be compared with the one stored in
+    // the cluster.
     const object = JSON.parse(JSON.stringify(translateService(name, service, own))) as StackService;
     const problems = findSpecProblems(object.spec);
     if (problems.length > 0) throw invalidFileError(position, problems.join('; '));

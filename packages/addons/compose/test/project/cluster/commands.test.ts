@@ -1,4 +1,7 @@
-/** These tests check what `up`, `stop`, `restart`, `down` and `volumes` write to a cluster. The tests play the controller and the kubelet. */
+/**
+ * These tests check what the Compose commands `up`, `stop`, `restart`, `down` and `volumes` write to a cluster. No
+ * controller or kubelet runs, so the tests create the pods and write the statuses themselves.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -78,7 +81,7 @@ function openProject(t: Test) {
       const usual = { project, imageIds: new Map<string, string>(), recreates: true, forced: [], renewsVolumes: false };
       return applyProject(site, translate(project, { sharesFiles: true }), { ...usual, ...options });
     },
-    /** Returns for each service how often its replicas have been replaced. */
+    /** Returns each service's `forceUpdate` counter, which is the number of times its replicas have been replaced. */
     runs: async () =>
       Object.fromEntries(
         [...(await readState(site))].map(([name, { object }]) => [name, object.spec.task.forceUpdate]),
@@ -103,7 +106,10 @@ function openProject(t: Test) {
       await api.resource(pods).delete({ namespace, name }, { gracePeriodSeconds: 0 });
       await settle();
     },
-    /** Makes `web` a service that an earlier version has started. */
+    /**
+     * Makes `web` look like a running service that an earlier Flotilla version started: it has a pod, but no
+     * `retention`.
+     */
     async forgetRetention(): Promise<void> {
       const object = await get('web');
       await api
@@ -120,7 +126,7 @@ function openProject(t: Test) {
 }
 
 await t.test(
-  '`up` creates the namespace, the directories and the objects, and then the services in their order',
+  'compose up creates the namespace, bind directories, claims, Secrets and ConfigMaps, and then the services in dependency order',
   async (t) => {
     const { server, site } = openProject(t);
     const writes: string[] = [];
@@ -161,21 +167,24 @@ configs: {site: {content: a}}`);
   },
 );
 
-await t.test('`up` replaces the replicas that have changed, and those that restart with them', async (t) => {
-  const { up, runs, get, names } = openProject(t);
-  const built = (id: string) => ({ imageIds: new Map([['my_db', id]]) });
-  await up(chain, built('one'));
-  t.strictSame(await names(namespaces), ['shop']);
-  await up(chain, { ...built('two'), recreates: false });
-  t.strictSame(await runs(), { cache: 0, my_db: 0, web: 0 }, '--no-recreate');
-  await up(chain, { ...built('one'), forced: ['cache'] });
-  t.strictSame(await runs(), { cache: 1, my_db: 0, web: 0 }, '--force-recreate cache');
-  await up(chain, built('two'));
-  t.strictSame(await runs(), { cache: 1, my_db: 1, web: 1 }, 'a new image of my_db');
-  t.strictSame((await get('my-db-e0a37')).spec.task.labels, { 'compose.flotilla.dev/image-id': 'two' });
-});
+await t.test(
+  'compose up replaces the replicas of changed services, and of services that depend on them with restart: true',
+  async (t) => {
+    const { up, runs, get, names } = openProject(t);
+    const built = (id: string) => ({ imageIds: new Map([['my_db', id]]) });
+    await up(chain, built('one'));
+    t.strictSame(await names(namespaces), ['shop']);
+    await up(chain, { ...built('two'), recreates: false });
+    t.strictSame(await runs(), { cache: 0, my_db: 0, web: 0 }, '--no-recreate');
+    await up(chain, { ...built('one'), forced: ['cache'] });
+    t.strictSame(await runs(), { cache: 1, my_db: 0, web: 0 }, '--force-recreate cache');
+    await up(chain, built('two'));
+    t.strictSame(await runs(), { cache: 1, my_db: 1, web: 1 }, 'a new image of my_db');
+    t.strictSame((await get('my-db-e0a37')).spec.task.labels, { 'compose.flotilla.dev/image-id': 'two' });
+  },
+);
 
-await t.test('`up` takes back a field that somebody else has changed', async (t) => {
+await t.test('compose up overwrites a StackService field that another client has changed', async (t) => {
   const { up, api, get } = openProject(t);
   await up(web('scale: 1'));
   await api
@@ -186,7 +195,7 @@ await t.test('`up` takes back a field that somebody else has changed', async (t)
 });
 
 await t.test(
-  "no command ends an earlier version's pods, except `up --renew-anon-volumes` of that service",
+  'Compose commands refuse to delete pods started by an earlier Flotilla version, except `up --renew-anon-volumes` for that service',
   async (t) => {
     const project = openProject(t);
     const { up, site, runs } = project;
@@ -205,32 +214,35 @@ await t.test(
   },
 );
 
-await t.test('`up` needs what is external to exist, a secret or config with the key `content`', async (t) => {
-  const { up, create, names } = openProject(t);
-  const text = `${web('volumes: ["data:/data"], secrets: [key], configs: [site]')}
+await t.test(
+  'compose up fails unless external volumes exist, and external secrets and configs exist with the key `content`',
+  async (t) => {
+    const { up, create, names } = openProject(t);
+    const text = `${web('volumes: ["data:/data"], secrets: [key], configs: [site]')}
 volumes: {data: {external: true}}\nsecrets: {key: {external: true}}\nconfigs: {site: {external: true}}`;
-  const missing = (what: string) => ({
-    code: 'COMPOSE_EXTERNAL_MISSING',
-    message: `the ${what} is external: create it in the namespace shop`,
-  });
-  await t.rejects(up(text), {
-    code: 'COMPOSE_EXTERNAL_MISSING',
-    message: 'the volume data is external, and does not exist: run `flotilla volume create data -n shop`',
-  });
-  await create(persistentVolumeClaims, { name: 'data' }, { spec: claimSpec });
-  await t.rejects(up(text), missing('Secret key with the key "content"'));
-  await create(secrets, { name: 'key' }, { data: { content: 'YQ==' } });
-  await create(configMaps, { name: 'other' }, { data: { other: 'a' } });
-  await t.rejects(
-    up(text.replace('site: {', 'site: {name: other, ')),
-    missing('ConfigMap other with the key "content"'),
-  );
-  t.strictSame(await names(stackServices), []);
-  await create(configMaps, { name: 'site' }, { binaryData: { content: 'YQ==' } });
-  t.equal((await up(text)).size, 1);
-});
+    const missing = (what: string) => ({
+      code: 'COMPOSE_EXTERNAL_MISSING',
+      message: `the ${what} is external: create it in the namespace shop`,
+    });
+    await t.rejects(up(text), {
+      code: 'COMPOSE_EXTERNAL_MISSING',
+      message: 'the volume data is external, and does not exist: run `flotilla volume create data -n shop`',
+    });
+    await create(persistentVolumeClaims, { name: 'data' }, { spec: claimSpec });
+    await t.rejects(up(text), missing('Secret key with the key "content"'));
+    await create(secrets, { name: 'key' }, { data: { content: 'YQ==' } });
+    await create(configMaps, { name: 'other' }, { data: { other: 'a' } });
+    await t.rejects(
+      up(text.replace('site: {', 'site: {name: other, ')),
+      missing('ConfigMap other with the key "content"'),
+    );
+    t.strictSame(await names(stackServices), []);
+    await create(configMaps, { name: 'site' }, { binaryData: { content: 'YQ==' } });
+    t.equal((await up(text)).size, 1);
+  },
+);
 
-await t.test('`up` waits for up to 30 s until a claim that is being deleted is gone', async (t) => {
+await t.test('compose up waits up to 30 s for a terminating PersistentVolumeClaim to be deleted', async (t) => {
   const { up, create, api, server } = openProject(t);
   const [claims, name] = [api.resource(persistentVolumeClaims), { namespace, name: 'data' }];
   const old = await create(
@@ -255,15 +267,18 @@ await t.test('`up` waits for up to 30 s until a claim that is being deleted is g
   t.not((await claims.get(name)).metadata.uid, old.metadata.uid);
 });
 
-await t.test('`up` restarts a service with the one whose network it has', async (t) => {
-  const { up, runs } = openProject(t);
-  const text = 'services: {vpn: {image: i}, web: {image: i, network_mode: "service:vpn", depends_on: [vpn]}}';
-  await up(text);
-  await up(text, { forced: ['vpn'] });
-  t.strictSame(await runs(), { vpn: 1, web: 1 });
-});
+await t.test(
+  'compose up restarts a service when it recreates the service whose network the first one shares',
+  async (t) => {
+    const { up, runs } = openProject(t);
+    const text = 'services: {vpn: {image: i}, web: {image: i, network_mode: "service:vpn", depends_on: [vpn]}}';
+    await up(text);
+    await up(text, { forced: ['vpn'] });
+    t.strictSame(await runs(), { vpn: 1, web: 1 });
+  },
+);
 
-await t.test('`up` accepts that another command has just created an object, and no other error', async (t) => {
+await t.test('compose up ignores AlreadyExists when it creates an object, but fails on any other error', async (t) => {
   const { up, server, create } = openProject(t);
   await create(namespaces, { namespace: undefined, name: namespace });
   const failCreates = (error: Error) =>
@@ -275,7 +290,7 @@ await t.test('`up` accepts that another command has just created an object, and 
 });
 
 await t.test(
-  "pruning deletes the project's Secrets and ConfigMaps that no spec uses, nor would after a rollback",
+  "pruneFiles deletes a project's Secrets and ConfigMaps that neither a current spec nor a rollback spec uses",
   async (t) => {
     const { up, create, names, site, setStatus } = openProject(t);
     await up(`services: {web: {image: i, configs: [site]}, db: {image: i}}\nconfigs: {site: {content: one}}`);
@@ -295,7 +310,7 @@ await t.test(
 );
 
 await t.test(
-  "the state has the project's services by their names in the file, and their pods by slot and age",
+  "readState and followState key a project's services by their compose file names, and sort their pods by slot and age",
   async (t) => {
     const project = openProject(t);
     const { up, addPod, clock, site, api, create } = project;
@@ -331,17 +346,20 @@ await t.test(
   },
 );
 
-await t.test('a wait for a state ends with a change, or with the command', async (t) => {
-  const project = openProject(t);
-  const { followed, close } = await project.follow();
-  const [appeared, never] = [followed.until((state) => state.has('web')), followed.until(() => false)];
-  await project.up(web());
-  await appeared;
-  await Promise.all([t.rejects(never, { name: 'AbortError' }), close()]);
-});
+await t.test(
+  'a wait on followState resolves when its condition becomes true, and is aborted when the command ends',
+  async (t) => {
+    const project = openProject(t);
+    const { followed, close } = await project.follow();
+    const [appeared, never] = [followed.until((state) => state.has('web')), followed.until(() => false)];
+    await project.up(web());
+    await appeared;
+    await Promise.all([t.rejects(never, { name: 'AbortError' }), close()]);
+  },
+);
 
 await t.test(
-  '`stop` ends dependents first, and waits until the controller has seen it and the pods are gone',
+  'compose stop stops dependents first, and waits until the controller has observed the change and the pods are deleted',
   async (t) => {
     const project = openProject(t);
     const { up, addPod, removePod, setStatus, site, get } = project;
@@ -373,7 +391,7 @@ await t.test(
 );
 
 await t.test(
-  '`stop` leaves a service that has exited, and does not wait for one that is restarted or removed',
+  'compose stop skips a service that has exited, and stops waiting for a service that is restarted or removed meanwhile',
   async (t) => {
     const project = openProject(t);
     const { up, addPod, setStatus, site, api, get } = project;
@@ -393,7 +411,7 @@ await t.test(
 );
 
 await t.test(
-  '`down` removes dependents first, lets their pods be collected, and waits until those are gone',
+  'compose down removes dependents first, deletes with background propagation, and waits until the pods are deleted',
   async (t) => {
     const project = openProject(t);
     const { up, addPod, removePod, site, names, server } = project;
@@ -415,7 +433,7 @@ await t.test(
 );
 
 await t.test(
-  'a volume is in use while a spec, a status or a pod names it, and only the others can be deleted',
+  'listVolumes reports a volume as in use if a spec, status or pod refers to it, and removeVolumes deletes only unused volumes',
   async (t) => {
     const { up, create, addPod, setStatus, site, api, names } = openProject(t);
     await up(`services: {web: {image: i, volumes: ["data:/data"]}, db: {image: i}}\nvolumes: {data: }`);
@@ -472,7 +490,7 @@ await t.test(
 );
 
 await t.test(
-  '`down -v` means the named volumes that are not external, and the anonymous ones that are attached',
+  'compose down -v selects the named volumes that are not external, and the anonymous volumes that are currently attached',
   async (t) => {
     t.strictSame(namedClaims(load('volumes: {data: , named: {name: own}, outer: {external: true}}').project), [
       'data',

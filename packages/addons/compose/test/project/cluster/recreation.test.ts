@@ -1,4 +1,4 @@
-/** The changes that `up` makes to a service that exists. */
+/** These tests check whether `compose up` restarts or recreates an existing service, or leaves it unchanged. */
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
 import type { StackServiceSpec, StackServiceStatus, UpdateStatus } from '@flotilla/compose';
@@ -45,102 +45,123 @@ const update = (state: UpdateStatus['state']): UpdateStatus => ({ state, message
 const rolledBackTo = (currentSpec: StackServiceSpec) => ({ update: update('rollback_completed'), currentSpec });
 const cases: readonly [string, StackServiceSpec, ServiceState, Partial<RecreationOptions>, string][] = [
   ['the same file', file, running, {}, 'unchanged'],
-  ['another number of replicas', { ...file, replicas: 3 }, running, {}, 'unchanged'],
+  ['a different number of replicas', { ...file, replicas: 3 }, running, {}, 'unchanged'],
   ['another pull policy', { task: { ...file.task, pullPolicy: 'Always' } }, running, {}, 'unchanged'],
   ['another image', changed, running, {}, 'recreated'],
   ['another port', { ...file, ports: [{ target: 80 }] }, running, {}, 'recreated'],
-  ['another key', withTask({ init: true }), running, {}, 'recreated'],
-  ["the annotation that keeps the user's ids", withTask({ labels: keepId }), running, {}, 'restarted'],
-  ['that annotation and another label', withTask({ labels: { ...keepId, a: 'b' } }), running, {}, 'recreated'],
-  ['the same file after an upgrade', file, ofEarlierVersion, {}, 'unchanged'],
-  ['a key that an earlier version has ignored', withTask({ init: true }), ofEarlierVersion, {}, 'restarted'],
-  ['another image after an upgrade', changed, ofEarlierVersion, {}, 'recreated'],
-  ['--force-recreate after an upgrade', file, ofEarlierVersion, { recreate: 'always' }, 'recreated'],
+  ['a newly added key', withTask({ init: true }), running, {}, 'recreated'],
+  ['the keep-id annotation added', withTask({ labels: keepId }), running, {}, 'restarted'],
+  [
+    'the keep-id annotation and another label added',
+    withTask({ labels: { ...keepId, a: 'b' } }),
+    running,
+    {},
+    'recreated',
+  ],
+  ['the same file after a Flotilla upgrade', file, ofEarlierVersion, {}, 'unchanged'],
+  ['a key that an earlier Flotilla version ignored', withTask({ init: true }), ofEarlierVersion, {}, 'restarted'],
+  ['another image after a Flotilla upgrade', changed, ofEarlierVersion, {}, 'recreated'],
+  ['--force-recreate after a Flotilla upgrade', file, ofEarlierVersion, { recreate: 'always' }, 'recreated'],
   ['a stopped service', file, stateOf(stopped), {}, 'restarted'],
-  ['a stopped service that has changed', changed, stateOf(stopped), {}, 'recreated'],
+  ['a stopped service whose definition has changed', changed, stateOf(stopped), {}, 'recreated'],
   ['a service that has exited', file, stateOf(stored, { phase: 'Completed' }), {}, 'restarted'],
   ['a service that has failed', file, stateOf(stored, { phase: 'Failed' }), {}, 'restarted'],
   ['a service that keeps crashing', file, { ...running, pods: [pod(podStatus.crashing())] }, {}, 'restarted'],
   ['a service whose update has completed', file, stateOf(stored, { update: update('completed') }), {}, 'unchanged'],
   ['a service whose update is paused', file, stateOf(stored, { update: update('paused') }), {}, 'restarted'],
   ['a service whose update was rolled back', file, stateOf(stored, rolledBackTo(changed)), {}, 'restarted'],
-  ['the file that a rollback went back to', file, stateOf(stored, rolledBackTo(stored)), {}, 'unchanged'],
-  ['a dependency with restart: true', file, running, { followsDependency: true }, 'restarted'],
+  ['the file whose spec a rollback has restored', file, stateOf(stored, rolledBackTo(stored)), {}, 'unchanged'],
+  ['a replaced dependency that has restart: true', file, running, { followsDependency: true }, 'restarted'],
   ['--force-recreate', file, running, { recreate: 'always' }, 'recreated'],
   ['--no-recreate', changed, running, { recreate: 'never' }, 'unchanged'],
   ['--no-recreate on a stopped service', changed, stateOf(stopped), { recreate: 'never' }, 'restarted'],
   ['--renew-anon-volumes', file, running, { recreate: 'always', renewsVolumes: true }, 'renewed'],
-  ['--renew-anon-volumes for another service', file, running, { renewsVolumes: true }, 'unchanged'],
+  ['--renew-anon-volumes aimed at another service', file, running, { renewsVolumes: true }, 'unchanged'],
 ];
 
 for (const [name, wanted, present, options, outcome] of cases) {
-  await t.test(`up with ${name} leaves it ${outcome}`, async (t) => {
+  await t.test(`compose up with ${name} leaves the existing service ${outcome}`, async (t) => {
     const spec = specAfterUp(wanted, present, { ...plain, ...options });
     t.equal(outcomeOf(spec), outcome);
     t.notOk(spec.stopped);
   });
 }
 
-await t.test('a restarted service prefers the nodes that have its files', async (t) => {
+await t.test('a service that compose up restarts prefers the nodes that store its writable layers', async (t) => {
   t.same(specAfterUp(file, running, { ...plain, followsDependency: true }).task.retention?.nodes, ['n1']);
 });
 
-await t.test('the pods of an earlier version are not replaced without a word', async (t) => {
-  const earlier = { task: { ...file.task, forceUpdate: 0 } };
-  const withVolume = { task: { ...earlier.task, mounts: [{ type: 'volume', target: '/data' } as const] } };
-  const refusal = { code: 'COMPOSE_DATA_AT_RISK', message: /up --renew-anon-volumes db/ };
-  t.strictSame(specAfterUp(file, stateOf(earlier), plain), earlier, 'the same file leaves them running');
-  t.throws(() => checkDataOutlivesPods('db', stateOf(earlier)), refusal);
-  t.throws(() => checkDataOutlivesPods('db', stateOf(withVolume, {}, ['Failed'])), refusal);
-  t.doesNotThrow(() => checkDataOutlivesPods('db', stateOf(earlier, {}, ['Succeeded'])));
-  t.doesNotThrow(() => checkDataOutlivesPods('db', running));
-});
-
-await t.test('each run has a higher forceUpdate than the last, and a new service has IDs of its own', async (t) => {
-  const present = stateOf({ task: { ...stored.task, forceUpdate: 4 } });
-  t.equal(specAfterUp(changed, present, plain).task.forceUpdate, 5);
-  t.equal(specAfterUp(file, present, { ...plain, followsDependency: true }).task.forceUpdate, 5);
-  const { task } = specAfterUp(file, undefined, plain);
-  t.match(task, {
-    image: 'db:1',
-    forceUpdate: 0,
-    retention: { containerId: /^[0-9a-f]{10}$/, volumesId: /^[0-9a-f]{10}$/ },
-  });
-});
-
-await t.test('after a rollback, commands continue with the spec that runs, and with its volumes', async (t) => {
-  const rejected = { task: { image: 'db:3', retention: { containerId: 'x', volumesId: 'x' } } };
-  const present = stateOf(rejected, rolledBackTo(stored), []);
-  t.equal(outcomeOf(specAfterUp(changed, present, plain)), 'recreated');
-  t.strictSame(stoppedSpec(present), stopped);
-  t.equal(runningSpec(stateOf(rejected, { update: update('paused'), currentSpec: stored }).object), rejected);
-});
-
-await t.test('a stopped service remembers each node of its pods once, and gets IDs if it had none', async (t) => {
-  const pods = ['n2', undefined, 'n1', 'n2'].map((nodeName) => ({ ...pod({}), spec: { containers: [], nodeName } }));
-  t.strictSame(stoppedSpec({ ...running, pods }).task.retention, { ...retention, nodes: ['n1', 'n2'] });
-  t.match(stoppedSpec(stateOf(file)).task.retention, { containerId: /^\w{10}$/, volumesId: /^\w{10}$/ });
-});
-
-await t.test("an earlier version's jobs, named volumes and tmpfs mounts hold nothing that could be lost", async (t) => {
-  const mounts = [
-    { type: 'volume', source: 'data', target: '/a' },
-    { type: 'tmpfs', target: '/b' },
-  ] as const;
-  const anonymous = [...mounts, { type: 'volume', target: '/c' }] as const;
-  const check = (state: ServiceState) => () => checkDataOutlivesPods('db', state);
-  t.doesNotThrow(check(stateOf({ ...file, mode: 'replicated-job' })));
-  t.doesNotThrow(check(stateOf({ task: { ...file.task, mounts } }, {}, ['Failed'])));
-  t.throws(check(stateOf({ task: { ...file.task, mounts: anonymous } }, {}, ['Failed'])), {
-    code: 'COMPOSE_DATA_AT_RISK',
-  });
-  t.throws(check(stateOf(file, {}, ['Failed', 'Running'])), {
-    message: /^service db was started by an earlier version .* Named volumes and bind mounts are safe/,
-  });
-});
+await t.test(
+  'checkDataOutlivesPods refuses to replace pods that an earlier Flotilla version started, if their data would be lost',
+  async (t) => {
+    const earlier = { task: { ...file.task, forceUpdate: 0 } };
+    const withVolume = { task: { ...earlier.task, mounts: [{ type: 'volume', target: '/data' } as const] } };
+    const refusal = { code: 'COMPOSE_DATA_AT_RISK', message: /up --renew-anon-volumes db/ };
+    t.strictSame(specAfterUp(file, stateOf(earlier), plain), earlier, 'the same file leaves them running');
+    t.throws(() => checkDataOutlivesPods('db', stateOf(earlier)), refusal);
+    t.throws(() => checkDataOutlivesPods('db', stateOf(withVolume, {}, ['Failed'])), refusal);
+    t.doesNotThrow(() => checkDataOutlivesPods('db', stateOf(earlier, {}, ['Succeeded'])));
+    t.doesNotThrow(() => checkDataOutlivesPods('db', running));
+  },
+);
 
 await t.test(
-  'a tmpfs that an earlier version wrote without flags gets them on the node that has the writable layer',
+  'specAfterUp increments forceUpdate for each restart or recreation, and gives a new service random retention IDs',
+  async (t) => {
+    const present = stateOf({ task: { ...stored.task, forceUpdate: 4 } });
+    t.equal(specAfterUp(changed, present, plain).task.forceUpdate, 5);
+    t.equal(specAfterUp(file, present, { ...plain, followsDependency: true }).task.forceUpdate, 5);
+    const { task } = specAfterUp(file, undefined, plain);
+    t.match(task, {
+      image: 'db:1',
+      forceUpdate: 0,
+      retention: { containerId: /^[0-9a-f]{10}$/, volumesId: /^[0-9a-f]{10}$/ },
+    });
+  },
+);
+
+await t.test(
+  'after a rollback, compose up and compose stop start from the running spec and keep its volumes',
+  async (t) => {
+    const rejected = { task: { image: 'db:3', retention: { containerId: 'x', volumesId: 'x' } } };
+    const present = stateOf(rejected, rolledBackTo(stored), []);
+    t.equal(outcomeOf(specAfterUp(changed, present, plain)), 'recreated');
+    t.strictSame(stoppedSpec(present), stopped);
+    t.equal(runningSpec(stateOf(rejected, { update: update('paused'), currentSpec: stored }).object), rejected);
+  },
+);
+
+await t.test(
+  "stoppedSpec records the distinct nodes of a service's pods, and generates retention IDs if the service has none",
+  async (t) => {
+    const pods = ['n2', undefined, 'n1', 'n2'].map((nodeName) => ({ ...pod({}), spec: { containers: [], nodeName } }));
+    t.strictSame(stoppedSpec({ ...running, pods }).task.retention, { ...retention, nodes: ['n1', 'n2'] });
+    t.match(stoppedSpec(stateOf(file)).task.retention, { containerId: /^\w{10}$/, volumesId: /^\w{10}$/ });
+  },
+);
+
+await t.test(
+  "checkDataOutlivesPods accepts an earlier version's jobs, and its exited pods that have only named volumes and tmpfs mounts",
+  async (t) => {
+    const mounts = [
+      { type: 'volume', source: 'data', target: '/a' },
+      { type: 'tmpfs', target: '/b' },
+    ] as const;
+    const anonymous = [...mounts, { type: 'volume', target: '/c' }] as const;
+    const check = (state: ServiceState) => () => checkDataOutlivesPods('db', state);
+    t.doesNotThrow(check(stateOf({ ...file, mode: 'replicated-job' })));
+    t.doesNotThrow(check(stateOf({ task: { ...file.task, mounts } }, {}, ['Failed'])));
+    t.throws(check(stateOf({ task: { ...file.task, mounts: anonymous } }, {}, ['Failed'])), {
+      code: 'COMPOSE_DATA_AT_RISK',
+    });
+    t.throws(check(stateOf(file, {}, ['Failed', 'Running'])), {
+      message: /^service db was started by an earlier version .* Named volumes and bind mounts are safe/,
+    });
+  },
+);
+
+await t.test(
+  'compose up adds mount flags to a tmpfs that an earlier version stored without them, and keeps the writable layer and its node',
   async (t) => {
     const tmpfs = { type: 'tmpfs', target: '/tmp' } as const;
     const mounts = [{ ...tmpfs, flags: ['noexec'] }] as const;

@@ -1,4 +1,7 @@
-/** These tests check how `up` and `down` share volumes and networks between projects, and that tenants are kept out of both. */
+/**
+ * These tests check how `compose up` and `compose down` share volumes and networks between projects, and that tenant
+ * namespaces are excluded from this sharing.
+ */
 import t from 'tap';
 import {
   findNetworkMembers,
@@ -25,7 +28,7 @@ function openCluster() {
   return {
     server,
     api,
-    /** Returns the warnings. */
+    /** Runs `compose up` for a project with this name and compose file, and returns the warnings. */
     async up(name: string, text: string): Promise<readonly string[]> {
       const { project } = load(text, { flags: { name } });
       const warnings: string[] = [];
@@ -47,7 +50,7 @@ function openCluster() {
       await api.resource(stackServices).delete({ namespace, name: 'web' });
       await releaseSharedResources({ api, namespace });
     },
-    /** Plays the provisioner. */
+    /** Binds a claim to a new PersistentVolume, as the local volume provisioner would. */
     async bind(namespace: string, name: string): Promise<void> {
       const claim = await claims.get({ namespace, name });
       await api.resource(persistentVolumes).create({
@@ -63,63 +66,75 @@ function openCluster() {
   };
 }
 
-await t.test('a second project gets a link to the directory of a volume, until it is down', async (t) => {
-  for (const [first, claim, second] of [
-    ['name: both', 'both', 'name: both'],
-    ['', 'data', 'external: true, name: one_data'],
-  ] as const) {
+await t.test(
+  'a second project that uses a shared volume gets a PersistentVolume for the same directory, which compose down removes',
+  async (t) => {
+    for (const [first, claim, second] of [
+      ['name: both', 'both', 'name: both'],
+      ['', 'data', 'external: true, name: one_data'],
+    ] as const) {
+      const cluster = openCluster();
+      await cluster.up('one', withVolume(first));
+      await t.rejects(cluster.up('two', withVolume(second)), /which no pod has used yet/);
+      await cluster.bind('one', claim);
+      t.strictSame(await cluster.up('two', withVolume(second)), []);
+      t.strictSame(await cluster.listPaths(), ['/volumes/pv_a', '/volumes/pv_a'], second);
+      await cluster.down('two');
+      t.strictSame([await cluster.listClaims(), await cluster.listPaths()], [[`one/${claim}`], ['/volumes/pv_a']]);
+    }
+  },
+);
+
+await t.test(
+  "compose up does not treat a tenant's claim or another project's private volume as a shared volume",
+  async (t) => {
     const cluster = openCluster();
-    await cluster.up('one', withVolume(first));
-    await t.rejects(cluster.up('two', withVolume(second)), /which no pod has used yet/);
-    await cluster.bind('one', claim);
-    t.strictSame(await cluster.up('two', withVolume(second)), []);
-    t.strictSame(await cluster.listPaths(), ['/volumes/pv_a', '/volumes/pv_a'], second);
-    await cluster.down('two');
-    t.strictSame([await cluster.listClaims(), await cluster.listPaths()], [[`one/${claim}`], ['/volumes/pv_a']]);
-  }
-});
+    const labels = { 'pod-security.kubernetes.io/enforce': 'baseline' };
+    await cluster.api
+      .resource(namespaces)
+      .create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'team', labels } });
+    await createNamedVolume({ api: cluster.api, namespace: 'team' }, 'data');
+    await cluster.up('one', withVolume(''));
+    await t.rejects(cluster.up('two', withVolume('external: true')), /run `flotilla volume create data -n two`/);
+  },
+);
 
-await t.test("neither a tenant's claim nor another project's own volume is taken for a shared one", async (t) => {
-  const cluster = openCluster();
-  const labels = { 'pod-security.kubernetes.io/enforce': 'baseline' };
-  await cluster.api
-    .resource(namespaces)
-    .create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'team', labels } });
-  await createNamedVolume({ api: cluster.api, namespace: 'team' }, 'data');
-  await cluster.up('one', withVolume(''));
-  await t.rejects(cluster.up('two', withVolume('external: true')), /run `flotilla volume create data -n two`/);
-});
+await t.test(
+  "compose up never shares a claim that Compose did not create, even if it has the volume's name",
+  async (t) => {
+    const cluster = openCluster();
+    await cluster.up('default', web());
+    await cluster.api.resource(persistentVolumeClaims).create({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: { namespace: 'default', name: 'data' },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+    });
+    await cluster.bind('default', 'data');
+    await cluster.up('one', withVolume('name: data'));
+    t.strictSame(await cluster.listPaths(), ['/volumes/pv_a'], 'the project gets no link to its directory');
+  },
+);
 
-await t.test('a claim that Compose has not created is never taken for a volume of the same name', async (t) => {
-  const cluster = openCluster();
-  await cluster.up('default', web());
-  await cluster.api.resource(persistentVolumeClaims).create({
-    apiVersion: 'v1',
-    kind: 'PersistentVolumeClaim',
-    metadata: { namespace: 'default', name: 'data' },
-    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
-  });
-  await cluster.bind('default', 'data');
-  await cluster.up('one', withVolume('name: data'));
-  t.strictSame(await cluster.listPaths(), ['/volumes/pv_a'], 'the project gets no link to its directory');
-});
-
-await t.test('projects in the network mode bridge do not resolve the names of each other', async (t) => {
+await t.test("Compose projects with network_mode bridge do not resolve each other's service names", async (t) => {
   const cluster = openCluster();
   await cluster.up('one', web('network_mode: bridge'));
   t.strictSame(listDockerNetworks(await cluster.api.resource(namespaces).get({ name: 'one' })), []);
 });
 
-await t.test('a volume of `flotilla volume create` moves to the project that uses it first', async (t) => {
-  const cluster = openCluster();
-  await cluster.up('one', web());
-  await createNamedVolume({ api: cluster.api, namespace: 'one' }, 'data');
-  await cluster.up('two', withVolume('external: true'));
-  t.strictSame(await cluster.listClaims(), ['two/data']);
-  t.hasStrict(await createNamedVolume({ api: cluster.api, namespace: 'one' }, 'data'), { isNew: false });
-});
+await t.test(
+  'a volume created with `flotilla volume create` moves to the namespace of the first project that uses it',
+  async (t) => {
+    const cluster = openCluster();
+    await cluster.up('one', web());
+    await createNamedVolume({ api: cluster.api, namespace: 'one' }, 'data');
+    await cluster.up('two', withVolume('external: true'));
+    t.strictSame(await cluster.listClaims(), ['two/data']);
+    t.hasStrict(await createNamedVolume({ api: cluster.api, namespace: 'one' }, 'data'), { isNew: false });
+  },
+);
 
-await t.test('projects are on one network if Docker would give it one name', async (t) => {
+await t.test('two Compose projects share a network if their networks have the same Docker name', async (t) => {
   const cluster = openCluster();
   const onOuter = (name: string) => `${web('networks: [outer]')}\nnetworks: {outer: {external: true, name: ${name}}}`;
   await cluster.up('one', `${web()}\nnetworks: {default: {internal: true}}`);
@@ -139,48 +154,57 @@ await t.test('projects are on one network if Docker would give it one name', asy
     verb === 'patch' && ref.resource === 'namespaces'
       ? Promise.reject(forbidden({ group: '', resource: 'namespaces' }, 'team', 'no'))
       : undefined;
-  t.match(await cluster.up('team', onOuter('one_default')), [/joins only this project's services/]);
+  t.match(await cluster.up('team', onOuter('one_default')), [/connects only this project's services/]);
 });
 
-await t.test("a subnet with fixed addresses is one project's ServiceCIDR until that is down", async (t) => {
-  const cluster = openCluster();
-  const text = `${web('networks: {default: {ipv4_address: 172.22.1.9}}')}
+await t.test(
+  'a subnet with fixed addresses becomes a ServiceCIDR that no other project can use until compose down removes it',
+  async (t) => {
+    const cluster = openCluster();
+    const text = `${web('networks: {default: {ipv4_address: 172.22.1.9}}')}
 networks: {default: {enable_ipv6: true, ipam: {config: [{subnet: 172.22.1.0/24}]}}}`;
-  t.match(await cluster.up('one', text), [/has IPv6 only in a cluster whose config sets dualStack/]);
-  await t.rejects(cluster.up('two', text), /172.22.1.0\/24 of network two_default overlaps/);
-  await cluster.down('one');
-  await cluster.up('two', text);
-  t.match((await cluster.api.resource(serviceCidrs).list()).items, [{ metadata: { name: /^network-two-/ } }]);
-});
+    t.match(await cluster.up('one', text), [/has IPv6 only in a cluster whose config sets dualStack/]);
+    await t.rejects(cluster.up('two', text), /172.22.1.0\/24 of network two_default overlaps/);
+    await cluster.down('one');
+    await cluster.up('two', text);
+    t.match((await cluster.api.resource(serviceCidrs).list()).items, [{ metadata: { name: /^network-two-/ } }]);
+  },
+);
 
-await t.test('down takes a project off its networks, except an internal one that another project is on', async (t) => {
-  const cluster = openCluster();
-  const labelsOf = async (name: string) =>
-    Object.keys((await cluster.api.resource(namespaces).get({ name })).metadata.labels ?? {}).filter((key) =>
-      key.includes('network.'),
-    );
-  await cluster.up('one', `${web('networks: [front, back]')}\nnetworks: {front: , back: {internal: true}}`);
-  await cluster.up('two', `${web('networks: [outer]')}\nnetworks: {outer: {external: true, name: one_back}}`);
-  await releaseSharedResources({ api: cluster.api, namespace: 'two' });
-  t.strictSame(await labelsOf('two'), ['network.flotilla.dev/outer'], 'a service is still on it');
-  await cluster.down('one');
-  t.strictSame((await labelsOf('one')).sort(), ['internal.network.flotilla.dev/back', 'network.flotilla.dev/back']);
-  await cluster.down('two');
-  t.strictSame(await labelsOf('two'), []);
-});
+await t.test(
+  'compose down removes a project from its networks, except from an internal network that another project still uses',
+  async (t) => {
+    const cluster = openCluster();
+    const labelsOf = async (name: string) =>
+      Object.keys((await cluster.api.resource(namespaces).get({ name })).metadata.labels ?? {}).filter((key) =>
+        key.includes('network.'),
+      );
+    await cluster.up('one', `${web('networks: [front, back]')}\nnetworks: {front: , back: {internal: true}}`);
+    await cluster.up('two', `${web('networks: [outer]')}\nnetworks: {outer: {external: true, name: one_back}}`);
+    await releaseSharedResources({ api: cluster.api, namespace: 'two' });
+    t.strictSame(await labelsOf('two'), ['network.flotilla.dev/outer'], 'a service is still on it');
+    await cluster.down('one');
+    t.strictSame((await labelsOf('one')).sort(), ['internal.network.flotilla.dev/back', 'network.flotilla.dev/back']);
+    await cluster.down('two');
+    t.strictSame(await labelsOf('two'), []);
+  },
+);
 
-await t.test('a fixed address on an external network needs a subnet that a project has declared', async (t) => {
-  const cluster = openCluster();
-  const at = (address: string, network: string): string =>
-    `${web(`networks: {lan: {ipv4_address: ${address}}}`)}\nnetworks: {lan: {${network}}}`;
-  const listSubnets = async () =>
-    (await cluster.api.resource(serviceCidrs).list()).items.flatMap(({ spec }) => spec.cidrs);
-  const unknown = /192.168.1.50 lies in no known subnet of the external network lan/;
-  await t.rejects(cluster.up('one', at('192.168.1.50', 'external: true')), unknown);
-  t.strictSame(await listSubnets(), [], 'no address of the LAN is hidden');
-  await cluster.up('two', at('172.22.1.9', 'name: lan, ipam: {config: [{subnet: 172.22.0.0/16}]}'));
-  await t.rejects(cluster.up('one', at('192.168.1.50', 'external: true')), unknown);
-  await cluster.up('one', at('172.22.2.9', 'external: true'));
-  await cluster.down('two');
-  t.strictSame(await listSubnets(), ['172.22.0.0/16'], 'the subnet stays while a project has an address in it');
-});
+await t.test(
+  'compose up rejects a fixed address on an external network unless some project has declared a subnet that contains it',
+  async (t) => {
+    const cluster = openCluster();
+    const at = (address: string, network: string): string =>
+      `${web(`networks: {lan: {ipv4_address: ${address}}}`)}\nnetworks: {lan: {${network}}}`;
+    const listSubnets = async () =>
+      (await cluster.api.resource(serviceCidrs).list()).items.flatMap(({ spec }) => spec.cidrs);
+    const unknown = /192.168.1.50 lies in no known subnet of the external network lan/;
+    await t.rejects(cluster.up('one', at('192.168.1.50', 'external: true')), unknown);
+    t.strictSame(await listSubnets(), [], 'no address of the LAN is hidden');
+    await cluster.up('two', at('172.22.1.9', 'name: lan, ipam: {config: [{subnet: 172.22.0.0/16}]}'));
+    await t.rejects(cluster.up('one', at('192.168.1.50', 'external: true')), unknown);
+    await cluster.up('one', at('172.22.2.9', 'external: true'));
+    await cluster.down('two');
+    t.strictSame(await listSubnets(), ['172.22.0.0/16'], 'the subnet stays while a project has an address in it');
+  },
+);

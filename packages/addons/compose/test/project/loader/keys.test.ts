@@ -1,4 +1,7 @@
-/** The keys of a compose file: how each spelling is printed by `compose config`, and which values are refused. */
+/**
+ * These tests check how `compose config` prints each syntax variant of the keys of a compose file, and which values the
+ * loader rejects.
+ */
 import t from 'tap';
 import { load, loadingError, printConfig, printWeb, web } from '../../support/projects.ts';
 
@@ -8,7 +11,7 @@ const hook = { command: ['a'], user: 'u', privileged: true, working_dir: '/w', e
 const rates = [{ path: '/dev/a', rate: '1024' }];
 const update = { parallelism: 0, delay: '1s', failure_action: 'pause', monitor: '2s', max_failure_ratio: 0.5 };
 
-/** Each of these is in the long syntax, and is printed as it is written. */
+/** Sets of service keys in Compose's long syntax, which `compose config` must print unchanged. */
 const longForms: readonly object[] = [
   { annotations: { a: 'b' }, attach: false, cap_add: ['A'], cap_drop: ['B'], cgroup: 'host', cgroup_parent: 'p' },
   { cgroup: 'private', container_name: 'ab', cpu_count: 12, cpu_period: 2, cpu_quota: -1, cpu_shares: 3, cpus: 0.5 },
@@ -95,7 +98,7 @@ const longForms: readonly object[] = [
   },
 ];
 
-await t.test('keys in the long syntax are printed as they are written', async (t) => {
+await t.test('compose config prints keys in the long syntax unchanged', async (t) => {
   for (const keys of longForms)
     t.strictSame(
       printWeb(JSON.stringify({ services: { web: { image: 'i', ...keys } } })),
@@ -321,18 +324,18 @@ const spellings: Readonly<Record<string, readonly Case[]>> = {
 const resources =
   'volumes: {data: , my.data: }\nsecrets: {key: {file: k}}\nconfigs: {site: {content: c}}\nmodels: {llm: {model: m}}';
 for (const [subject, cases] of Object.entries(spellings)) {
-  await t.test(`the spellings of ${subject} are printed in the long syntax`, async (t) => {
+  await t.test(`compose config prints each syntax variant of ${subject} in the long syntax`, async (t) => {
     for (const [keys, printed] of cases)
       t.strictSame(printWeb(`${web(keys)}\n${resources}`, { env: { SET: 'value' } }), printed, keys);
   });
 }
 
-await t.test('the keys of a mapping are printed in alphabetical order', async (t) => {
+await t.test('compose config prints the keys of a mapping in alphabetical order', async (t) => {
   t.strictSame(Object.keys(printWeb(web('labels: [b, c, a]'))['labels'] as object), ['a', 'b', 'c']);
 });
 
 await t.test(
-  'a whole project is printed with its name, the default network and the names of its resources',
+  'compose config prints a project with its name, the default network and the full names of its resources',
   async (t) => {
     const ipam = {
       driver: 'd',
@@ -368,38 +371,44 @@ models: {llm: {model: m, context_size: 10, runtime_flags: [a]}}`;
   },
 );
 
-await t.test('the device of a local volume is relative to the project only if the volume binds it', async (t) => {
-  const cases = [
-    ['driver: local, driver_opts: {o: bind, device: a}', '/home/shop/a'],
-    ['driver: local, driver_opts: {o: ro, device: a}', 'a'],
-    ['driver: other, driver_opts: {o: bind, device: a}', 'a'],
-    ['driver: local, driver_opts: {o: bind}', undefined],
-  ] as const;
-  for (const [keys, device] of cases) {
-    const volumes = printConfig(`${web('volumes: [data:/a]')}\nvolumes: {data: {${keys}}}`)['volumes'];
-    t.equal((volumes as { data: { driver_opts: { device?: string } } }).data.driver_opts.device, device, keys);
-  }
-});
+await t.test(
+  "loadProject resolves a volume's device against the project directory only for the local driver with the bind option",
+  async (t) => {
+    const cases = [
+      ['driver: local, driver_opts: {o: bind, device: a}', '/home/shop/a'],
+      ['driver: local, driver_opts: {o: ro, device: a}', 'a'],
+      ['driver: other, driver_opts: {o: bind, device: a}', 'a'],
+      ['driver: local, driver_opts: {o: bind}', undefined],
+    ] as const;
+    for (const [keys, device] of cases) {
+      const volumes = printConfig(`${web('volumes: [data:/a]')}\nvolumes: {data: {${keys}}}`)['volumes'];
+      t.equal((volumes as { data: { driver_opts: { device?: string } } }).data.driver_opts.device, device, keys);
+    }
+  },
+);
 
-await t.test('old spellings and shell operators are read with a warning', async (t) => {
-  const text = `version: "3"\n${web('command: a | b, volumes: [one:/a, two:/b]')}\nvolumes: {one: {external: {name: own}}, two: {external: {}}}`;
-  t.strictSame(printConfig(text)['volumes'], {
-    one: { name: 'own', external: true },
-    two: { name: 'two', external: true },
-  });
-  t.strictSame(load(text).warnings, [
-    `compose.yaml:2: services.web.command: no shell runs this command, so all from "|" on is dropped; use sh -c '…'`,
-    'compose.yaml:3: volumes.one.external: external.name is deprecated; set name and external: true',
-    'compose.yaml:3: volumes.two.external: external.name is deprecated; set name and external: true',
-    'compose.yaml:1: version: obsolete and ignored; remove it',
-  ]);
-});
+await t.test(
+  'loadProject accepts deprecated syntax and shell operators in a command, and warns about them',
+  async (t) => {
+    const text = `version: "3"\n${web('command: a | b, volumes: [one:/a, two:/b]')}\nvolumes: {one: {external: {name: own}}, two: {external: {}}}`;
+    t.strictSame(printConfig(text)['volumes'], {
+      one: { name: 'own', external: true },
+      two: { name: 'two', external: true },
+    });
+    t.strictSame(load(text).warnings, [
+      `compose.yaml:2: services.web.command: no shell runs this command, so everything from "|" on is dropped; use sh -c '…'`,
+      'compose.yaml:3: volumes.one.external: external.name is deprecated; set name and external: true',
+      'compose.yaml:3: volumes.two.external: external.name is deprecated; set name and external: true',
+      'compose.yaml:1: version: obsolete and ignored; remove it',
+    ]);
+  },
+);
 
-await t.test('a key without a value is the same as no key', async (t) => {
+await t.test('loadProject treats a service key without a value as absent', async (t) => {
   t.strictSame(printWeb(web('user: , ports: , deploy: ')), {});
 });
 
-await t.test('a value of the wrong form is refused with the form that is expected', async (t) => {
+await t.test('loadProject rejects a malformed value with a message that describes the expected format', async (t) => {
   const wrong = (key: string, meaning: string, ...values: readonly string[]) =>
     values.map((value) => [`${key}: "${value}"`, `${key}: must be ${meaning}, not "${value}"`] as const);
   const badPort = (spec: string, problem: string) =>
@@ -479,7 +488,7 @@ await t.test('a value of the wrong form is refused with the form that is expecte
     t.equal(loadingError(web(keys)), `compose.yaml:1: services.web.${message}`, keys);
 });
 
-await t.test('a top-level entry needs a valid name and its required keys', async (t) => {
+await t.test('loadProject rejects a top-level entry that has an invalid name or lacks a required key', async (t) => {
   const cases = [
     ['services: {a b: {image: i}}', 'services.a b: a name may contain only letters, digits, _, . and -'],
     ['models: {llm: {name: a}}', 'models.llm: model is required'],

@@ -1,4 +1,7 @@
-/** The container of `compose run`: what the flags change, and what the plan makes of it. */
+/**
+ * These tests check the one-off container of `compose run`: how the command's flags change the service, and which
+ * objects are planned for the container.
+ */
 import t from 'tap';
 import { dockerAnnotations } from '@flotilla/api';
 import {
@@ -53,7 +56,7 @@ function oneOff(flags: Partial<ServiceOverrides>, options: Partial<typeof attach
   return toOneOff(translate(changed, clusters.local).services.get('web') as StackService, { ...attached, ...options });
 }
 
-void t.test('the flags change the service as in Docker Compose', async (t) => {
+void t.test("the flags of compose run override the service's settings as in Docker Compose", async (t) => {
   const program = (flags: Partial<ServiceOverrides>) => [
     oneOff(flags).spec.task.entrypoint,
     oneOff(flags).spec.task.command,
@@ -83,7 +86,7 @@ void t.test('the flags change the service as in Docker Compose', async (t) => {
   );
 });
 
-void t.test('a flag that cannot be parsed is named', async (t) => {
+void t.test("compose run names the flag in its error when a flag's value cannot be parsed", async (t) => {
   const cases = [
     [{ publish: ['x'] }, /^INVALID_OPTIONS --publish: invalid port/],
     [{ volume: ['a::b'] }, /^INVALID_OPTIONS --volume: invalid volume/],
@@ -98,22 +101,25 @@ void t.test('a flag that cannot be parsed is named', async (t) => {
     );
 });
 
-void t.test("a one-off container runs once, and answers to its service's names only if asked", async (t) => {
-  const planOf = ({ spec: of }: StackService) =>
-    planStackService(observed(stackService(of, { currentSpec: of, acceptedGeneration: 2 }, 'run-job'))).objects;
-  const objects = planOf(oneOff({}));
-  const jobs = objects.filter(({ kind }) => kind === 'Job');
-  t.equal(jobs.length, 1);
-  t.hasStrict(jobs[0], { spec: { backoffLimit: 0, podFailurePolicy: undefined } });
-  const aliases = (all: typeof objects): string =>
-    all.map(({ metadata }) => metadata.annotations?.['flotilla.dev/aliases']).join();
-  t.match(aliases(objects), 'job.default');
-  t.notMatch(aliases(objects), /web|site/);
-  t.match(aliases(planOf(oneOff({}, { usesAliases: true }))), /web\.default.*site\.default/);
-});
+void t.test(
+  "a compose run container runs only once, and gets its service's DNS names only with --use-aliases",
+  async (t) => {
+    const planOf = ({ spec: of }: StackService) =>
+      planStackService(observed(stackService(of, { currentSpec: of, acceptedGeneration: 2 }, 'run-job'))).objects;
+    const objects = planOf(oneOff({}));
+    const jobs = objects.filter(({ kind }) => kind === 'Job');
+    t.equal(jobs.length, 1);
+    t.hasStrict(jobs[0], { spec: { backoffLimit: 0, podFailurePolicy: undefined } });
+    const aliases = (all: typeof objects): string =>
+      all.map(({ metadata }) => metadata.annotations?.['flotilla.dev/aliases']).join();
+    t.match(aliases(objects), 'job.default');
+    t.notMatch(aliases(objects), /web|site/);
+    t.match(aliases(planOf(oneOff({}, { usesAliases: true }))), /web\.default.*site\.default/);
+  },
+);
 
 void t.test(
-  'only an attached container waits for its client, and --rm keeps neither layer nor anonymous volumes',
+  'a compose run container waits for its client only if attached, and does not keep its writable layer with --rm',
   async (t) => {
     const traits = (options: Partial<typeof attached>) => {
       const { spec: of } = oneOff({}, options);
@@ -131,7 +137,7 @@ void t.test(
 );
 
 void t.test(
-  'a one-off container gives up its ports when it has ended, and with --rm it is removed after a delay',
+  'a compose run container releases its ports when it exits, and with --rm is deleted after a delay',
   async (t) => {
     const fields = { ports: [{ target: 80, published: 80 }], oneOff: { service: 'web', removeAfterSeconds: 5 } };
     const of = spec({ restart: { condition: 'none' } }, fields);
@@ -159,20 +165,24 @@ void t.test(
   },
 );
 
-void t.test("the pod for a stopped service's files keeps its ids, and gets no network that it lacks", async (t) => {
-  const annotationsFor = (task: Partial<Task>) =>
-    buildFilesPod({ object: stackService(spec(task), { currentSpec: spec(task) }), pods: [] }, 1).metadata.annotations;
-  const [usual, keepId] = [
-    { 'flotilla.dev/stop-timeout': '0', 'flotilla.dev/visits-layer': 'true' },
-    { 'flotilla.dev/keep-id': 'true' },
-  ];
-  t.strictSame(annotationsFor({ labels: { ...keepId, other: 'x' }, init: true }), { ...usual, ...keepId });
-  const offline = { ...usual, [dockerAnnotations.options]: '{"network":"loopback"}' };
-  t.strictSame(annotationsFor({ networkMode: 'loopback' }), offline);
-  t.strictSame(annotationsFor({ networkMode: 'service', networkService: 'vpn' }), offline);
-});
+void t.test(
+  "the pod that accesses a stopped service's files inherits keep-id, and has only loopback if the service has no network of its own",
+  async (t) => {
+    const annotationsFor = (task: Partial<Task>) =>
+      buildFilesPod({ object: stackService(spec(task), { currentSpec: spec(task) }), pods: [] }, 1).metadata
+        .annotations;
+    const [usual, keepId] = [
+      { 'flotilla.dev/stop-timeout': '0', 'flotilla.dev/visits-layer': 'true' },
+      { 'flotilla.dev/keep-id': 'true' },
+    ];
+    t.strictSame(annotationsFor({ labels: { ...keepId, other: 'x' }, init: true }), { ...usual, ...keepId });
+    const offline = { ...usual, [dockerAnnotations.options]: '{"network":"loopback"}' };
+    t.strictSame(annotationsFor({ networkMode: 'loopback' }), offline);
+    t.strictSame(annotationsFor({ networkMode: 'service', networkService: 'vpn' }), offline);
+  },
+);
 
-void t.test('an image is newer only if a replica is known to run another', async (t) => {
+void t.test('findNewerImageId returns an image ID only if a replica is known to run a different image', async (t) => {
   const newer = (running: string, stored: string | undefined, pulled?: string) => {
     const object = stackService(spec());
     const annotations = pulled === undefined ? {} : { 'compose.flotilla.dev/pulled-image-id': pulled };
@@ -185,16 +195,21 @@ void t.test('an image is newer only if a replica is known to run another', async
   );
 });
 
-void t.test('a replica that waits for a volume says why, and has not failed', async (t) => {
-  const of = spec();
-  const waiting = { reason: 'ContainerCreating', message: 'the claim has lost its data' };
-  const pods = [pod({ phase: 'Pending', ...container({ state: { waiting } }) }, { of })];
-  const { status } = planStackService(observed(stackService(of, { currentSpec: of, acceptedGeneration: 2 }), { pods }));
-  t.hasStrict(status, { phase: 'Starting', message: waiting.message });
-});
+void t.test(
+  'a StackService whose replica waits for a volume stays in phase Starting and reports the reason in its status message',
+  async (t) => {
+    const of = spec();
+    const waiting = { reason: 'ContainerCreating', message: 'the claim has lost its data' };
+    const pods = [pod({ phase: 'Pending', ...container({ state: { waiting } }) }, { of })];
+    const { status } = planStackService(
+      observed(stackService(of, { currentSpec: of, acceptedGeneration: 2 }), { pods }),
+    );
+    t.hasStrict(status, { phase: 'Starting', message: waiting.message });
+  },
+);
 
 void t.test(
-  'the kubelet runs post_start only for a detached container, whose program does not wait for a client',
+  'the kubelet runs the post_start hook of a compose run container only if the container is detached',
   async (t) => {
     t.strictSame(
       [oneOff({}).spec.task.postStart, oneOff({}, { isDetached: true }).spec.task.postStart],
@@ -203,8 +218,10 @@ void t.test(
   },
 );
 
-void t.test("flags that may keep the user's ids protect the volumes of the services that do not", async (t) => {
-  const { project: original } = load(`
+void t.test(
+  'when compose run flags may turn on keep-id, protectVolumesOfServices protects the volumes of services that run without it',
+  async (t) => {
+    const { project: original } = load(`
 services:
   root: {image: i, volumes: [".:/app", "a:/a"]}
   user: {image: i, user: "1000", volumes: ["a:/a", "b:/b"]}
@@ -212,32 +229,33 @@ services:
   keeping: {image: i, user: "1000", volumes: [".:/app", "d:/d"]}
   follower: {image: i, volumes: ["d:/d"]}
 volumes: {a: , b: , c: , d: }`);
-  const cases: readonly [
-    name: string,
-    flags: Partial<ServiceOverrides>,
-    claims: string | undefined,
-    warnings: number,
-  ][] = [
-    ['root', { env: ['A=b'] }, undefined, 0],
-    ['root', { user: '1000:1000' }, 'a', 1],
-    ['root', { env: ['PUID=1000'] }, 'a', 1],
-    ['root', { user: 'node' }, 'a', 0],
-    ['user', { volume: ['.:/out'] }, 'a', 1],
-    ['named', { volume: ['.:/out'] }, undefined, 0],
-    ['named', { user: '1000', volume: ['.:/out', 'foreign:/f'] }, 'c,foreign', 1],
-    ['keeping', { volume: ['a:/a', 'foreign:/f'] }, 'a,foreign', 1],
-    ['follower', { user: '1000', volume: ['.:/out'] }, undefined, 0],
-  ];
-  for (const [name, flags, ...expected] of cases) {
-    const warnings: string[] = [];
-    const changed = overrideService(original, name, { command: [], ...flags }, shell);
-    const { services } = protectVolumesOfServices(changed, {
-      original,
-      name,
-      uid: 1000,
-      warn: (line) => warnings.push(line),
-    });
-    const claims = services[name]?.annotations?.['flotilla.dev/protected-claims'];
-    t.strictSame([claims, warnings.length], expected, `${name} ${JSON.stringify(flags)}`);
-  }
-});
+    const cases: readonly [
+      name: string,
+      flags: Partial<ServiceOverrides>,
+      claims: string | undefined,
+      warnings: number,
+    ][] = [
+      ['root', { env: ['A=b'] }, undefined, 0],
+      ['root', { user: '1000:1000' }, 'a', 1],
+      ['root', { env: ['PUID=1000'] }, 'a', 1],
+      ['root', { user: 'node' }, 'a', 0],
+      ['user', { volume: ['.:/out'] }, 'a', 1],
+      ['named', { volume: ['.:/out'] }, undefined, 0],
+      ['named', { user: '1000', volume: ['.:/out', 'foreign:/f'] }, 'c,foreign', 1],
+      ['keeping', { volume: ['a:/a', 'foreign:/f'] }, 'a,foreign', 1],
+      ['follower', { user: '1000', volume: ['.:/out'] }, undefined, 0],
+    ];
+    for (const [name, flags, ...expected] of cases) {
+      const warnings: string[] = [];
+      const changed = overrideService(original, name, { command: [], ...flags }, shell);
+      const { services } = protectVolumesOfServices(changed, {
+        original,
+        name,
+        uid: 1000,
+        warn: (line) => warnings.push(line),
+      });
+      const claims = services[name]?.annotations?.['flotilla.dev/protected-claims'];
+      t.strictSame([claims, warnings.length], expected, `${name} ${JSON.stringify(flags)}`);
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** These tests check what each key of a service becomes in its StackService, and which keys are reported as having no effect. */
+/**
+ * These tests check how each key of a Compose service is translated into its StackService, and which keys cause a
+ * warning that they are ignored.
+ */
 import t from 'tap';
 import { type TranslationSetup, translateFile, web } from '../../support/projects.ts';
 import { asJson } from '../../support/results.ts';
@@ -11,7 +14,10 @@ const plainTask = {
 };
 const allAtOnce = { parallelism: 0, monitorSeconds: 0, failureAction: 'continue' };
 
-/** The keys of the service, the fields in which its task then differs from `plainTask`, and the warnings. */
+/**
+ * One test case: the service's keys, the fields in which the resulting task differs from `plainTask`, and the expected
+ * warnings.
+ */
 type TaskCase = readonly [keys: string, fields: object, ...warnings: readonly string[]];
 
 const aliased = (...aliases: readonly string[]) => ({ networks: [{ name: 'default', aliases }] });
@@ -107,8 +113,8 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
     [
       'group_add: [10, a1, 1a]',
       { groups: [10] },
-      'group_add: a1 is ignored: give its number',
-      'group_add: 1a is ignored: give its number',
+      'group_add: a1 is ignored: use the numeric group ID',
+      'group_add: 1a is ignored: use the numeric group ID',
     ],
     ['security_opt: [no-new-privileges]', { noNewPrivileges: true }],
     ['security_opt: ["no-new-privileges=false"]', {}],
@@ -224,7 +230,7 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
     [
       'develop: {watch: [{path: a, action: rebuild}]}',
       {},
-      'develop.watch: rebuild brings no files into a service without a build',
+      'develop.watch: the action rebuild cannot update the files of a service that has no build',
     ],
   ],
   'keys without effect': [
@@ -245,7 +251,7 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
 };
 
 for (const [subject, cases] of Object.entries(taskCases)) {
-  await t.test(`the keys for ${subject} become fields of the task, or warnings`, async (t) => {
+  await t.test(`translate turns a Compose service's keys into task fields or warnings: ${subject}`, async (t) => {
     for (const [keys, fields, ...expected] of cases) {
       const { task, warnings } = translateFile(`${web()}\n---\nservices: {web: {${keys}}}`);
       t.strictSame(
@@ -257,56 +263,62 @@ for (const [subject, cases] of Object.entries(taskCases)) {
   });
 }
 
-await t.test("a StackService lies in its project's namespace, and remembers its name in the file", async (t) => {
-  const { services } = translateFile('services: {my_db: {image: i, deploy: {labels: {a: b}}}}', {
-    flags: { name: 'a_b' },
-  });
-  t.strictSame(services['my_db'], {
-    apiVersion: 'compose.flotilla.dev/v1alpha1',
-    kind: 'StackService',
-    metadata: {
-      name: 'my-db-e0a37',
-      namespace: 'a-b-648fa',
-      labels: { 'compose.flotilla.dev/project': 'a-b-648fa' },
-      annotations: { a: 'b', 'compose.flotilla.dev/name': 'my_db' },
-    },
-    spec: { task: { ...plainTask, ...aliased('my_db') }, replicaName: 'a_b-my_db', update: allAtOnce },
-  });
-});
-
-await t.test('`scale` and `deploy` become the mode, the replicas and the policies of updates', async (t) => {
-  const cases: readonly (readonly [string, object])[] = [
-    ['scale: 0', { replicas: 0 }],
-    ['deploy: {replicas: 2, endpoint_mode: vip}', { replicas: 2, endpointMode: 'vip' }],
-    ...['replicated', 'global', 'replicated-job', 'global-job'].map(
-      (mode) => [`deploy: {mode: ${mode}}`, { mode }] as const,
-    ),
-    [
-      'deploy: {update_config: {parallelism: 2, delay: 3s, monitor: 4s, order: start-first, max_failure_ratio: 0.5, failure_action: pause}}',
-      {
-        update: {
-          parallelism: 2,
-          delaySeconds: 3,
-          monitorSeconds: 4,
-          order: 'start-first',
-          maxFailureRatio: 0.5,
-          failureAction: 'pause',
-        },
+await t.test(
+  "translate puts a StackService in its project's namespace, and records the service's original name in an annotation",
+  async (t) => {
+    const { services } = translateFile('services: {my_db: {image: i, deploy: {labels: {a: b}}}}', {
+      flags: { name: 'a_b' },
+    });
+    t.strictSame(services['my_db'], {
+      apiVersion: 'compose.flotilla.dev/v1alpha1',
+      kind: 'StackService',
+      metadata: {
+        name: 'my-db-e0a37',
+        namespace: 'a-b-648fa',
+        labels: { 'compose.flotilla.dev/project': 'a-b-648fa' },
+        annotations: { a: 'b', 'compose.flotilla.dev/name': 'my_db' },
       },
-    ],
-    ['deploy: {rollback_config: {failure_action: continue}}', { rollback: { failureAction: 'continue' } }],
-  ];
-  for (const [keys, fields] of cases) {
-    const { spec, warnings } = translateFile(web(keys));
-    t.strictSame(
-      asJson([{ ...spec, task: undefined }, warnings]),
-      [{ replicaName: 'shop-web', update: allAtOnce, ...fields }, []],
-      keys,
-    );
-  }
-});
+      spec: { task: { ...plainTask, ...aliased('my_db') }, replicaName: 'a_b-my_db', update: allAtOnce },
+    });
+  },
+);
 
-await t.test('a service waits for the enabled services that it depends on', async (t) => {
+await t.test(
+  "translate turns `scale` and `deploy` into a StackService's mode, replica count, and update and rollback policies",
+  async (t) => {
+    const cases: readonly (readonly [string, object])[] = [
+      ['scale: 0', { replicas: 0 }],
+      ['deploy: {replicas: 2, endpoint_mode: vip}', { replicas: 2, endpointMode: 'vip' }],
+      ...['replicated', 'global', 'replicated-job', 'global-job'].map(
+        (mode) => [`deploy: {mode: ${mode}}`, { mode }] as const,
+      ),
+      [
+        'deploy: {update_config: {parallelism: 2, delay: 3s, monitor: 4s, order: start-first, max_failure_ratio: 0.5, failure_action: pause}}',
+        {
+          update: {
+            parallelism: 2,
+            delaySeconds: 3,
+            monitorSeconds: 4,
+            order: 'start-first',
+            maxFailureRatio: 0.5,
+            failureAction: 'pause',
+          },
+        },
+      ],
+      ['deploy: {rollback_config: {failure_action: continue}}', { rollback: { failureAction: 'continue' } }],
+    ];
+    for (const [keys, fields] of cases) {
+      const { spec, warnings } = translateFile(web(keys));
+      t.strictSame(
+        asJson([{ ...spec, task: undefined }, warnings]),
+        [{ replicaName: 'shop-web', update: allAtOnce, ...fields }, []],
+        keys,
+      );
+    }
+  },
+);
+
+await t.test('translate turns depends_on into StackService dependencies, and omits disabled services', async (t) => {
   const { spec } = translateFile(`
 services:
   web:
@@ -327,38 +339,44 @@ services:
   ]);
 });
 
-await t.test('a service has the aliases of links to it on each network, also those of disabled services', async (t) => {
-  const { task, warnings } = translateFile(`
+await t.test(
+  'translate gives a service the aliases of all links to it on each of its networks, including links from disabled services',
+  async (t) => {
+    const { task, warnings } = translateFile(`
 services:
   web: {image: i, networks: [my_net, b, c, d]}
   db: {image: i, links: [web]}
   debug: {image: i, profiles: [debug], links: ["web:site", "db:sql"]}
 networks: {my_net: {internal: true, driver: bridge}, b: {driver: overlay, internal: false}, c: {}, d: {external: true}}`);
-  const aliases = ['site'];
-  t.strictSame(task?.networks, [
-    { name: 'my-net-01e69', aliases, internal: true },
-    ...['b', 'c', 'd'].map((name) => ({ name, aliases })),
-  ]);
-  t.strictSame(warnings, []);
-});
+    const aliases = ['site'];
+    t.strictSame(task?.networks, [
+      { name: 'my-net-01e69', aliases, internal: true },
+      ...['b', 'c', 'd'].map((name) => ({ name, aliases })),
+    ]);
+    t.strictSame(warnings, []);
+  },
+);
 
-await t.test('a port is published at the address that the kind of cluster can serve', async (t) => {
-  const port = { target: 80, published: 8080, protocol: 'TCP' };
-  const notServed = (address: string): string =>
-    `services.web.ports: ${address} is not served: the port answers at 127.0.0.1`;
-  const cases: readonly (readonly [string, NonNullable<TranslationSetup['cluster']>, object, ...string[]])[] = [
-    ['"8080-8090:80"', 'local', port],
-    ['"80/sctp"', 'local', { target: 80, protocol: 'SCTP' }],
-    ['{target: 80, published: "8080", mode: host}', 'local', { ...port, mode: 'host' }],
-    ['"127.0.0.1:8080:80"', 'local', { ...port, hostIP: '127.0.0.1' }],
-    ['"192.0.2.1:8080:80"', 'local', port, notServed('192.0.2.1')],
-    ['"192.0.2.1:8080:80"', 'machines', { ...port, hostIP: '192.0.2.1' }],
-    ['"192.0.2.1:8080:80"', 'remote', { ...port, hostIP: '192.0.2.1' }],
-    ['"127.0.0.2:8080:80"', 'remote', { ...port, hostIP: '127.0.0.1' }, notServed('127.0.0.2')],
-    ['"0.0.0.0:8080:80", "[::]:8080:80"', 'machines', port],
-  ];
-  for (const [ports, cluster, published, ...expected] of cases) {
-    const { spec, warnings } = translateFile(web(`ports: [${ports}]`), { cluster });
-    t.strictSame([spec?.ports, warnings], [[published], expected], `${ports} on a ${cluster} cluster`);
-  }
-});
+await t.test(
+  'translate publishes a port on the requested host address if the type of cluster supports it, and warns otherwise',
+  async (t) => {
+    const port = { target: 80, published: 8080, protocol: 'TCP' };
+    const notServed = (address: string): string =>
+      `services.web.ports: ${address} is not served: the port answers at 127.0.0.1`;
+    const cases: readonly (readonly [string, NonNullable<TranslationSetup['cluster']>, object, ...string[]])[] = [
+      ['"8080-8090:80"', 'local', port],
+      ['"80/sctp"', 'local', { target: 80, protocol: 'SCTP' }],
+      ['{target: 80, published: "8080", mode: host}', 'local', { ...port, mode: 'host' }],
+      ['"127.0.0.1:8080:80"', 'local', { ...port, hostIP: '127.0.0.1' }],
+      ['"192.0.2.1:8080:80"', 'local', port, notServed('192.0.2.1')],
+      ['"192.0.2.1:8080:80"', 'machines', { ...port, hostIP: '192.0.2.1' }],
+      ['"192.0.2.1:8080:80"', 'remote', { ...port, hostIP: '192.0.2.1' }],
+      ['"127.0.0.2:8080:80"', 'remote', { ...port, hostIP: '127.0.0.1' }, notServed('127.0.0.2')],
+      ['"0.0.0.0:8080:80", "[::]:8080:80"', 'machines', port],
+    ];
+    for (const [ports, cluster, published, ...expected] of cases) {
+      const { spec, warnings } = translateFile(web(`ports: [${ports}]`), { cluster });
+      t.strictSame([spec?.ports, warnings], [[published], expected], `${ports} on a ${cluster} cluster`);
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** Volumes, bind mounts, secrets and configs, with the objects behind them and the node that they tie a service to. */
+/**
+ * These tests check how volumes, bind mounts, secrets and configs are translated, which objects are created for them,
+ * and when they pin a service to a node.
+ */
 import t from 'tap';
 import { selectServices, translate } from '@flotilla/compose/project';
 import { applyUserNamespaceMode, withKeptIds } from '../../../dist/project/translation/keep-id.js';
@@ -29,154 +32,174 @@ const immutable = (kind: string, name: string, content: object, annotations?: ob
   ...content,
 });
 
-/** Returns those results that concern storage and are not empty. */
+/** Translates a compose file, and returns the storage-related parts of the result that are not empty. */
 function storage(text: string, setup: TranslationSetup = {}): unknown {
   const { task, objects, externals, directories, warnings } = translateFile(text, setup);
   const results = { mounts: task?.mounts, files: task?.files, objects, externals, directories, warnings };
   return asJson(Object.fromEntries(Object.entries(results).filter(([, items]) => items?.length !== 0)));
 }
 
-await t.test('anonymous volumes and tmpfs mounts need no object', async (t) => {
-  const flags = ['noexec', 'nosuid'];
-  const cases: readonly (readonly [string, readonly object[], ...string[]])[] = [
-    ['volumes: [data]', [{ type: 'volume', target: '/data' }]],
-    [
-      'volumes: [{type: volume, target: /a, read_only: true, volume: {nocopy: true, subpath: s}}]',
-      [{ type: 'volume', target: '/a', readOnly: true, noCopy: true, subPath: 's' }],
-    ],
-    [
-      'volumes: [{type: tmpfs, target: /a, tmpfs: {size: 1k}}, {type: tmpfs, target: /b}]',
+await t.test(
+  'translate turns anonymous volumes and tmpfs mounts into task mounts without creating any object',
+  async (t) => {
+    const flags = ['noexec', 'nosuid'];
+    const cases: readonly (readonly [string, readonly object[], ...string[]])[] = [
+      ['volumes: [data]', [{ type: 'volume', target: '/data' }]],
       [
-        { type: 'tmpfs', target: '/a', sizeBytes: 1024, flags },
-        { type: 'tmpfs', target: '/b', flags },
+        'volumes: [{type: volume, target: /a, read_only: true, volume: {nocopy: true, subpath: s}}]',
+        [{ type: 'volume', target: '/a', readOnly: true, noCopy: true, subPath: 's' }],
       ],
-    ],
-    [
-      'shm_size: 1k, tmpfs: /a',
       [
-        { type: 'tmpfs', target: '/a', flags },
-        { type: 'tmpfs', target: '/dev/shm', sizeBytes: 1024 },
+        'volumes: [{type: tmpfs, target: /a, tmpfs: {size: 1k}}, {type: tmpfs, target: /b}]',
+        [
+          { type: 'tmpfs', target: '/a', sizeBytes: 1024, flags },
+          { type: 'tmpfs', target: '/b', flags },
+        ],
       ],
-    ],
-    [
-      'tmpfs: "/a:ro,size=1k,size=2k,exec,mode=1777,uid=5,noexec,noatime"',
-      [{ type: 'tmpfs', target: '/a', readOnly: true, sizeBytes: 2048, flags }],
-      'tmpfs: option noatime is ignored',
-    ],
-    ['tmpfs: "/a:noexec,exec"', [{ type: 'tmpfs', target: '/a', flags: ['nosuid'] }]],
-    ['tmpfs: "/a:exec,suid"', [{ type: 'tmpfs', target: '/a' }]],
-    ['shm_size: 1k, tmpfs: /dev/shm', [{ type: 'tmpfs', target: '/dev/shm', flags }]],
-    ['volumes: ["/etc:/a:Z,rslave"]', [{ type: 'bind', source: '/etc', target: '/a', followsHost: true }]],
-    [
-      'volumes: [/a, "/run/docker.sock:/c"]',
-      [{ type: 'volume', target: '/a' }],
-      'volumes: /run/docker.sock is ignored: there is no Docker Engine',
-    ],
-  ];
-  for (const [keys, mounts, ...lines] of cases) {
-    const warnings = lines.map((line) => `services.web.${line}`);
-    t.strictSame(storage(web(keys)), { mounts, ...(warnings.length > 0 && { warnings }) }, keys);
-  }
-});
+      [
+        'shm_size: 1k, tmpfs: /a',
+        [
+          { type: 'tmpfs', target: '/a', flags },
+          { type: 'tmpfs', target: '/dev/shm', sizeBytes: 1024 },
+        ],
+      ],
+      [
+        'tmpfs: "/a:ro,size=1k,size=2k,exec,mode=1777,uid=5,noexec,noatime"',
+        [{ type: 'tmpfs', target: '/a', readOnly: true, sizeBytes: 2048, flags }],
+        'tmpfs: option noatime is ignored',
+      ],
+      ['tmpfs: "/a:noexec,exec"', [{ type: 'tmpfs', target: '/a', flags: ['nosuid'] }]],
+      ['tmpfs: "/a:exec,suid"', [{ type: 'tmpfs', target: '/a' }]],
+      ['shm_size: 1k, tmpfs: /dev/shm', [{ type: 'tmpfs', target: '/dev/shm', flags }]],
+      ['volumes: ["/etc:/a:Z,rslave"]', [{ type: 'bind', source: '/etc', target: '/a', followsHost: true }]],
+      [
+        'volumes: [/a, "/run/docker.sock:/c"]',
+        [{ type: 'volume', target: '/a' }],
+        'volumes: /run/docker.sock is ignored: there is no Docker Engine',
+      ],
+    ];
+    for (const [keys, mounts, ...lines] of cases) {
+      const warnings = lines.map((line) => `services.web.${line}`);
+      t.strictSame(storage(web(keys)), { mounts, ...(warnings.length > 0 && { warnings }) }, keys);
+    }
+  },
+);
 
-await t.test('a named volume is a claim, unless it is external or binds a directory', async (t) => {
-  const mounts = (source: string) => [{ type: 'volume', source, target: '/a' }];
-  const data = { mounts: mounts('data'), objects: [claim('data')] };
-  const cases = [
-    ['', data],
-    ['driver: local', data],
-    [
-      'name: a_b',
-      { mounts: mounts('a-b-648fa'), objects: [claim('a-b-648fa', { 'compose.flotilla.dev/volume-name': 'a_b' })] },
-    ],
-    [
-      'external: true, name: outer',
-      { mounts: mounts('outer'), externals: [{ kind: 'PersistentVolumeClaim', name: 'outer', volume: 'outer' }] },
-    ],
-    [
-      'labels: {a: b, "c d": e}',
-      {
-        ...data,
-        objects: [claim('data', { a: 'b' })],
-        warnings: ['volumes.data.labels.c d: ignored: not a valid name for an annotation'],
-      },
-    ],
-    ['driver_opts: {o: "rw,bind", device: /}', { mounts: [{ type: 'bind', source: '/', target: '/a' }] }],
-    [
-      'driver_opts: {o: "ro,rbind", device: /}',
-      { mounts: [{ type: 'bind', source: '/', target: '/a', readOnly: true }] },
-    ],
-  ] as const;
-  for (const [keys, results] of cases)
-    t.strictSame(storage(`${web('volumes: ["data:/a"]')}\nvolumes: {data: {${keys}}}`), results, keys || 'no settings');
+await t.test(
+  'translate creates a PersistentVolumeClaim for a named volume, unless the volume is external or binds a directory',
+  async (t) => {
+    const mounts = (source: string) => [{ type: 'volume', source, target: '/a' }];
+    const data = { mounts: mounts('data'), objects: [claim('data')] };
+    const cases = [
+      ['', data],
+      ['driver: local', data],
+      [
+        'name: a_b',
+        { mounts: mounts('a-b-648fa'), objects: [claim('a-b-648fa', { 'compose.flotilla.dev/volume-name': 'a_b' })] },
+      ],
+      [
+        'external: true, name: outer',
+        { mounts: mounts('outer'), externals: [{ kind: 'PersistentVolumeClaim', name: 'outer', volume: 'outer' }] },
+      ],
+      [
+        'labels: {a: b, "c d": e}',
+        {
+          ...data,
+          objects: [claim('data', { a: 'b' })],
+          warnings: ['volumes.data.labels.c d: ignored: not a valid name for an annotation'],
+        },
+      ],
+      ['driver_opts: {o: "rw,bind", device: /}', { mounts: [{ type: 'bind', source: '/', target: '/a' }] }],
+      [
+        'driver_opts: {o: "ro,rbind", device: /}',
+        { mounts: [{ type: 'bind', source: '/', target: '/a', readOnly: true }] },
+      ],
+    ] as const;
+    for (const [keys, results] of cases)
+      t.strictSame(
+        storage(`${web('volumes: ["data:/a"]')}\nvolumes: {data: {${keys}}}`),
+        results,
+        keys || 'no settings',
+      );
 
-  const below = web('volumes: [{type: volume, source: data, target: /a, volume: {subpath: tmp}}]');
-  t.strictSame(storage(`${below}\nvolumes: {data: {driver_opts: {o: bind, device: /}}}`), {
-    mounts: [{ type: 'bind', source: '/tmp', target: '/a' }],
-  });
-});
+    const below = web('volumes: [{type: volume, source: data, target: /a, volume: {subpath: tmp}}]');
+    t.strictSame(storage(`${below}\nvolumes: {data: {driver_opts: {o: bind, device: /}}}`), {
+      mounts: [{ type: 'bind', source: '/tmp', target: '/a' }],
+    });
+  },
+);
 
-await t.test('the volume of a global service is on each node, also while that service is disabled', async (t) => {
-  const { objects } = translateFile(`
+await t.test(
+  'translate marks a volume as per-node if a global service mounts it, even if that service is disabled',
+  async (t) => {
+    const { objects } = translateFile(`
 services:
   web: {image: i, volumes: ["own:/a", "shared:/b"]}
   db: {image: i, volumes: ["own:/a"], deploy: {mode: replicated-job}}
   agent: {image: i, profiles: [a], volumes: ["shared:/b"], deploy: {mode: global-job}}
 volumes: {own: , shared: }`);
-  t.strictSame(objects, [claim('own'), claim('shared', { 'flotilla.dev/volume-per-node': 'true' })]);
-});
+    t.strictSame(objects, [claim('own'), claim('shared', { 'flotilla.dev/volume-per-node': 'true' })]);
+  },
+);
 
 const tree = { file: 'text', 'run.sh': '#!/bin/sh', 'directory/file': '' };
 const bind = (source: string, more: object = {}) => [{ type: 'bind', source, target: '/a', ...more }];
 
-await t.test('on a local cluster a bind mount is the path itself, which the short syntax creates', async (t) => {
-  const cases = [
-    ['"./file:/a:ro"', { mounts: bind('/home/shop/file', { readOnly: true }) }],
-    ['"./new:a"', { mounts: bind('/home/shop/new'), directories: ['/home/shop/new'] }],
-    [
-      '{type: bind, source: new, target: /a, bind: {create_host_path: true}}',
-      { mounts: bind('/home/shop/new'), directories: ['/home/shop/new'] },
-    ],
-  ] as const;
-  for (const [volume, results] of cases) t.strictSame(storage(web(`volumes: [${volume}]`), { tree }), results, volume);
-  for (const options of ['', 'bind: {create_host_path: false}']) {
-    const text = web(`volumes: [{type: bind, source: new, target: /a, ${options}}]`);
-    t.equal(
-      describeRefusal(() => storage(text)),
-      'compose.yaml:1: services.web.volumes: new does not exist',
-    );
-  }
-});
+await t.test(
+  'on a local cluster, a bind mount uses the host path directly, and the short syntax creates a missing directory',
+  async (t) => {
+    const cases = [
+      ['"./file:/a:ro"', { mounts: bind('/home/shop/file', { readOnly: true }) }],
+      ['"./new:a"', { mounts: bind('/home/shop/new'), directories: ['/home/shop/new'] }],
+      [
+        '{type: bind, source: new, target: /a, bind: {create_host_path: true}}',
+        { mounts: bind('/home/shop/new'), directories: ['/home/shop/new'] },
+      ],
+    ] as const;
+    for (const [volume, results] of cases)
+      t.strictSame(storage(web(`volumes: [${volume}]`), { tree }), results, volume);
+    for (const options of ['', 'bind: {create_host_path: false}']) {
+      const text = web(`volumes: [{type: bind, source: new, target: /a, ${options}}]`);
+      t.equal(
+        describeRefusal(() => storage(text)),
+        'compose.yaml:1: services.web.volumes: new does not exist',
+      );
+    }
+  },
+);
 
-await t.test("on a remote cluster a file of the project is copied, and any other path is the node's", async (t) => {
-  const copied = (name: string, content: string, more: object = {}) => ({
-    files: [{ kind: 'Secret', name, key: 'content', target: '/a', ...more }],
-    objects: [immutable('Secret', name, { data: { content: btoa(content) } })],
-  });
-  const notCopied = (name: string) => ({
-    mounts: bind(`/home/shop/${name}`),
-    warnings: [`services.web.volumes: ${name} is not copied: it must exist on each node that may run the service`],
-  });
-  const cases = [
-    ['./file:/a:ro', copied('file-73e1267cda', 'text')],
-    [
-      './file:/a',
-      {
-        ...copied('file-73e1267cda', 'text'),
-        warnings: ['services.web.volumes: file is copied to the cluster, and is read-only there'],
-      },
-    ],
-    ['./directory:/a', notCopied('directory')],
-    ['./missing:/a', notCopied('missing')],
-    ['../shopping:/a', { mounts: bind('/home/shopping') }],
-  ] as const;
-  for (const [volume, results] of cases)
-    t.strictSame(storage(web(`volumes: ["${volume}"]`), { tree, cluster: 'remote' }), results, volume);
-  const script = translateFile(web('volumes: ["./run.sh:/a:ro"]'), { tree, cluster: 'remote' });
-  t.equal(script.task?.files?.[0]?.mode, 0o555, 'a script stays executable');
-});
+await t.test(
+  'on a remote cluster, a bind-mounted project file is copied into a Secret, and any other path refers to the node',
+  async (t) => {
+    const copied = (name: string, content: string, more: object = {}) => ({
+      files: [{ kind: 'Secret', name, key: 'content', target: '/a', ...more }],
+      objects: [immutable('Secret', name, { data: { content: btoa(content) } })],
+    });
+    const notCopied = (name: string) => ({
+      mounts: bind(`/home/shop/${name}`),
+      warnings: [`services.web.volumes: ${name} is not copied: it must exist on each node that may run the service`],
+    });
+    const cases = [
+      ['./file:/a:ro', copied('file-73e1267cda', 'text')],
+      [
+        './file:/a',
+        {
+          ...copied('file-73e1267cda', 'text'),
+          warnings: ['services.web.volumes: file is copied to the cluster, and is read-only there'],
+        },
+      ],
+      ['./directory:/a', notCopied('directory')],
+      ['./missing:/a', notCopied('missing')],
+      ['../shopping:/a', { mounts: bind('/home/shopping') }],
+    ] as const;
+    for (const [volume, results] of cases)
+      t.strictSame(storage(web(`volumes: ["${volume}"]`), { tree, cluster: 'remote' }), results, volume);
+    const script = translateFile(web('volumes: ["./run.sh:/a:ro"]'), { tree, cluster: 'remote' });
+    t.equal(script.task?.files?.[0]?.mode, 0o555, 'a script stays executable');
+  },
+);
 
-await t.test('a file of up to 1 MiB can be copied', async (t) => {
+await t.test('translate copies a file to a remote cluster only if the file is at most 1 MiB', async (t) => {
   const setup = (bytes: number) => ({ tree: { file: Buffer.alloc(bytes) }, cluster: 'remote' }) as const;
   const [mounted, secret] = [
     web('volumes: ["./file:/a:ro"]'),
@@ -192,8 +215,10 @@ await t.test('a file of up to 1 MiB can be copied', async (t) => {
   );
 });
 
-await t.test('a secret is a Secret and a config is a ConfigMap, both named by a hash of their content', async (t) => {
-  const text = `
+await t.test(
+  'translate turns a secret into a Secret and a config into a ConfigMap, each named with a hash of its content',
+  async (t) => {
+    const text = `
 services:
   web:
     image: i
@@ -201,58 +226,62 @@ services:
     configs: [site, {source: image, target: etc/image}, {source: outer, uid: "1"}]
 secrets: {a_b: {environment: TOKEN, labels: {a: b, "c d": e}}}
 configs: {site: {content: one}, image: {file: image}, outer: {external: true, name: my_db}}`;
-  const key = 'content';
-  t.strictSame(storage(text, { env: { TOKEN: 'secret' }, tree: { image: Buffer.of(0xff) }, cluster: 'remote' }), {
-    files: [
-      { kind: 'Secret', name: 'a-b-648fa-1c1185e02f', key, target: '/run/secrets/token', mode: 0o400 },
-      { kind: 'ConfigMap', name: 'site-69de54b8a5', key, target: '/site' },
-      { kind: 'ConfigMap', name: 'image-33765a48a7', key, target: '/etc/image' },
-      { kind: 'ConfigMap', name: 'my-db-e0a37', key, target: '/outer' },
-    ],
-    objects: [
-      immutable('Secret', 'a-b-648fa-1c1185e02f', { data: { content: btoa('secret') } }, { a: 'b' }),
-      immutable('ConfigMap', 'site-69de54b8a5', { data: { content: 'one' } }),
-      immutable('ConfigMap', 'image-33765a48a7', { binaryData: { content: '/w==' } }),
-    ],
-    externals: [{ kind: 'ConfigMap', name: 'my-db-e0a37' }],
-    warnings: [
-      'services.web.configs.uid: ignored: not supported',
-      'secrets.a_b.labels.c d: ignored: not a valid name for an annotation',
-    ],
-  });
-});
-
-await t.test('on several machines, a service that needs the machine of the command is placed on it', async (t) => {
-  const here = ['node.hostname==here'];
-  const cases = [
-    ['', undefined],
-    ['ports: ["80:80", "127.0.0.1:81:81"]', here],
-    ['ports: ["80:80", "0.0.0.0:81:81", "[::]:82:82"]', undefined],
-    ['volumes: [/b, "./directory:/a:ro"]', here],
-    ['volumes: [".:/a"]', here],
-    ['volumes: ["./file:/a"]', here],
-    ['volumes: ["./missing:/a:ro"]', here],
-    ['volumes: ["./file:/a:ro"]', undefined],
-    ['volumes: ["../shopping:/a"]', undefined],
-    ['volumes: ["./file:/a"], deploy: {mode: global}', undefined],
-    ['volumes: ["./file:/a"], deploy: {placement: {}}', here],
-    ['volumes: ["./file:/a"], deploy: {placement: {constraints: [node.role==worker]}}', ['node.role==worker']],
-    ['volumes: ["other:/b", "shared:/a"]', here],
-    ['volumes: ["other:/a", /b, "/etc:/etc"]', undefined],
-  ] as const;
-  const disabled = 'debug: {image: i, profiles: [a], volumes: [".:/a", "shared:/b", /c, "/etc:/etc"]}';
-  for (const [keys, constraints] of cases) {
-    const text = `services: {web: {image: i, ${keys}}, ${disabled}}\nvolumes: {shared: , other: }`;
-    t.strictSame(
-      translateFile(text, { tree, cluster: 'machines' }).task?.placement?.constraints,
-      constraints,
-      keys || 'no keys',
-    );
-  }
-});
+    const key = 'content';
+    t.strictSame(storage(text, { env: { TOKEN: 'secret' }, tree: { image: Buffer.of(0xff) }, cluster: 'remote' }), {
+      files: [
+        { kind: 'Secret', name: 'a-b-648fa-1c1185e02f', key, target: '/run/secrets/token', mode: 0o400 },
+        { kind: 'ConfigMap', name: 'site-69de54b8a5', key, target: '/site' },
+        { kind: 'ConfigMap', name: 'image-33765a48a7', key, target: '/etc/image' },
+        { kind: 'ConfigMap', name: 'my-db-e0a37', key, target: '/outer' },
+      ],
+      objects: [
+        immutable('Secret', 'a-b-648fa-1c1185e02f', { data: { content: btoa('secret') } }, { a: 'b' }),
+        immutable('ConfigMap', 'site-69de54b8a5', { data: { content: 'one' } }),
+        immutable('ConfigMap', 'image-33765a48a7', { binaryData: { content: '/w==' } }),
+      ],
+      externals: [{ kind: 'ConfigMap', name: 'my-db-e0a37' }],
+      warnings: [
+        'services.web.configs.uid: ignored: not supported',
+        'secrets.a_b.labels.c d: ignored: not a valid name for an annotation',
+      ],
+    });
+  },
+);
 
 await t.test(
-  "the services that share a volume with one that writes the user's files keep the user's ids",
+  'on a multi-machine cluster, a service that needs local files or addresses is pinned to the machine that runs compose',
+  async (t) => {
+    const here = ['node.hostname==here'];
+    const cases = [
+      ['', undefined],
+      ['ports: ["80:80", "127.0.0.1:81:81"]', here],
+      ['ports: ["80:80", "0.0.0.0:81:81", "[::]:82:82"]', undefined],
+      ['volumes: [/b, "./directory:/a:ro"]', here],
+      ['volumes: [".:/a"]', here],
+      ['volumes: ["./file:/a"]', here],
+      ['volumes: ["./missing:/a:ro"]', here],
+      ['volumes: ["./file:/a:ro"]', undefined],
+      ['volumes: ["../shopping:/a"]', undefined],
+      ['volumes: ["./file:/a"], deploy: {mode: global}', undefined],
+      ['volumes: ["./file:/a"], deploy: {placement: {}}', here],
+      ['volumes: ["./file:/a"], deploy: {placement: {constraints: [node.role==worker]}}', ['node.role==worker']],
+      ['volumes: ["other:/b", "shared:/a"]', here],
+      ['volumes: ["other:/a", /b, "/etc:/etc"]', undefined],
+    ] as const;
+    const disabled = 'debug: {image: i, profiles: [a], volumes: [".:/a", "shared:/b", /c, "/etc:/etc"]}';
+    for (const [keys, constraints] of cases) {
+      const text = `services: {web: {image: i, ${keys}}, ${disabled}}\nvolumes: {shared: , other: }`;
+      t.strictSame(
+        translateFile(text, { tree, cluster: 'machines' }).task?.placement?.constraints,
+        constraints,
+        keys || 'no keys',
+      );
+    }
+  },
+);
+
+await t.test(
+  "withKeptIds sets keep-id on a service that writes the user's files, and on all services that share volumes with it",
   async (t) => {
     const { project } = load(`
 services:
@@ -279,8 +308,10 @@ volumes: {a: , b: , c: }`);
   },
 );
 
-await t.test("userns_mode: keep-id keeps the user's ids, and runs as the user unless the file names one", async (t) => {
-  const { project } = load(`
+await t.test(
+  'userns_mode: keep-id sets the keep-id annotation, and runs the service as the invoking user unless the service sets a user',
+  async (t) => {
+    const { project } = load(`
 services:
   web: {image: i, userns_mode: keep-id, volumes: ["a:/a"]}
   worker: {image: i, volumes: ["a:/a"]}
@@ -289,10 +320,11 @@ services:
   backup: {image: i, volumes: ["b:/b"]}
   plain: {image: i, userns_mode: host}
 volumes: {a: , b: }`);
-  const { services } = applyUserNamespaceMode(withKeptIds(project, 1000), '1000:100');
-  const users = Object.entries(services).flatMap(([name, { annotations, user = '' }]) =>
-    annotations?.['flotilla.dev/keep-id'] === 'true' ? [[name, user] as const] : [],
-  );
-  t.strictSame(Object.fromEntries(users), { web: '1000:100', worker: '', admin: 'root', annotated: '', backup: '' });
-  t.strictSame(translateFile(web('userns_mode: keep-id')).task?.labels, { 'flotilla.dev/keep-id': 'true' });
-});
+    const { services } = applyUserNamespaceMode(withKeptIds(project, 1000), '1000:100');
+    const users = Object.entries(services).flatMap(([name, { annotations, user = '' }]) =>
+      annotations?.['flotilla.dev/keep-id'] === 'true' ? [[name, user] as const] : [],
+    );
+    t.strictSame(Object.fromEntries(users), { web: '1000:100', worker: '', admin: 'root', annotated: '', backup: '' });
+    t.strictSame(translateFile(web('userns_mode: keep-id')).task?.labels, { 'flotilla.dev/keep-id': 'true' });
+  },
+);

@@ -1,4 +1,7 @@
-/** From a compose file to StackServices, Secrets, ConfigMaps and claims. */
+/**
+ * These tests check the translation of a compose file into StackServices, Secrets, ConfigMaps and
+ * PersistentVolumeClaims.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -15,17 +18,22 @@ function translated(t: Test, text: string, { files = {}, sharesFiles = true, nod
 
 const web = (keys: string): string => `services: {web: {image: i, ${keys}}}`;
 
-await t.test('rebuild warns if the service has no build, and sync+restart needs none', async (t) => {
-  const rules = '[{path: a, action: rebuild}, {path: proxy.conf, action: sync+restart, target: /x}]';
-  const { warnings } = translated(t, web(`develop: {watch: ${rules}}`));
-  t.match(warnings, [/rebuild brings no files into a service without a build/]);
-  t.equal(warnings.length, 1);
-});
+await t.test(
+  'translate warns about a rebuild watch rule on a service without a build, but not about a sync+restart rule',
+  async (t) => {
+    const rules = '[{path: a, action: rebuild}, {path: proxy.conf, action: sync+restart, target: /x}]';
+    const { warnings } = translated(t, web(`develop: {watch: ${rules}}`));
+    t.match(warnings, [/the action rebuild cannot update the files of a service that has no build/]);
+    t.equal(warnings.length, 1);
+  },
+);
 
-await t.test('a service has its names, dependencies and settings', async (t) => {
-  const { services, spec, warnings } = translated(
-    t,
-    `
+await t.test(
+  'translate gives a StackService the aliases, dependencies and settings of its Compose service',
+  async (t) => {
+    const { services, spec, warnings } = translated(
+      t,
+      `
 services:
   web:
     image: i
@@ -40,45 +48,51 @@ services:
     networks: [back]
   my_db: {image: i, container_name: database, networks: {back: {aliases: [db.local]}}}
 networks: {back: {internal: true}}`,
-    { sharesFiles: false },
-  );
-  const db = services.get('my_db');
-  t.same([...services.keys()], ['my_db', 'web'], 'dependencies come first');
-  t.same(db?.spec.task.networks, [{ name: 'back', internal: true, aliases: ['my_db', 'database', 'db.local', 'sql'] }]);
-  t.strictSame(spec, {
-    task: {
-      image: 'i',
-      pullPolicy: 'IfNotPresent',
-      command: ['run', 'a b'],
-      environment: { A: '1' },
-      user: 'www:www',
-      healthcheck: { test: ['CMD-SHELL', 'check'], intervalSeconds: 2 },
-      restart: { condition: 'on-failure', maxAttempts: 3 },
-      networks: [{ name: 'back', internal: true }],
-      limits: { memoryBytes: 1_048_576 },
-    },
-    ports: [
-      { target: 80, published: 8080, protocol: 'TCP', hostIP: '127.0.0.1' },
-      { target: 53, published: 53, protocol: 'UDP' },
-      { target: 9000, protocol: 'TCP' },
-    ],
-    replicaName: 'shop-web',
-    dependsOn: [{ service: db?.metadata.name, condition: 'started' }],
-    update: { parallelism: 0, monitorSeconds: 0, failureAction: 'continue' },
-  });
-  t.same(warnings, []);
-});
+      { sharesFiles: false },
+    );
+    const db = services.get('my_db');
+    t.same([...services.keys()], ['my_db', 'web'], 'dependencies come first');
+    t.same(db?.spec.task.networks, [
+      { name: 'back', internal: true, aliases: ['my_db', 'database', 'db.local', 'sql'] },
+    ]);
+    t.strictSame(spec, {
+      task: {
+        image: 'i',
+        pullPolicy: 'IfNotPresent',
+        command: ['run', 'a b'],
+        environment: { A: '1' },
+        user: 'www:www',
+        healthcheck: { test: ['CMD-SHELL', 'check'], intervalSeconds: 2 },
+        restart: { condition: 'on-failure', maxAttempts: 3 },
+        networks: [{ name: 'back', internal: true }],
+        limits: { memoryBytes: 1_048_576 },
+      },
+      ports: [
+        { target: 80, published: 8080, protocol: 'TCP', hostIP: '127.0.0.1' },
+        { target: 53, published: 53, protocol: 'UDP' },
+        { target: 9000, protocol: 'TCP' },
+      ],
+      replicaName: 'shop-web',
+      dependsOn: [{ service: db?.metadata.name, condition: 'started' }],
+      update: { parallelism: 0, monitorSeconds: 0, failureAction: 'continue' },
+    });
+    t.same(warnings, []);
+  },
+);
 
-await t.test("a service does not restart, unless it says so or uses Swarm's features", async (t) => {
-  const restartOf = (keys: string) => translated(t, web(keys)).spec?.task.restart;
-  t.same(restartOf(''), { condition: 'none' });
-  t.same(restartOf('restart: unless-stopped'), { condition: 'any' });
-  t.same(restartOf('restart: always, deploy: {restart_policy: {condition: none}}'), { condition: 'none' });
-  t.equal(restartOf('deploy: {update_config: {order: start-first}}'), undefined);
-  t.throws(() => restartOf('restart: sometimes'), /yaml:1: services.web.restart: must be one of no, always/);
-});
+await t.test(
+  'a translated service does not restart, unless it sets a restart policy or uses Swarm features such as update_config',
+  async (t) => {
+    const restartOf = (keys: string) => translated(t, web(keys)).spec?.task.restart;
+    t.same(restartOf(''), { condition: 'none' });
+    t.same(restartOf('restart: unless-stopped'), { condition: 'any' });
+    t.same(restartOf('restart: always, deploy: {restart_policy: {condition: none}}'), { condition: 'none' });
+    t.equal(restartOf('deploy: {update_config: {order: start-first}}'), undefined);
+    t.throws(() => restartOf('restart: sometimes'), /yaml:1: services.web.restart: must be one of no, always/);
+  },
+);
 
-await t.test('each key that is not honored is named with its line', async (t) => {
+await t.test('translate warns about each ignored key, with its line number', async (t) => {
   const { warnings, spec } = translated(
     t,
     `services:
@@ -111,7 +125,7 @@ volumes: {nfs: }`,
   t.same(spec?.task.mounts, [{ type: 'volume', source: 'nfs', target: '/nfs' }]);
 });
 
-await t.test('secrets and configs are named by their content', async (t) => {
+await t.test('the name of a translated secret or config changes only when its content changes', async (t) => {
   const text = (content: string): string => `${web('secrets: [token, outer], configs: [{source: site, mode: 0400}]')}
 secrets: {token: {environment: TOKEN}, outer: {external: true}}
 configs: {site: {content: ${content}}}`;
@@ -134,41 +148,47 @@ configs: {site: {content: ${content}}}`;
   );
 });
 
-await t.test("a bind mount is this machine's path, or a copy for other machines", async (t) => {
-  const text = web('volumes: ["./file:/file:ro", "./absent:/absent", "/etc:/etc"]');
-  const files = { file: 'text' };
-  const local = translated(t, text, { files });
-  t.same(local.directories, [join(local.cwd, 'absent')]);
-  t.equal(local.spec?.task.mounts?.length, 3);
+await t.test(
+  'a bind mount uses the host path on a local cluster, and a copy of the file on a remote cluster',
+  async (t) => {
+    const text = web('volumes: ["./file:/file:ro", "./absent:/absent", "/etc:/etc"]');
+    const files = { file: 'text' };
+    const local = translated(t, text, { files });
+    t.same(local.directories, [join(local.cwd, 'absent')]);
+    t.equal(local.spec?.task.mounts?.length, 3);
 
-  const remote = translated(t, text, { files, sharesFiles: false });
-  t.match(remote.spec?.task.files, [{ kind: 'Secret', target: '/file' }]);
-  t.match(remote.warnings, [/absent is not copied/]);
-  t.same(remote.directories, []);
-  t.throws(() => translated(t, web('volumes: [{type: bind, source: absent, target: /a}]')), /absent does not exist/);
-});
+    const remote = translated(t, text, { files, sharesFiles: false });
+    t.match(remote.spec?.task.files, [{ kind: 'Secret', target: '/file' }]);
+    t.match(remote.warnings, [/absent is not copied/]);
+    t.same(remote.directories, []);
+    t.throws(() => translated(t, web('volumes: [{type: bind, source: absent, target: /a}]')), /absent does not exist/);
+  },
+);
 
-await t.test('`deploy` becomes the mode, placement, resources and update policy', async (t) => {
-  const deploy = `deploy: {mode: replicated-job, replicas: 3, endpoint_mode: dnsrr,
+await t.test(
+  "translate turns `deploy` into a StackService's mode, placement, resources and update policy",
+  async (t) => {
+    const deploy = `deploy: {mode: replicated-job, replicas: 3, endpoint_mode: dnsrr,
     placement: {constraints: [node.labels.disk == ssd], preferences: [{spread: node.labels.zone}], max_replicas_per_node: 1},
     resources: {limits: {cpus: "0.5"}, reservations: {memory: 1m}},
     update_config: {order: start-first, parallelism: 2, failure_action: rollback}, rollback_config: {delay: 1s}}`;
-  t.hasStrict(translated(t, web(deploy)).spec, {
-    mode: 'replicated-job',
-    replicas: 3,
-    endpointMode: 'dnsrr',
-    task: {
-      drains: true,
-      placement: { constraints: ['node.labels.disk == ssd'], spread: ['node.labels.zone'], maxReplicasPerNode: 1 },
-      limits: { cpus: 0.5 },
-      reservations: { memoryBytes: 1_048_576 },
-    },
-    update: { order: 'start-first', parallelism: 2, failureAction: 'rollback' },
-    rollback: { delaySeconds: 1 },
-  });
-});
+    t.hasStrict(translated(t, web(deploy)).spec, {
+      mode: 'replicated-job',
+      replicas: 3,
+      endpointMode: 'dnsrr',
+      task: {
+        drains: true,
+        placement: { constraints: ['node.labels.disk == ssd'], spread: ['node.labels.zone'], maxReplicasPerNode: 1 },
+        limits: { cpus: 0.5 },
+        reservations: { memoryBytes: 1_048_576 },
+      },
+      update: { order: 'start-first', parallelism: 2, failureAction: 'rollback' },
+      rollback: { delaySeconds: 1 },
+    });
+  },
+);
 
-await t.test('an address that is not served is named', async (t) => {
+await t.test("translate warns when a port's host address is not served on a local cluster", async (t) => {
   const { spec, warnings } = translated(t, web('ports: ["192.0.2.1:1:1", "0.0.0.0:2:2", "[::1]:3:3"]'));
   t.same(
     spec?.ports?.map(({ hostIP }) => hostIP),
@@ -178,7 +198,7 @@ await t.test('an address that is not served is named', async (t) => {
 });
 
 await t.test(
-  "a service that needs this machine's files or addresses runs on it, with those that share its volumes",
+  "a service that needs this machine's files or addresses is pinned to it, along with the services that share its volumes",
   async (t) => {
     const { services, directories, objects, cwd } = translated(
       t,
@@ -207,22 +227,25 @@ volumes: {a: , b: , c: }`,
   },
 );
 
-await t.test('a file from outside the project is not copied to a remote cluster without a warning', async (t) => {
-  const home = t.testdir({
-    id_rsa: 'private',
-    shop: {
-      'own.conf': 'public',
-      'linked.conf': t.fixture('symlink', '../id_rsa'),
-      'compose.yaml': `${web('volumes: [./own.conf:/a:ro, ./linked.conf:/b:ro], secrets: [own, key], configs: [linked]')}
+await t.test(
+  'translate warns before a file from outside the project directory is copied to a remote cluster',
+  async (t) => {
+    const home = t.testdir({
+      id_rsa: 'private',
+      shop: {
+        'own.conf': 'public',
+        'linked.conf': t.fixture('symlink', '../id_rsa'),
+        'compose.yaml': `${web('volumes: [./own.conf:/a:ro, ./linked.conf:/b:ro], secrets: [own, key], configs: [linked]')}
 secrets: {own: {file: own.conf}, key: {file: ~/id_rsa}}
 configs: {linked: {file: linked.conf}}`,
-    },
-  });
-  const project = loadProject({ cwd: join(home, 'shop'), env: { HOME: home }, warn: (message) => t.fail(message) });
-  const { warnings } = translate(project, { sharesFiles: false });
-  t.same(
-    warnings.map((warning) => /: ([\w.]+): \S+id_rsa is outside the project/.exec(warning)?.[1]),
-    ['services.web.volumes', 'secrets.key', 'configs.linked'],
-  );
-  t.same(translate(project, { sharesFiles: true }).warnings, [], 'a local cluster sees the files, as Docker does');
-});
+      },
+    });
+    const project = loadProject({ cwd: join(home, 'shop'), env: { HOME: home }, warn: (message) => t.fail(message) });
+    const { warnings } = translate(project, { sharesFiles: false });
+    t.same(
+      warnings.map((warning) => /: ([\w.]+): \S+id_rsa is outside the project/.exec(warning)?.[1]),
+      ['services.web.volumes', 'secrets.key', 'configs.linked'],
+    );
+    t.same(translate(project, { sharesFiles: true }).warnings, [], 'a local cluster sees the files, as Docker does');
+  },
+);
