@@ -1,4 +1,7 @@
-/** The add-on `multicluster`: joining and visiting. `@flotilla/multicluster/apps` has the parts that deploy. */
+/**
+ * This module exports the parts of the `multicluster` add-on that join child clusters to a parent and forward API
+ * requests to them. The parts that deploy applications are in `@flotilla/multicluster/apps`.
+ */
 export { type AgentOptions, kubeconfigFor, removeWork, startAgent } from './agent/agent.ts';
 export { openTunnel } from './agent/link.ts';
 export { readClusterVersion } from './agent/report.ts';

@@ -1,4 +1,7 @@
-/** These tests check what the API server accepts, fills in and shows for the add-on's kinds. */
+/**
+ * These tests check how the API server validates and defaults the add-on's kinds, and which names and columns it offers
+ * to kubectl.
+ */
 import { type CustomResourceDefinition, type KubeObject, customResourceDefinitions } from '@flotilla/api';
 import { type ResourceType, createMemoryServer } from '@flotilla/api-client';
 import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
@@ -46,11 +49,13 @@ const labels = (count: number) => Object.fromEntries(Array.from({ length: count 
 
 interface Example {
   readonly type: ResourceType;
-  /** Has every field of the kind. */
+  /** A valid object that sets every field of the kind. */
   readonly full: JsonObject;
-  /** The paths of the fields without which `full` is rejected. */
+  /**
+   * The paths of the required fields, separated by whitespace. Removing any one of them from `full` makes it invalid.
+   */
   readonly required: string;
-  /** For each path, values that are accepted there and values that are rejected. */
+  /** For each field path, sample values that the API server must accept and values that it must reject. */
   readonly values: Readonly<Record<string, readonly [accepted: readonly unknown[], rejected: readonly unknown[]]>>;
 }
 
@@ -274,7 +279,7 @@ const examples: readonly Example[] = [
 const client = createMemoryServer({ customKinds: parentKinds, keepsManagers: false }).client();
 let objectCount = 0;
 
-/** Creates an object with these fields, writes its status, and returns what is stored. */
+/** Creates an object with these fields, writes its status if there is one, and returns the stored object. */
 async function store(type: ResourceType, fields: JsonObject): Promise<KubeObject> {
   const metadata = { name: `object-${objectCount++}`, ...(type.namespaced && { namespace: 'shop' }) };
   const resource = client.resource(type);
@@ -302,7 +307,7 @@ function withValue(object: JsonObject, path: string, value: unknown): JsonObject
   return copy;
 }
 
-/** Lists the paths of all fields below `value`, parents first. */
+/** Returns the paths of all fields nested in `value`, with each parent before its children. */
 function fieldPaths(value: unknown, prefix = ''): readonly string[] {
   if (Array.isArray(value)) return fieldPaths(value[0], `${prefix}0.`);
   return Object.entries(isRecord(value) ? value : {}).flatMap(([key, inner]) => [
@@ -312,22 +317,25 @@ function fieldPaths(value: unknown, prefix = ''): readonly string[] {
 }
 
 for (const { type, full, required, values } of examples) {
-  t.test(`a ${type.kind} keeps its documented fields, and needs some of them`, async (t) => {
-    t.strictSame(contentOf(await store(type, full)), full);
-    const needed = [];
-    for (const path of fieldPaths(full))
-      if (await rejection(store(type, withValue(full, path, undefined)))) needed.push(path);
-    t.strictSame(needed, required.split(/\s+/));
-    for (const [path, [accepted, rejected]] of Object.entries(values)) {
-      const verdicts = [];
-      for (const value of [...accepted, ...rejected])
-        verdicts.push(!(await rejection(store(type, withValue(full, path, value)))));
-      t.strictSame(verdicts, [...accepted.map(() => true), ...rejected.map(() => false)], `the values of ${path}`);
-    }
-  });
+  t.test(
+    `the ${type.kind} schema preserves all documented fields, enforces the required ones and rejects invalid values`,
+    async (t) => {
+      t.strictSame(contentOf(await store(type, full)), full);
+      const needed = [];
+      for (const path of fieldPaths(full))
+        if (await rejection(store(type, withValue(full, path, undefined)))) needed.push(path);
+      t.strictSame(needed, required.split(/\s+/));
+      for (const [path, [accepted, rejected]] of Object.entries(values)) {
+        const verdicts = [];
+        for (const value of [...accepted, ...rejected])
+          verdicts.push(!(await rejection(store(type, withValue(full, path, value)))));
+        t.strictSame(verdicts, [...accepted.map(() => true), ...rejected.map(() => false)], `the values of ${path}`);
+      }
+    },
+  );
 }
 
-t.test('the documented defaults are filled in', async (t) => {
+t.test('the multicluster CRDs fill in their documented default values', async (t) => {
   const cases: [ResourceType, given: object, added: object][] = [
     [managedClusters, { clusterId }, { syncMode: 'Pull' }],
     [
@@ -347,80 +355,90 @@ t.test('the documented defaults are filled in', async (t) => {
     t.strictSame(contentOf(await store(type, { spec })), { spec: { ...spec, ...added } }, type.kind);
 });
 
-t.test('a combination or a change that cannot be honored is rejected with its reason', async (t) => {
-  const overriding = (override: object, target = feed) =>
-    store(apps.localizations, { spec: { feed: target, overrides: [{ value: '', ...override }] } });
-  const changing = async (type: ResourceType, spec: object, change: object) =>
-    client
-      .resource(type)
-      .patch((await store(type, { spec })).metadata, { type: 'application/merge-patch+json', body: { spec: change } });
-  const helmOnly = 'a HelmChart takes only overrides of the type Helm, and no other feed takes those';
-  const unmoved = 'a release cannot be moved or renamed: remove it, and add it again';
-  const cases: [() => Promise<unknown>, string][] = [
-    [
-      () => store(managedClusters, { spec: { clusterId, syncMode: 'Push' } }),
-      'only Pull is supported: the parent holds no credential of a child',
-    ],
-    [
-      () =>
-        store(apps.subscriptions, {
-          spec: { feeds: [], schedulingBySubGroup: true, subscribers: [{ clusterAffinity: {} }] },
-        }),
-      'schedulingBySubGroup needs a subGroupStrategy in every subscriber',
-    ],
-    [
-      () => overriding({ ...fieldOverride, type: 'MergePatch' }),
-      'FieldJSONPatch and FieldMergePatch need fieldPath and fieldFormat, and no other type takes them',
-    ],
-    [() => overriding({ type: 'MergePatch', overrideChart: true }), 'overrideChart needs the type Helm'],
-    [() => overriding({ type: 'Helm' }), helmOnly],
-    [() => overriding({ type: 'MergePatch' }, chartFeed), helmOnly],
-    [
-      () => changing(managedClusters, { clusterId }, { clusterId: clusterId.replace('0a', 'ff') }),
-      'field is immutable',
-    ],
-    [() => changing(registrationRequests, { clusterId, clusterName: 'a' }, { clusterName: 'b' }), 'field is immutable'],
-    [() => changing(apps.helmReleases, leastChart, { targetNamespace: 'other' }), unmoved],
-    [() => changing(apps.helmReleases, leastChart, { releaseName: 'other' }), unmoved],
-  ];
-  for (const [write, reason] of cases) t.match(await rejection(write()), reason);
-  t.equal(await rejection(changing(apps.helmReleases, leastChart, { version: '2.0.0' })), '');
-});
+t.test(
+  'the multicluster CRDs reject unsupported field combinations and changes to immutable fields, with a specific message',
+  async (t) => {
+    const overriding = (override: object, target = feed) =>
+      store(apps.localizations, { spec: { feed: target, overrides: [{ value: '', ...override }] } });
+    const changing = async (type: ResourceType, spec: object, change: object) =>
+      client.resource(type).patch((await store(type, { spec })).metadata, {
+        type: 'application/merge-patch+json',
+        body: { spec: change },
+      });
+    const helmOnly = 'a HelmChart takes only overrides of the type Helm, and no other feed takes those';
+    const unmoved = 'a release cannot be moved or renamed: remove it, and add it again';
+    const cases: [() => Promise<unknown>, string][] = [
+      [
+        () => store(managedClusters, { spec: { clusterId, syncMode: 'Push' } }),
+        'only Pull is supported: the parent holds no credential of a child',
+      ],
+      [
+        () =>
+          store(apps.subscriptions, {
+            spec: { feeds: [], schedulingBySubGroup: true, subscribers: [{ clusterAffinity: {} }] },
+          }),
+        'schedulingBySubGroup needs a subGroupStrategy in every subscriber',
+      ],
+      [
+        () => overriding({ ...fieldOverride, type: 'MergePatch' }),
+        'FieldJSONPatch and FieldMergePatch need fieldPath and fieldFormat, and no other type takes them',
+      ],
+      [() => overriding({ type: 'MergePatch', overrideChart: true }), 'overrideChart needs the type Helm'],
+      [() => overriding({ type: 'Helm' }), helmOnly],
+      [() => overriding({ type: 'MergePatch' }, chartFeed), helmOnly],
+      [
+        () => changing(managedClusters, { clusterId }, { clusterId: clusterId.replace('0a', 'ff') }),
+        'field is immutable',
+      ],
+      [
+        () => changing(registrationRequests, { clusterId, clusterName: 'a' }, { clusterName: 'b' }),
+        'field is immutable',
+      ],
+      [() => changing(apps.helmReleases, leastChart, { targetNamespace: 'other' }), unmoved],
+      [() => changing(apps.helmReleases, leastChart, { releaseName: 'other' }), unmoved],
+    ];
+    for (const [write, reason] of cases) t.match(await rejection(write()), reason);
+    t.equal(await rejection(changing(apps.helmReleases, leastChart, { version: '2.0.0' })), '');
+  },
+);
 
-t.test("the definitions are valid, and give kubectl Clusternet's names and the columns", async (t) => {
-  const shown: Record<string, string> = {};
-  for (const definition of definitions) {
-    const { metadata, spec } = await client
-      .resource(customResourceDefinitions)
-      .create(definition as CustomResourceDefinition);
-    const [version] = spec.versions;
-    const { kind, singular, listKind, categories, shortNames = [] } = spec.names;
-    const columns = (version?.additionalPrinterColumns ?? []).map(
-      ({ name, jsonPath, type }) => `${name}=${jsonPath}${type === 'string' ? '' : `:${type}`}`,
-    );
-    t.strictSame(
-      [singular, listKind, categories, columns.pop()],
-      [kind.toLowerCase(), `${kind}List`, ['clusternet'], 'Age=.metadata.creationTimestamp:date'],
-    );
-    shown[metadata.name] = [version?.name, spec.scope, ...shortNames, ...columns].join(' ');
-  }
-  const chartColumns = 'Chart=.spec.chart Version=.spec.version Repo=.spec.repo';
-  const feedColumns = 'Kind=.spec.feed.kind Feed=.spec.feed.name';
-  const releaseColumns = 'Status=.status.phase State=.status.state';
-  const overrideColumns = `${feedColumns} Priority=.spec.priority Policy=.spec.overridePolicy`;
-  t.strictSame(shown, {
-    'clusterregistrationrequests.clusters.clusternet.io':
-      'v1beta1 Cluster clsrr Cluster=.spec.clusterName Status=.status.result',
-    'managedclusters.clusters.clusternet.io':
-      "v1beta1 Namespaced mcls Cluster ID=.spec.clusterId Kubernetes=.status.k8sVersion Ready=.status.conditions[?(@.type=='Ready')].status",
-    'manifests.apps.clusternet.io': 'v1alpha1 Namespaced',
-    'subscriptions.apps.clusternet.io':
-      'v1alpha1 Namespaced sub subs Desired=.status.desiredReleases Completed=.status.completedReleases Status=.status.conditions[0].reason',
-    'bases.apps.clusternet.io': 'v1alpha1 Namespaced Role=.spec.role',
-    'descriptions.apps.clusternet.io': `v1alpha1 Namespaced desc ${feedColumns} ${releaseColumns}`,
-    'helmcharts.apps.clusternet.io': `v1alpha1 Namespaced chart charts ${chartColumns}`,
-    'helmreleases.apps.clusternet.io': `v1alpha1 Namespaced hr ${chartColumns} ${releaseColumns}`,
-    'localizations.apps.clusternet.io': `v1alpha1 Namespaced loc local ${overrideColumns}`,
-    'globalizations.apps.clusternet.io': `v1alpha1 Cluster glob global ${overrideColumns}`,
-  });
-});
+t.test(
+  "the multicluster CRDs are valid, and declare Clusternet's short names and the printer columns for kubectl",
+  async (t) => {
+    const shown: Record<string, string> = {};
+    for (const definition of definitions) {
+      const { metadata, spec } = await client
+        .resource(customResourceDefinitions)
+        .create(definition as CustomResourceDefinition);
+      const [version] = spec.versions;
+      const { kind, singular, listKind, categories, shortNames = [] } = spec.names;
+      const columns = (version?.additionalPrinterColumns ?? []).map(
+        ({ name, jsonPath, type }) => `${name}=${jsonPath}${type === 'string' ? '' : `:${type}`}`,
+      );
+      t.strictSame(
+        [singular, listKind, categories, columns.pop()],
+        [kind.toLowerCase(), `${kind}List`, ['clusternet'], 'Age=.metadata.creationTimestamp:date'],
+      );
+      shown[metadata.name] = [version?.name, spec.scope, ...shortNames, ...columns].join(' ');
+    }
+    const chartColumns = 'Chart=.spec.chart Version=.spec.version Repo=.spec.repo';
+    const feedColumns = 'Kind=.spec.feed.kind Feed=.spec.feed.name';
+    const releaseColumns = 'Status=.status.phase State=.status.state';
+    const overrideColumns = `${feedColumns} Priority=.spec.priority Policy=.spec.overridePolicy`;
+    t.strictSame(shown, {
+      'clusterregistrationrequests.clusters.clusternet.io':
+        'v1beta1 Cluster clsrr Cluster=.spec.clusterName Status=.status.result',
+      'managedclusters.clusters.clusternet.io':
+        "v1beta1 Namespaced mcls Cluster ID=.spec.clusterId Kubernetes=.status.k8sVersion Ready=.status.conditions[?(@.type=='Ready')].status",
+      'manifests.apps.clusternet.io': 'v1alpha1 Namespaced',
+      'subscriptions.apps.clusternet.io':
+        'v1alpha1 Namespaced sub subs Desired=.status.desiredReleases Completed=.status.completedReleases Status=.status.conditions[0].reason',
+      'bases.apps.clusternet.io': 'v1alpha1 Namespaced Role=.spec.role',
+      'descriptions.apps.clusternet.io': `v1alpha1 Namespaced desc ${feedColumns} ${releaseColumns}`,
+      'helmcharts.apps.clusternet.io': `v1alpha1 Namespaced chart charts ${chartColumns}`,
+      'helmreleases.apps.clusternet.io': `v1alpha1 Namespaced hr ${chartColumns} ${releaseColumns}`,
+      'localizations.apps.clusternet.io': `v1alpha1 Namespaced loc local ${overrideColumns}`,
+      'globalizations.apps.clusternet.io': `v1alpha1 Cluster glob global ${overrideColumns}`,
+    });
+  },
+);

@@ -1,6 +1,8 @@
 /**
- * The agent of a child. It follows the membership Secret, and is idle without one. Several may run; the one that holds a Lease in the
- * child works. So a child whose API server is down closes its tunnel, and the parent sees it as lost.
+ * This file runs the multicluster agent in a child cluster. The agent watches the membership Secret, and is idle while
+ * that Secret does not exist. Several agents may run, but only the one that holds a Lease in the child cluster is
+ * active. If the child's API server is down, the agent therefore closes its tunnel, and the parent considers the child
+ * lost.
  */
 import { createServer } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -36,21 +38,36 @@ import { type LinkOptions, createLink } from './link.ts';
 import { runReporter } from './report.ts';
 
 export interface AgentOptions extends Partial<Pick<LinkOptions, 'onProblem' | 'clock' | 'logger'>> {
-  /** An administrator's REST client of the child: visitors and helm can't write with a fence. The caller must close it. */
+  /**
+   * A client of the child cluster with administrator rights. It must use REST, because forwarded requests and Helm
+   * cannot send fenced writes. The caller must close it.
+   */
   readonly client: ApiClient;
-  /** The server and credential of that client. A child in memory has none, and takes neither visits nor charts. */
+  /**
+   * The server address and credential of `client`. An in-memory child cluster has none, and then supports neither
+   * requests forwarded from the parent nor Helm charts.
+   */
   readonly access?: KubeconfigOptions;
-  /** The candidate's name in leader election; unique per process. */
+  /** This agent's identity in the leader election. It must be unique per process. */
   readonly identity: string;
-  /** Lets a sole replica hold a long lease: see `LeaderElectorOptions`. */
+  /**
+   * Describes whether other agent replicas can exist, so that a sole replica can hold a long lease. See
+   * `LeaderElectorOptions`.
+   */
   readonly replication?: Replication | undefined;
 }
 
-/** Another agent takes over within the parent's grace period. */
+/**
+ * The agents' leader election. The TTL is short enough for another agent to take over before the parent's grace period
+ * ends.
+ */
 const election = { name: 'clusternet-agent', ttlSeconds: 10 };
 const restartMs = 5_000;
 
-/** @throws OperatingError `INVALID_SERVER` */
+/**
+ * Starts the multicluster agent of a child cluster.
+ * @throws OperatingError `INVALID_SERVER` if the server address in `access` is invalid
+ */
 export function startAgent(options: AgentOptions): Running {
   const { client, access, identity, replication, onProblem, clock = systemClock, logger = silentLogger } = options;
   const sender = access && apiSender(access);
@@ -76,7 +93,10 @@ export function startAgent(options: AgentOptions): Running {
     if (!term.aborted) await parts.stopped;
   };
 
-  /** Returns when the cluster joins or leaves. */
+  /**
+   * Runs the leader election and the agent for the current membership, if there is one. Returns when the cluster joins
+   * or leaves a parent.
+   */
   const runMembership = async (): Promise<void> => {
     const [membership, changed] = [current(), new AbortController()];
     const check = (): void => void (current()?.token === membership?.token || changed.abort());
@@ -89,7 +109,8 @@ export function startAgent(options: AgentOptions): Running {
         signal,
       );
     } catch (error) {
-      // The agent shares a process with the child's control plane, which nothing that a parent sends may stop.
+      // The error is logged and not rethrown, because the agent shares a process with the child's control plane, and
+      // nothing that a parent sends may crash that process.
       logger.error('the agent failed; restarting it', { reason: errorMessageOf(error) });
       await sleep(clock, restartMs, signal);
     } finally {
@@ -106,13 +127,14 @@ export function startAgent(options: AgentOptions): Running {
 }
 
 /**
- * Returns the function that takes the connection of a visit; nothing listens on a port. Visits go to the child's API server and nowhere
- * else. Each impersonates its visitor, so none has the agent's own rights.
+ * Returns a handler for visits, which are connections on which the parent forwards users' API requests through the
+ * tunnel. No port is opened. Requests are forwarded only to the child's API server. Each request impersonates the user
+ * who sent it, so that it never runs with the agent's own permissions.
  */
 function serveVisits(send: Send | undefined): (connection: Duplex) => void {
   const server = createServer();
   serveExchanges(server, async (exchange) => {
-    if (!send) throw serviceUnavailable('this agent takes no visits');
+    if (!send) throw serviceUnavailable('this agent cannot forward requests to its cluster');
     const { user, groups } = visitorIn(exchange.request);
     if (user === '') throw unauthorized();
     const headers = {
@@ -129,7 +151,10 @@ function serveVisits(send: Send | undefined): (connection: Duplex) => void {
   return (connection) => server.emit('connection', connection);
 }
 
-/** Deletes what a former parent has deployed, and returns a line for each part. It takes the agents' Lease, so none puts anything back. */
+/**
+ * Deletes everything that a former parent deployed to this cluster, and returns one line of text for each deleted item.
+ * It first acquires the agents' Lease, so that no agent recreates the objects.
+ */
 export async function removeWork(
   { client, access, identity }: AgentOptions,
   signal: AbortSignal,
@@ -147,7 +172,10 @@ export async function removeWork(
   return removed;
 }
 
-/** A kubeconfig that names no file. @throws OperatingError `INVALID_KUBECONFIG` */
+/**
+ * Returns a self-contained kubeconfig for `access`, with the certificates embedded instead of referenced as files.
+ * @throws OperatingError `INVALID_KUBECONFIG` if `access` is missing or has no TLS settings
+ */
 export function kubeconfigFor(access: KubeconfigOptions | undefined, name = 'child'): object {
   if (!access?.tls)
     throw new OperatingError('INVALID_KUBECONFIG', 'there is no kubeconfig with a certificate authority');

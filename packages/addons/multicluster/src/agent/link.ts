@@ -1,6 +1,7 @@
 /**
- * The agent's link to its parent: a tunnel to one of its API servers, and a client of that same server. When the tunnel's heartbeat
- * fails, both move to the next server, so no watch hangs on a dead connection.
+ * This file maintains the agent's link to its parent cluster. The link consists of a tunnel to one of the parent's API
+ * servers and an API client for that same server. When the tunnel's heartbeat fails, both switch to the next server, so
+ * that no watch hangs on a dead connection.
  */
 import { EventEmitter, once } from 'node:events';
 import type { Duplex } from 'node:stream';
@@ -27,9 +28,12 @@ import { runAgentEnd, tunnelProtocol } from '../tunnel/tunnel.ts';
 export interface LinkOptions {
   readonly membership: Membership;
   readonly onVisit: (connection: Duplex) => void;
-  /** Called when the parent has gained or lost API servers. */
+  /** Called with the new addresses when the parent's list of API servers changes. */
   readonly onServers: (servers: readonly string[]) => void;
-  /** Called when the reason why there is no link changes; with undefined when there is one again. */
+  /**
+   * Called with the reason when the link goes down or fails for a new reason, and with undefined when the link is up
+   * again.
+   */
   readonly onProblem: ((problem: string | undefined) => void) | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -37,15 +41,21 @@ export interface LinkOptions {
 }
 
 export interface Link {
-  /** While the link is down, its calls wait. So informers resume at once, and not after a long backoff. */
+  /**
+   * An API client for the parent cluster. While the link is down, its calls wait instead of failing, so that informers
+   * resume as soon as the link is back and not after a long backoff.
+   */
   readonly parent: ApiClient;
-  /** Keeps the link up until the signal is aborted. */
+  /** Connects to the parent, and reconnects after failures, until the signal is aborted. */
   run(): Promise<void>;
 }
 
 const fieldManager = 'clusternet-agent';
 const upgradeTimeoutMs = 10_000;
-/** A parent that is restored from a backup may accept the credential again. */
+/**
+ * The delay before the agent retries after the parent has rejected its token. It retries at all because a parent that
+ * is restored from a backup may accept the token again.
+ */
 const revokedRetryMs = 30_000;
 
 export function createLink({ membership, onVisit, onServers, onProblem, clock, logger, signal }: LinkOptions): Link {
@@ -58,7 +68,8 @@ export function createLink({ membership, onVisit, onServers, onProblem, clock, l
     current = transport;
     events.emit('up');
     const learn = (announced: readonly string[]): void => {
-      // Behind NAT or a load balancer, the parent's own addresses would lead elsewhere.
+      // The announced list is adopted only if it contains the address in use. Otherwise the parent is behind NAT or a
+      // load balancer, and its own addresses would not work from here.
       if (announced.includes(server) && announced.join() !== servers.join()) onServers((servers = announced));
     };
     try {
@@ -117,7 +128,11 @@ export function createLink({ membership, onVisit, onServers, onProblem, clock, l
   return { parent: clientOver(transport, { fieldManager, fence: undefined }), run };
 }
 
-/** @throws OperatingError `TOKEN_REJECTED`; Error */
+/**
+ * Opens a tunnel connection to one of the parent's API servers with an HTTP upgrade.
+ * @throws OperatingError `TOKEN_REJECTED` if the parent responds with 401
+ * @throws Error if the connection fails, times out or is refused for another reason
+ */
 export async function openTunnel(server: string, membership: Membership, signal: AbortSignal): Promise<Duplex> {
   const sender = apiSender(accessAt(server, membership));
   const call = sender.send({

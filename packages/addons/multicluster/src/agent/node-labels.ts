@@ -1,4 +1,4 @@
-/** The node labels that a child reports to its parent, by Clusternet's rule. */
+/** This file selects the node labels that a child cluster reports to its parent, by the same rule as Clusternet. */
 import type { Node } from '@flotilla/api';
 import { nodeLabelPrefix } from '../clusters/kinds.ts';
 
@@ -6,8 +6,8 @@ const thresholdPercent = 80;
 const controlPlaneRoles = ['node-role.kubernetes.io/control-plane', 'node-role.kubernetes.io/master'];
 
 /**
- * Returns the labels with Clusternet's prefix that at least 80 % of the workers have, sorted, as `KEY=VALUE`. In a cluster without
- * workers the control plane's nodes run the pods, so those are counted.
+ * Returns the labels with Clusternet's prefix that at least 80 % of the worker nodes have, as sorted `KEY=VALUE`
+ * strings. If the cluster has no workers, the control plane nodes are counted instead, because they run the pods.
  */
 export function commonNodeLabels(nodes: readonly Node[]): readonly string[] {
   const all = nodes.map(({ metadata }) => metadata.labels ?? {});

@@ -1,4 +1,7 @@
-/** Reports the child's version, capacity and node labels in its ManagedCluster: soon after a change, and otherwise every three minutes. */
+/**
+ * This file reports a child cluster's version, capacity and node labels in the status of its ManagedCluster in the
+ * parent. A report is sent soon after a change, and otherwise every three minutes.
+ */
 import {
   type Amounts,
   type Node,
@@ -99,7 +102,7 @@ export async function readClusterVersion(
   try {
     const response = await connection.send({ method: 'GET', path: '/version', signal });
     if (response.statusCode !== 200)
-      throw new OperatingError('API_UNREACHABLE', `${access.server}/version answers ${response.statusCode}`);
+      throw new OperatingError('API_UNREACHABLE', `${access.server}/version returned status ${response.statusCode}`);
     const { gitVersion, platform } = (await readJson(response)) as { gitVersion?: string; platform?: string };
     return { k8sVersion: gitVersion, platform };
   } finally {

@@ -1,4 +1,7 @@
-/** Deploying to many clusters: the kinds of `apps.clusternet.io`, the shadow API, the hub's controller and the agent's deployer. */
+/**
+ * This module deploys applications to multiple clusters. It exports the kinds of `apps.clusternet.io`, the shadow API,
+ * the hub's controller and the agent's deployer.
+ */
 export { removeDeployedWork, runDeployer } from './deployer/deployer.ts';
 export { setUpAppsHub } from './hub/controller.ts';
 export { appsDefinitions } from './kinds/definitions.ts';

@@ -1,4 +1,7 @@
-/** The CustomResourceDefinitions of `kinds.ts`. All that a child can write is bounded. */
+/**
+ * This file has the CustomResourceDefinitions for the kinds in `kinds.ts`. Every field that a child cluster can write
+ * has a maximum size.
+ */
 import { managedClusters, maxNodeLabels, nodeLabelPrefix, registrationRequests } from './kinds.ts';
 import {
   column,
@@ -29,7 +32,7 @@ const identity = {
 const requestSpec = objectSchema(
   {
     ...identity,
-    // Shorter than an ID, so that a path may have either.
+    // A name must be shorter than a cluster ID, so that a URL path can contain either without ambiguity.
     clusterName: { type: 'string', pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$', maxLength: 30 },
     clusterNamespace: { type: 'string', pattern: '^clusternet-[-a-z0-9]*[a-z0-9]$', maxLength: 63 },
     clusterLabels: shortMap,

@@ -1,15 +1,18 @@
-/** The kinds of `clusters.clusternet.io/v1beta1`, with the fields that are honored. */
+/** This file declares the kinds of `clusters.clusternet.io/v1beta1`, with only the fields that Flotilla supports. */
 import type { KubeObject, ResourceList, Taint } from '@flotilla/api';
 import { customType } from './schema.ts';
 
 interface ClusterIdentity {
-  /** A UUID. */
+  /** The child cluster's unique ID, a UUID. */
   readonly clusterId: string;
   readonly clusterType?: 'EdgeCluster' | 'StandardCluster' | undefined;
   readonly syncMode?: 'Pull' | undefined;
 }
 
-/** The parent's record of a child. No child can read or write one, so it decides who owns a name. */
+/**
+ * The parent's record of a child cluster's registration. Child clusters cannot read or write these objects, so they are
+ * the authority on which child owns a cluster name.
+ */
 export interface ClusterRegistrationRequest extends KubeObject {
   readonly spec: ClusterIdentity & {
     readonly clusterName: string;
@@ -24,7 +27,10 @@ export interface ClusterRegistrationRequest extends KubeObject {
   };
 }
 
-/** One in each child's namespace. The child can write only its status. */
+/**
+ * Represents a child cluster in the parent. There is one in each child's dedicated namespace, and the child can write
+ * only its status.
+ */
 export interface ManagedCluster extends KubeObject {
   readonly spec: ClusterIdentity & { readonly taints?: readonly Taint[] | undefined };
   readonly status?: ClusterReport & {
@@ -33,7 +39,7 @@ export interface ManagedCluster extends KubeObject {
   };
 }
 
-/** An agent's report on its cluster. */
+/** The status fields that an agent reports about its child cluster. */
 export interface ClusterReport {
   readonly heartbeatFrequencySeconds?: number;
   readonly k8sVersion?: string | undefined;
@@ -41,11 +47,14 @@ export interface ClusterReport {
   readonly capacity?: ResourceList;
   readonly allocatable?: ResourceList;
   readonly nodeStatistics?: Readonly<Record<'readyNodes' | 'notReadyNodes' | 'unknownNodes', number>>;
-  /** The labels that most nodes have, as `KEY=VALUE`. The parent copies them to the ManagedCluster. */
+  /**
+   * The labels that most of the child's nodes have, each as `KEY=VALUE`. The parent copies them to the ManagedCluster's
+   * labels.
+   */
   readonly nodeLabels?: readonly string[] | undefined;
 }
 
-/** Only node labels with this prefix are lifted to their cluster. */
+/** The prefix of the node labels that are copied to the cluster's ManagedCluster. Other node labels are not copied. */
 export const nodeLabelPrefix = 'node.clusternet.io/';
 export const maxNodeLabels = 256;
 
@@ -77,7 +86,10 @@ export const clusterLabels = {
   registeredBy: `${group}/registered-by`,
 };
 
-/** The parent sets it on a child that is silent, and removes it when the child is back. */
+/**
+ * The taint that marks a cluster as lost. The parent adds it to a ManagedCluster whose agent has stopped responding,
+ * and removes it when the agent reconnects.
+ */
 export const lostTaint = { key: `${group}/unschedulable`, effect: 'NoSchedule' } as const;
 
 export function isLost({ spec }: ManagedCluster): boolean {

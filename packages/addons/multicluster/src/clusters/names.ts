@@ -1,27 +1,42 @@
-/** The names on which parent, agent and commands agree. */
+/** This file defines the names and paths that the parent cluster, the agent and the CLI commands share. */
 export const parentAddon = 'multicluster';
 export const agentAddon = 'multicluster-agent';
 
-/** In a parent it has the hubs' Service and Leases; in a child, the membership. */
+/**
+ * The add-on's system namespace. In a parent cluster it contains the hubs' Service and Leases, and in a child cluster
+ * the membership Secret.
+ */
 export const systemNamespace = 'clusternet-system';
-/** The children's ServiceAccounts are here, and not in their own namespaces, in which users write Localizations. */
+/**
+ * The namespace of the child clusters' ServiceAccounts. They are kept out of the children's dedicated namespaces,
+ * because users have access to those to write Localizations.
+ */
 export const childrenNamespace = 'clusternet-children';
 
 export const invitedGroup = 'system:bootstrappers:clusternet:register-cluster-token';
-/** The ClusterRole that each child has in its namespace. */
+/** The name of the ClusterRole that is bound to each child cluster's agent in the child's dedicated namespace. */
 export const childRole = 'clusternet:child';
-/** On a ClusterRegistrationRequest: the SHA-256 of a secret that only its child knows. */
+/**
+ * The annotation on a ClusterRegistrationRequest that holds the SHA-256 hash of a secret known only to the registering
+ * child.
+ */
 export const secretHashAnnotation = 'flotilla.dev/secret-hash';
 
 export const proxiesApi = { group: 'proxies.clusternet.io', version: 'v1alpha1' };
 export const hubApis = [{ group: 'shadow', version: 'v1alpha1' }, proxiesApi];
 export const proxiesRoot = `/apis/${proxiesApi.group}/${proxiesApi.version}`;
 
-/** @param cluster a child's name or ID */
+/**
+ * Returns the API path of a child cluster's socket, the endpoint of its tunnel.
+ * @param cluster the child cluster's name or ID
+ */
 export const socketPath = (cluster: string): string => `${proxiesRoot}/sockets/${cluster}`;
 
-/** A child knows the parent's users and groups with this prefix, so none of them is one of its own. */
+/**
+ * The prefix that is added to the parent's user and group names in requests to a child cluster, so that they cannot
+ * match the child's own users and groups.
+ */
 export const visitorPrefix = 'parent:';
 
-/** The name of a child's ClusterRegistrationRequest. */
+/** Returns the name of the ClusterRegistrationRequest of the child cluster with this ID. */
 export const requestName = (clusterId: string): string => `clusternet-${clusterId}`;

@@ -1,16 +1,17 @@
+/** This file has `pollUntil`, which polls for a condition with exponential backoff and a timeout. */
 import { type Clock, OperatingError, sleep, systemClock } from '@flotilla/base';
 
 interface PollOptions {
   readonly signal: AbortSignal | undefined;
   readonly clock?: Clock;
-  /** Default: 120 s. */
+  /** How long to poll before giving up, in milliseconds. Default: 120 s. */
   readonly timeoutMs?: number | undefined;
 }
 
 /**
- * Polls until `read` returns a truthy value.
- * @param what completes "timed out waiting for …"
- * @throws OperatingError `TIMEOUT`
+ * Calls `read` repeatedly until it returns a truthy value, and returns that value.
+ * @param what describes what is awaited, for the error message "timed out waiting for …"
+ * @throws OperatingError `TIMEOUT` if the timeout expires first
  */
 export async function pollUntil<T>(
   what: string,

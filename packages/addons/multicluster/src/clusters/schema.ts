@@ -1,4 +1,4 @@
-/** Builders for the add-on's kinds and their CustomResourceDefinitions. */
+/** This file has builders for the add-on's resource types, and for the schemas of their CustomResourceDefinitions. */
 import type { KubeObject } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 
@@ -30,10 +30,10 @@ export const rules = (...all: readonly { rule: string; message: string }[]) => (
 export const column = (name: string, jsonPath: string, type = 'string') => ({ name, type, jsonPath });
 
 export interface DefinitionParts {
-  /** With a property `status`, the kind has that subresource. */
+  /** The kind's OpenAPI schema. If it has a `status` property, the status subresource is enabled. */
   readonly schema: { readonly properties: object };
   readonly shortNames?: readonly string[];
-  /** Between Name and Age. */
+  /** Additional printer columns, which are shown between Name and Age. */
   readonly columns?: readonly object[];
 }
 

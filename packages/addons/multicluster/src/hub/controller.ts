@@ -1,4 +1,7 @@
-/** The parent's controller. Several may run; one leads, and its writes carry the fence of its term. */
+/**
+ * This file starts the multicluster controller of a parent cluster. Several replicas may run. Only the elected leader
+ * is active, and its writes are fenced, so they fail once it has lost leadership.
+ */
 import type { ApiClient, Replication } from '@flotilla/api-client';
 import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
 import { type Clock, type Logger, type Running, silentLogger } from '@flotilla/base';
@@ -11,13 +14,16 @@ import { followHubs } from './presence.ts';
 import { setUpRegistrar } from './registrar.ts';
 
 export interface ParentControllerOptions {
-  /** The caller owns the client, and must close it. */
+  /** A client of the parent cluster. The caller owns it and must close it. */
   readonly client: ApiClient;
-  /** The candidate's name in leader election; unique per process. */
+  /** This replica's identity in the leader election. It must be unique per process. */
   readonly identity: string;
-  /** Default: 15. */
+  /** The TTL of the leader's lease, in seconds. Default: 15. */
   readonly leaseTtlSeconds?: number | undefined;
-  /** Lets a sole replica hold a long lease, and a restarted one take over at once: see `LeaderElectorOptions`. */
+  /**
+   * Describes whether other replicas can exist. It lets a sole replica hold a long lease, and lets a restarted replica
+   * take over immediately. See `LeaderElectorOptions`.
+   */
   readonly replication?: Replication | undefined;
   readonly logger?: Logger;
   readonly clock?: Clock;

@@ -1,6 +1,7 @@
 /**
- * The hub: the aggregated API server of the add-on. One runs beside each API server, on the loopback. It accepts only the certificate
- * of the API servers' front proxy, so each request has been authenticated and authorized before it arrives.
+ * This file implements the hub, the add-on's aggregated API server. One hub runs next to each API server, and listens
+ * on the loopback interface. It accepts only the API servers' front proxy client certificate, so every request has
+ * already been authenticated and authorized when it arrives.
  */
 import { createServer } from 'node:https';
 import type { Server } from 'node:net';
@@ -14,11 +15,17 @@ import { registerChildCluster } from './registration.ts';
 import { type SocketsOptions, startSockets } from './sockets.ts';
 
 export interface HubOptions extends SocketsOptions {
-  /** The caller owns it. */
+  /** The listening socket whose connections the hub serves. The caller owns it. */
   readonly listener: Server;
-  /** PEM: the serving certificate, and a CA that signs nothing but front proxies. */
+  /**
+   * The hub's serving certificate and key, and the CA for client certificates, all in PEM. The CA must sign only front
+   * proxy certificates.
+   */
   readonly tls: { readonly cert: string; readonly key: string; readonly ca: string };
-  /** The user of `access`. Only that may relay a visit. */
+  /**
+   * The name of the user that `access` authenticates as. Only this user may relay requests for a child cluster from one
+   * hub to another.
+   */
   readonly userName: string;
 }
 
@@ -40,9 +47,15 @@ const discovery = {
   ],
 };
 
-/** It admits no escape and no empty segment before the child's path, so it finds the name that the API server authorized. */
+/**
+ * Matches the path of a socket request. It allows no percent-escapes or empty segments before the child's path, so that
+ * the extracted cluster name is the one that the API server authorized.
+ */
 const socketRoute = /^\/sockets\/([a-z0-9-]+)(?:\/proxy\/([a-z]+)(?:\/|(?=\?|$))(.*))?$/;
-/** The API server has resolved these. One that slipped through would send a relay, with a hub's rights, to another path. */
+/**
+ * Matches `..` segments in a path. The API server should already have resolved them, but one that got through could
+ * direct a relayed request, which has the hub's permissions, to another path.
+ */
 const dotSegment = /^[^?]*\/(\.|%2e){2}([/?]|$)/i;
 
 export function startHub(options: HubOptions): Running {
@@ -77,7 +90,7 @@ export function startHub(options: HubOptions): Running {
     });
   };
 
-  // The API server closes idle connections.
+  // The keep-alive timeout is disabled, because the API server closes idle connections itself.
   const server = createServer({
     ...tls,
     requestCert: true,

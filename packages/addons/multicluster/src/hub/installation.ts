@@ -1,4 +1,7 @@
-/** The rights of the parent's two users, of children and of visitors, and the other objects that the add-on needs. */
+/**
+ * This file defines the objects that install the multicluster add-on in a parent cluster. They include the RBAC rules
+ * for the controller, the hubs, the child clusters' agents, and users who access child clusters through the parent.
+ */
 import {
   type KubeObject,
   apiServiceName,
@@ -44,7 +47,7 @@ const rule = (verbs: readonly string[], group: string, ...resources: readonly st
   resources,
 });
 
-/** The controller's ClusterRole, apart from the rights for its election. */
+/** The rules of the controller's ClusterRole, excluding the permissions for leader election. */
 export const controllerRules: readonly rbacV1.PolicyRule[] = [
   rule([...reads, 'delete'], clusters, 'clusterregistrationrequests'),
   rule(['update'], clusters, 'clusterregistrationrequests/status'),
@@ -57,15 +60,21 @@ export const controllerRules: readonly rbacV1.PolicyRule[] = [
 
 const visit = rule(['get', 'create', 'update', 'patch', 'delete'], proxiesApi.group, 'sockets/proxy');
 const hubRules = [rule([...reads, 'create', 'delete'], clusters, 'clusterregistrationrequests'), visit, ...shadowRules];
-/** A child can't change its labels or taints, which decide what it receives. */
+/**
+ * The rules for a child cluster's agent in its dedicated namespace. The agent cannot change its ManagedCluster's labels
+ * or taints, because those determine what is deployed to it.
+ */
 const childRules = [
   rule(['get', 'delete'], clusters, 'managedclusters'),
-  // With `patch` it could apply, and add any number of field managers.
+  // `patch` is not granted, because a child could use server-side apply to add an unlimited number of field managers.
   rule(['update'], clusters, 'managedclusters/status'),
   ...appsChildRules,
 ];
 
-/** A role and its binding: in a namespace if the metadata has one. */
+/**
+ * Returns a role with these rules and its binding to `subject`: a Role and RoleBinding if `metadata` has a namespace,
+ * and otherwise a ClusterRole and ClusterRoleBinding.
+ */
 function grant(
   metadata: KubeObject['metadata'],
   subject: rbacV1.Subject,
@@ -80,8 +89,10 @@ function grant(
 }
 
 /**
- * The definitions come last: nobody can write their kinds before the policies are there.
- * @param users the controller campaigns, so all its writes need a fence. The hubs, which all write, are another user.
+ * Returns the objects that install the add-on in a parent cluster, in the order in which to create them. The
+ * CustomResourceDefinitions come last, so that nobody can write their kinds before the admission policies exist.
+ * @param users the user names of the controller and of the hubs. They must differ, because all writes of a user that
+ *   takes part in leader election must be fenced, whereas all hubs write concurrently.
  */
 export function hubInstallationObjects({
   controller,
@@ -109,7 +120,7 @@ export function hubInstallationObjects({
       { kind: 'Group', name: invitedGroup },
       rule(['create'], proxiesApi.group, 'registrations'),
     ),
-    // The hub checks that the socket is the child's own.
+    // Every child may request any socket here, because the hub itself checks that a child opens only its own.
     ...grant({ name: 'clusternet:connect' }, children, rule(['get'], proxiesApi.group, 'sockets')),
     { type: clusterRoles, object: { metadata: { name: childRole }, rules: childRules } },
     {
@@ -128,8 +139,9 @@ export function hubInstallationObjects({
 }
 
 /**
- * Leads each API server to the hub on its own loopback. So no server needs another's hub, and no port is opened.
- * @param authority PEM. It has signed the hubs' certificates for the Service's name.
+ * Returns the Service and APIServices that route each API server to the hub on its own loopback interface. No API
+ * server therefore depends on another machine's hub, and no external port is opened.
+ * @param authority the PEM certificate of the CA that signed the hubs' certificates for the Service's name
  */
 export function hubRegistration({
   port,
@@ -139,7 +151,8 @@ export function hubRegistration({
   readonly authority: string;
 }): readonly Installed[] {
   const service = { namespace: systemNamespace, name: 'clusternet-hub' };
-  // With the lowest priority, `kubectl get pods` never means templates.
+  // The hub's API groups get the lowest priority, so that `kubectl get pods` never resolves to the shadow API's pod
+  // templates.
   const common = {
     service: { ...service, port },
     caBundle: btoa(authority),

@@ -1,6 +1,7 @@
 /**
- * Sets the Ready condition and the lost taint of each child. A hub stops listing a child at most 8 s after its link was cut; the grace
- * period follows. Silence is counted in this leader's ticks, so the time in which the parent was down or paused does not count.
+ * This file maintains the Ready condition and the lost taint of each child cluster. A hub drops a child from its Lease
+ * at most 8 s after the child's link fails, and then the grace period starts. The outage is measured in ticks of the
+ * current leader, so time during which the parent was down or paused does not count.
  */
 import { timestamp } from '@flotilla/api';
 import { type Informer, keyOf } from '@flotilla/api-client';
@@ -9,24 +10,33 @@ import { type ManagedCluster, isLost, lostTaint, managedClusters, readyCondition
 import type { Hubs } from './presence.ts';
 
 const tickMs = 1_000;
-/** Long enough for an agent to restart, or to move to another server. */
+/**
+ * The grace period, in ticks, before a disconnected child is marked as not ready. It is long enough for an agent to
+ * restart or to switch to another API server.
+ */
 const graceTicks = 15;
 
 interface Silence {
   readonly ticks: number;
-  /** The latest of them in which other children were heard. If nobody is heard, the parent's own link is suspect. */
+  /**
+   * The number of most recent consecutive ticks in which this child was disconnected while some other child was
+   * connected. If no child is connected, the parent's own network is the more likely cause.
+   */
   readonly ticksAlone: number;
 }
 
 const heard: Silence = { ticks: 0, ticksAlone: 0 };
-const connected = { status: 'True', reason: 'AgentConnected', message: 'the agent answers heartbeats' } as const;
+const connected = { status: 'True', reason: 'AgentConnected', message: 'the agent responds to heartbeats' } as const;
 const silent = {
   status: 'Unknown',
   reason: 'AgentSilent',
   message: 'the cluster, its agent or its link is down',
 } as const;
 
-/** The patches that a cluster needs. During the grace period it stays as it is. */
+/**
+ * Returns the new Ready condition and the new taints for a cluster, each undefined if no change is needed. Nothing
+ * changes during the grace period.
+ */
 function changesOf(cluster: ManagedCluster, { ticks, ticksAlone }: Silence) {
   const wanted = ticks === 0 ? connected : ticks >= graceTicks ? silent : undefined;
   const shouldBeLost = ticks > 0 && (isLost(cluster) || ticksAlone >= graceTicks);
@@ -42,7 +52,8 @@ export function setUpLivenessMonitor(term: ControllerTerm, clusters: Informer<Ma
   let silences = new Map<string, Silence>();
   const timer = clock.every(tickMs, () => {
     const [alive, all, before] = [hubs.alive(), clusters.list(), silences];
-    // Not even this server's hub can renew its Lease, so the parent's API server or store is down. A term can outlast that.
+    // The tick is skipped if not even the local hub can renew its Lease, because then the parent's API server or store
+    // is down. The leader can stay elected through such an outage.
     if (alive.length === 0) return;
     const isHeard = ({ metadata }: ManagedCluster) =>
       alive.some(({ children }) => children.has(metadata.namespace ?? ''));

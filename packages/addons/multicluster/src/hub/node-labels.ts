@@ -1,15 +1,22 @@
 /**
- * Copies the node labels that a child reports to its ManagedCluster, where Subscriptions can select them. The schema of the report allows
- * only one prefix. A label that an administrator has set is never changed or removed.
+ * This file copies the node labels that a child cluster reports to the labels of its ManagedCluster, so that
+ * Subscriptions can select on them. The status schema allows only labels with the prefix `node.clusternet.io/`. Labels
+ * that an administrator has set are never changed or removed.
  */
 import { deepEqual } from '@flotilla/api';
 import { type Informer, keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerTerm } from '@flotilla/api-client/controller';
 import { type ManagedCluster, managedClusters } from '../clusters/kinds.ts';
 
-/** The keys of the labels that came from the child, separated by commas. */
+/**
+ * The annotation on a ManagedCluster that lists the keys of the labels copied from the child's report, separated by
+ * commas.
+ */
 const liftedAnnotation = 'multicluster.flotilla.dev/lifted-labels';
-/** A change of labels reschedules all Subscriptions, so a child may cause one only this often. */
+/**
+ * The delay before reported labels are copied. It limits how often a child can change its labels, because each change
+ * reschedules all Subscriptions.
+ */
 const liftDelayMs = 5000;
 
 /** Returns a merge patch for the cluster's metadata, or undefined if its labels are up to date. */

@@ -1,6 +1,8 @@
 /**
- * Each hub renews a Lease that lists the children whose tunnels it holds. From these the other hubs learn where to relay a visit, and
- * the leader which children are alive. A Lease counts only while it is seen to change, so no two clocks are compared.
+ * Each hub renews a Lease that lists the child clusters whose tunnels are connected to it. Other hubs use these Leases
+ * to find out where to relay a request for a child, and the leading controller uses them to find out which children are
+ * alive. A Lease counts as live only while updates to it are being observed, so clocks on different machines are never
+ * compared.
  */
 import { leases, microTimestamp } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
@@ -9,9 +11,9 @@ import { systemNamespace as namespace } from '../clusters/names.ts';
 import { heartbeatMs } from '../tunnel/tunnel.ts';
 
 export interface Presence {
-  /** `host:port` of the API server in front of the hub. */
+  /** The `host:port` of the API server in front of this hub. */
   readonly server: string;
-  /** The namespaces of its children. */
+  /** The dedicated namespaces of the child clusters that are connected to this hub. */
   readonly children: ReadonlySet<string>;
 }
 
@@ -39,9 +41,9 @@ export async function publishPresence(
 }
 
 export interface Hubs {
-  /** The one that was last heard of comes first. */
+  /** Returns the hubs that have renewed their Lease recently, the most recently renewed first. */
   alive(): readonly Presence[];
-  /** The API servers of all hubs, unless they have been down for a day. */
+  /** Returns the API server addresses of all hubs, except hubs that have been down for a day or more. */
   servers(): readonly string[];
 }
 

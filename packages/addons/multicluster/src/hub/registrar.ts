@@ -1,6 +1,7 @@
 /**
- * Approves ClusterRegistrationRequests, and removes the children whose ManagedCluster is deleted. One worker takes one request at a
- * time, so no name is given twice. A request owns all that was made for it: if it is deleted, the garbage collector revokes the child.
+ * This file approves or denies ClusterRegistrationRequests, and removes a child cluster when its ManagedCluster is
+ * deleted. A single worker processes the requests one at a time, so that no name is assigned twice. A request is the
+ * owner of all objects created for it, so deleting the request makes the garbage collector revoke the child's access.
  */
 import {
   type KubeObject,
@@ -30,7 +31,7 @@ import {
 import { childRole, childrenNamespace, requestName, secretHashAnnotation } from '../clusters/names.ts';
 import type { CustomType } from '../clusters/schema.ts';
 
-/** One hub's Lease must be able to list them all. */
+/** The maximum number of child clusters. All of them must fit into the list in a single hub's Lease. */
 const maxChildren = 2_000;
 
 export function setUpRegistrar(term: ControllerTerm, clusters: Informer<ManagedCluster>): void {
@@ -80,9 +81,10 @@ function denialOf({ metadata, spec }: Request, all: readonly Request[]): string 
 }
 
 /**
- * A ConfigMap records for ever who had a namespace. A watch outlives its credential, so a removed child could otherwise read what is
- * meant for the next one.
- * @returns the reason why the request can't have its namespace
+ * Reserves the request's dedicated namespace, by creating a ConfigMap that permanently records which request got it.
+ * Namespaces are never reused because an open watch outlives its credential, so a removed child could read data that is
+ * meant for the next child.
+ * @returns the reason why the request cannot have the namespace, or undefined on success
  */
 async function claimNamespace(client: ApiClient, request: Request): Promise<string | undefined> {
   const [name, uid] = [namespaceOf(request), request.metadata.uid];
@@ -122,7 +124,10 @@ async function provision(client: ApiClient, request: Request): Promise<void> {
   });
 }
 
-/** The request goes last: once it is gone, the credential is revoked and the name is free. */
+/**
+ * Deletes a child's ServiceAccount, namespace and ClusterRegistrationRequest if its ManagedCluster has been deleted.
+ * The request is deleted last, so that its absence means that the credential is revoked and the name is free.
+ */
 async function removeIfDeleted(client: ApiClient, request: Request): Promise<void> {
   const { metadata, spec } = request;
   const namespace = namespaceOf(request);
@@ -135,7 +140,7 @@ async function removeIfDeleted(client: ApiClient, request: Request): Promise<voi
   );
 }
 
-/** An earlier attempt may have created the object. */
+/** Creates an object, and ignores AlreadyExists because an earlier attempt may have created it. */
 async function create<T extends KubeObject>(client: ApiClient, type: CustomType<T>, fields: object): Promise<void> {
   try {
     await client.resource(type).create({ apiVersion: type.apiVersion, kind: type.kind, ...fields } as T);

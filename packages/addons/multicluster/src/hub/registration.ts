@@ -1,6 +1,7 @@
 /**
- * The one call that an invitation allows. The hub writes the ClusterRegistrationRequest for the child, and answers with its credential.
- * Only a caller that knows the first call's secret can repeat it, so nobody else with the same invitation gets that credential.
+ * This file handles a child cluster's registration, the only API call that an invitation token permits. The hub creates
+ * the ClusterRegistrationRequest on the child's behalf, and responds with the child's credential. Repeating the call
+ * requires the secret from the first call, so nobody else who has the same invitation can obtain that credential.
  */
 import { createHash } from 'node:crypto';
 import { badRequest, deepEqual, forbidden, secrets } from '@flotilla/api';
@@ -10,7 +11,11 @@ import { type ClusterRegistrationRequest, registrationRequests } from '../cluste
 import { childrenNamespace, requestName, secretHashAnnotation } from '../clusters/names.ts';
 import { pollUntil } from '../clusters/poll.ts';
 
-/** @throws ApiError BadRequest, Invalid, Forbidden */
+/**
+ * Registers a child cluster, waits for approval, and returns the child's dedicated namespace and token.
+ * @throws ApiError BadRequest if the body lacks `spec` or `secret`, Invalid if the spec is invalid, or Forbidden if the
+ *   registration is denied
+ */
 export async function registerChildCluster(
   client: ApiClient,
   body: unknown,
@@ -18,7 +23,7 @@ export async function registerChildCluster(
 ): Promise<{ readonly namespace: string; readonly token: string }> {
   if (!isRecord(body) || !isRecord(body['spec']) || typeof body['secret'] !== 'string')
     throw badRequest('a registration needs `spec` and `secret`');
-  // The API server validates it.
+  // The cast is safe because the API server validates the spec when the request is created.
   const spec = { syncMode: 'Pull', ...body['spec'] } as ClusterRegistrationRequest['spec'];
   const hash = createHash('sha256').update(body['secret']).digest('hex');
   const metadata = { name: requestName(spec.clusterId), annotations: { [secretHashAnnotation]: hash } };

@@ -1,4 +1,7 @@
-/** A hub's tunnels, and the way of a visit: into one of them, or to the hub that has the child's. */
+/**
+ * This file manages the tunnels that agents open to a hub, and routes visits, which are users' API requests for a child
+ * cluster. A visit is sent through the child's tunnel, or relayed to the hub that has that tunnel.
+ */
 import { request as httpRequest } from 'node:http';
 import { badRequest, forbidden, isTerminating, notFound, serviceUnavailable } from '@flotilla/api';
 import {
@@ -26,32 +29,35 @@ import { followHubs, publishPresence } from './presence.ts';
 
 export interface SocketsOptions {
   readonly client: ApiClient;
-  /** The API server beside this hub, and the credential of all hubs. */
+  /** The address of the API server next to this hub, and the credential that all hubs share. */
   readonly access: KubeconfigOptions;
-  /** Unique among the hubs, and the same after a restart. */
+  /** This hub's identity. It must be unique among the hubs and stable across restarts. */
   readonly identity: string;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 interface Visit {
-  /** A child's name or ID. */
+  /** The name or ID of the child cluster that the request is for. */
   readonly cluster: string;
   readonly visitor: Visitor;
-  /** Path and query in the child. */
+  /** The path and query string to request from the child's API server. */
   readonly path: string;
-  /** True if another hub sent it. It is not relayed again. */
+  /** True if another hub relayed this request. Such a request is not relayed again. */
   readonly isRelayed: boolean;
 }
 
 export interface Sockets {
   waitForSync(signal: AbortSignal): Promise<void>;
-  /** Takes an agent's tunnel, in place of any that it had. */
+  /** Accepts a tunnel connection from a child's agent, and closes any previous tunnel of that child. */
   accept(exchange: Exchange, caller: { readonly cluster: string; readonly user: string }): void;
   visit(exchange: Exchange, visit: Visit): Promise<void>;
 }
 
-/** Limits the writes that a child can cause by reconnecting. */
+/**
+ * The pause after each update of the hub's Lease. It limits the number of writes that a child can cause by
+ * reconnecting.
+ */
 const publishPauseMs = 200;
 
 const namesOf = (request: ClusterRegistrationRequest): readonly string[] =>
@@ -59,13 +65,15 @@ const namesOf = (request: ClusterRegistrationRequest): readonly string[] =>
     ? [request.spec.clusterName, request.spec.clusterId]
     : [];
 
-/** Runs until the group is closed. */
+/**
+ * Starts accepting tunnels, sending heartbeats and renewing this hub's Lease. Everything stops when `group` is closed.
+ */
 export function startSockets({ client, access, identity, clock, logger }: SocketsOptions, group: TaskGroup): Sockets {
   const server = new URL(access.server).host;
   const hubs = followHubs(client, { group, clock, logger });
   const requests = createInformer(client, registrationRequests, { indexers: { names: namesOf }, clock, logger });
   const namespaceOf = (cluster: string) => requests.byIndex('names', cluster)[0]?.status?.dedicatedNamespace;
-  /** The key is the child's namespace, which no other child ever has. */
+  /** The open tunnels, keyed by the child's dedicated namespace, which is never reused for another child. */
   const tunnels = new Map<string, HubEnd>();
   const peers = new Map<string, ApiSender>();
   const publications = createWorkQueue({ clock });

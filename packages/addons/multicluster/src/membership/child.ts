@@ -1,4 +1,7 @@
-/** Joining and leaving, as a child's administrator does them. Each can be repeated after an interruption. */
+/**
+ * This file has the operations with which a child cluster's administrator joins and leaves a parent. Each operation can
+ * safely be repeated after an interruption.
+ */
 import { createHmac, randomBytes, randomUUID } from 'node:crypto';
 import { clusterRoleBindings, clusterRoles, isReason, namespaces, secrets } from '@flotilla/api';
 import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
@@ -13,17 +16,26 @@ export interface JoinOptions {
   readonly invitation: string;
   readonly name: string;
   readonly labels?: Readonly<Record<string, string>> | undefined;
-  /** Default: a random UUID. */
+  /** The child cluster's ID. Default: a random UUID. */
   readonly id?: string | undefined;
-  /** The child's namespace in the parent. Default: the parent chooses. */
+  /** The child's dedicated namespace in the parent. Default: chosen by the parent. */
   readonly namespace?: string | undefined;
-  /** The ClusterRole that the parent's administrators have as visitors. Default: none. */
+  /**
+   * The ClusterRole in the child that is granted to the parent's administrators when they access the child through the
+   * parent. Default: none.
+   */
   readonly adminRole?: string | undefined;
 }
 
 const adminBinding = { name: 'clusternet:parent-admins' };
 
-/** @throws OperatingError `INVALID_JOIN_STRING`, `ALREADY_JOINED`, `TOKEN_REJECTED`, `PARENT_UNREACHABLE`; ApiError */
+/**
+ * Registers this cluster as a child of the parent in the invitation, and stores the resulting membership in a Secret.
+ * @throws OperatingError `INVALID_JOIN_STRING` if the invitation is malformed, `ALREADY_JOINED` if the cluster already
+ *   has a parent, `TOKEN_REJECTED` if the invitation has expired or was revoked, or `PARENT_UNREACHABLE` if no parent
+ *   server returns a credential
+ * @throws ApiError if the child or the parent rejects a request
+ */
 export async function joinParent(child: ApiClient, options: JoinOptions): Promise<Membership> {
   const { name, labels, adminRole } = options;
   const invitation = parseInvitation(options.invitation);
@@ -48,7 +60,7 @@ export async function joinParent(child: ApiClient, options: JoinOptions): Promis
       clusterNamespace: options.namespace,
       clusterLabels: labels,
     },
-    // One parent can't use it at another.
+    // The secret is derived from the parent's CA certificate, so that one parent cannot replay it at another parent.
     secret: createHmac('sha256', secret).update(authority).digest('hex'),
   });
   await setAdminRole(child, adminRole);
@@ -66,7 +78,7 @@ async function register(invitation: ParentAccess, body: object): Promise<Pick<Me
   });
   const { namespace, token } = isRecord(answer) ? answer : {};
   if (typeof namespace === 'string' && typeof token === 'string') return { namespace, token };
-  throw new OperatingError('PARENT_UNREACHABLE', "the parent's answer has no credential");
+  throw new OperatingError('PARENT_UNREACHABLE', "the parent's response contains no credential");
 }
 
 async function setAdminRole(child: ApiClient, role: string | undefined): Promise<void> {
@@ -84,7 +96,11 @@ async function setAdminRole(child: ApiClient, role: string | undefined): Promise
   });
 }
 
-/** Resolves when the parent has heard the child's agent. @throws OperatingError `TIMEOUT`, `PARENT_UNREACHABLE` */
+/**
+ * Waits until the parent reports the child cluster as Ready, which means that the child's agent has connected.
+ * @throws OperatingError `TIMEOUT` if the agent does not connect in time, or `PARENT_UNREACHABLE` if no parent server
+ *   can be reached
+ */
 export async function untilConnected(membership: Membership, signal: AbortSignal, timeoutMs?: number): Promise<void> {
   await askParent(membership, (parent) => {
     const isReady = async () =>
@@ -96,7 +112,11 @@ export async function untilConnected(membership: Membership, signal: AbortSignal
   });
 }
 
-/** Has the parent remove the child, unless it already has. @throws OperatingError `PARENT_UNREACHABLE` */
+/**
+ * Deletes the child's ManagedCluster in the parent, which makes the parent remove the child. It also succeeds if the
+ * child has already been removed.
+ * @throws OperatingError `PARENT_UNREACHABLE` if no parent server can be reached
+ */
 export async function deregister(membership: Membership): Promise<void> {
   const remove = (parent: ApiClient) => unlessNotFound(parent.resource(managedClusters).delete(membership));
   await askParent(membership, remove).catch((error: unknown) => {
@@ -104,13 +124,19 @@ export async function deregister(membership: Membership): Promise<void> {
   });
 }
 
-/** Deletes the credential, which stops the agent's work, and the rights of the parent's administrators. */
+/**
+ * Deletes the child's membership Secret, which makes the agent idle, and revokes the access of the parent's
+ * administrators.
+ */
 export async function forgetParent(child: ApiClient): Promise<void> {
   await setAdminRole(child, undefined);
   await unlessNotFound(child.resource(secrets).delete(membershipSecret));
 }
 
-/** Tries one API server after the other. */
+/**
+ * Calls `ask` with a client for each of the parent's API servers in turn, until one of them is reachable, and returns
+ * the result.
+ */
 async function askParent<T>(access: ParentAccess, ask: (parent: ApiClient) => Promise<T>): Promise<T> {
   const reasons: string[] = [];
   for (const server of access.servers) {

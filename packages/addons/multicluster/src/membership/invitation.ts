@@ -1,6 +1,7 @@
 /**
- * The argument of `flotilla clusters join`: a bootstrap token, the parent's API servers, and its CA certificate in base64url. No
- * character in it needs quoting in a shell.
+ * This file creates and parses invitations. An invitation is the argument of `flotilla clusters join`, and consists of
+ * a bootstrap token, the parent's API servers, and the parent's CA certificate in base64url. It contains no character
+ * that needs quoting in a shell.
  *
  *     flotilla-child:abcdef.0123456789abcdef@10.0.0.1:6443,10.0.0.2:6443/MIIBkTCC…
  */
@@ -10,22 +11,32 @@ import type { ApiClient, KubeconfigOptions } from '@flotilla/api-client';
 import { OperatingError, isHostAndPort } from '@flotilla/base';
 import { invitedGroup } from '../clusters/names.ts';
 
-/** A way to the parent, with an invitation's token or with a child's. */
+/**
+ * The addresses and credentials for connecting to the parent cluster. The token is either an invitation's or a child's
+ * own.
+ */
 export interface ParentAccess {
-  /** `host:port` of each API server. */
+  /** The `host:port` of each of the parent's API servers. */
   readonly servers: readonly string[];
-  /** PEM. */
+  /** The parent's CA certificate, in PEM. */
   readonly authority: string;
   readonly token: string;
 }
 
-/** Every API server's certificate has the name that is verified, so an address behind NAT works too. */
+/**
+ * Returns the connection options for one of the parent's API servers. TLS verifies the name `kubernetes.default.svc`,
+ * which every API server's certificate contains, so that an address behind NAT also works.
+ */
 export function accessAt(server: string, { authority, token }: ParentAccess): KubeconfigOptions {
   const tls = { ca: authority, cert: undefined, key: undefined, serverName: 'kubernetes.default.svc' };
   return { server: `https://${server}`, tls, token };
 }
 
-/** @throws OperatingError `INVALID_OPTIONS`; ApiError */
+/**
+ * Creates a bootstrap token in the parent cluster, and returns an invitation that contains it.
+ * @throws OperatingError `INVALID_OPTIONS` if a server address is not HOST:PORT
+ * @throws ApiError if the token's Secret cannot be created
+ */
 export async function createInvitation(
   admin: ApiClient,
   { servers, authority, ttlMs }: Omit<ParentAccess, 'token'> & { readonly ttlMs: number },
@@ -51,7 +62,11 @@ export async function createInvitation(
   return `flotilla-child:${id}.${secret}@${servers.join()}/${new X509Certificate(authority).raw.toString('base64url')}`;
 }
 
-/** @throws OperatingError `INVALID_JOIN_STRING`, which does not quote the text */
+/**
+ * Parses an invitation string.
+ * @throws OperatingError `INVALID_JOIN_STRING` if the text is malformed. The message does not quote the text, which may
+ *   contain a token.
+ */
 export function parseInvitation(text: string): ParentAccess {
   const [, token = '', list = '', certificate = ''] =
     /^flotilla-child:(\w{6}\.\w{16})@([^/]+)\/([\w-]+)$/.exec(text.trim()) ?? [];

@@ -1,4 +1,7 @@
-/** A child keeps all that it knows of its parent in one Secret. So its agent has no state, and can run on any machine. */
+/**
+ * This file reads and writes the membership Secret, in which a child cluster stores all information about its parent.
+ * The agent therefore has no local state, and can run on any machine.
+ */
 import { type Secret, secrets } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { systemNamespace } from '../clusters/names.ts';
@@ -7,12 +10,15 @@ import type { ParentAccess } from './invitation.ts';
 export const membershipSecret = { namespace: systemNamespace, name: 'parent-cluster' };
 
 export interface Membership extends ParentAccess {
-  /** With `namespace`, it names the child's ManagedCluster. */
+  /** The child cluster's name. Together with `namespace`, it identifies the child's ManagedCluster in the parent. */
   readonly name: string;
   readonly namespace: string;
 }
 
-/** `id` and `secret` are written before the parent is asked, so that an interrupted join can be repeated. */
+/**
+ * The keys of the membership Secret. `id` and `secret` are written before the child registers with the parent, so that
+ * an interrupted join can be repeated.
+ */
 type Fields = Partial<Record<keyof Membership | 'id' | 'secret', string>>;
 
 export function decodeMembershipFields(secret: Secret | undefined): Fields {
@@ -20,7 +26,10 @@ export function decodeMembershipFields(secret: Secret | undefined): Fields {
   return Object.fromEntries(entries.map(([key, value]) => [key, Buffer.from(value, 'base64').toString()]));
 }
 
-/** Undefined unless the cluster has joined. */
+/**
+ * Converts the membership Secret's fields to a Membership. Returns undefined if a field is missing, which means that
+ * the cluster has not joined a parent.
+ */
 export function toMembership({ name, namespace, servers, authority, token }: Fields): Membership | undefined {
   if (!name || !namespace || !servers || !authority || !token) return undefined;
   return { name, namespace, authority, token, servers: servers.split(',') };

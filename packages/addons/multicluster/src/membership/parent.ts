@@ -1,4 +1,7 @@
-/** Enabling the add-on and removing a child, as the parent's administrator does them. */
+/**
+ * This file has the operations of a parent cluster's administrator: enabling the add-on, and listing and removing child
+ * clusters.
+ */
 import { apiServiceName, apiServices, findAvailableCondition } from '@flotilla/api';
 import { type ApiClient, setAddons, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -6,7 +9,10 @@ import { type ManagedCluster, managedClusters, registrationRequests } from '../c
 import { hubApis, parentAddon, proxiesApi, requestName } from '../clusters/names.ts';
 import { pollUntil } from '../clusters/poll.ts';
 
-/** Resolves when children can join. @throws OperatingError `TIMEOUT` */
+/**
+ * Enables the multicluster add-on, and waits until its APIs are available so that child clusters can join.
+ * @throws OperatingError `TIMEOUT` if the add-on does not start in time
+ */
 export async function enableParent(admin: ApiClient, signal?: AbortSignal, timeoutMs?: number): Promise<void> {
   await setAddons(admin, [parentAddon], 'enabled');
   for (const name of hubApis.map(apiServiceName)) {
@@ -18,7 +24,10 @@ export async function enableParent(admin: ApiClient, signal?: AbortSignal, timeo
   }
 }
 
-/** Needs no rights. @throws OperatingError `ADDON_DISABLED` */
+/**
+ * Checks that the multicluster add-on is enabled in a cluster. The check needs no RBAC permissions.
+ * @throws OperatingError `ADDON_DISABLED` if the add-on is not enabled
+ */
 export async function checkParent({ transport }: ApiClient): Promise<void> {
   if (await unlessNotFound(transport.get({ ...proxiesApi, resource: '' }, {}))) return;
   throw new OperatingError(
@@ -27,20 +36,30 @@ export async function checkParent({ transport }: ApiClient): Promise<void> {
   );
 }
 
-/** Sorted by name. Empty if the add-on has never been enabled. */
+/**
+ * Returns the ManagedClusters of all child clusters, sorted by name. The list is empty if the add-on has never been
+ * enabled.
+ */
 export async function listChildren(client: ApiClient): Promise<readonly ManagedCluster[]> {
   const list = await unlessNotFound(client.resource(managedClusters).list());
   return list?.items.toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name, 'en', { numeric: true })) ?? [];
 }
 
-/** @throws OperatingError `CLUSTER_NOT_FOUND` */
+/**
+ * Returns the ManagedCluster of the child cluster with this name.
+ * @throws OperatingError `CLUSTER_NOT_FOUND` if there is no such child
+ */
 export async function findChild(client: ApiClient, name: string): Promise<ManagedCluster> {
   const found = (await listChildren(client)).find(({ metadata }) => metadata.name === name);
   if (found) return found;
   throw new OperatingError('CLUSTER_NOT_FOUND', `there is no child ${name}: see \`flotilla clusters list\``);
 }
 
-/** Resolves when the child's credential is revoked. @throws OperatingError `CLUSTER_NOT_FOUND`, `TIMEOUT` */
+/**
+ * Removes a child cluster from the parent, and waits until the child's credential is revoked.
+ * @throws OperatingError `CLUSTER_NOT_FOUND` if there is no such child, or `TIMEOUT` if the credential is not revoked
+ *   in time
+ */
 export async function removeChild(
   admin: ApiClient,
   name: string,

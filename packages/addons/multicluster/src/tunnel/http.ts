@@ -1,4 +1,7 @@
-/** HTTP/1.1 with upgrades, as hub and agent serve and forward it. */
+/**
+ * This file has the functions with which the hub and the agent serve and forward HTTP/1.1 requests, including protocol
+ * upgrades.
+ */
 import {
   type ClientRequest,
   type IncomingHttpHeaders,
@@ -19,11 +22,14 @@ import { sendJson } from '../clusters/json-http.ts';
 export interface Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** The protocol to which the client wants to upgrade. */
+  /** The protocol that the client wants to upgrade to, or undefined for a plain request. */
   readonly upgrade: string | undefined;
 }
 
-/** Passes plain requests and upgrades to one handler. Its errors are sent as a Status. */
+/**
+ * Routes a server's plain requests and upgrade requests to one handler. An error from the handler is sent to the client
+ * as a Kubernetes Status.
+ */
 export function serveExchanges(server: Server, handle: (exchange: Exchange) => Promise<void>): void {
   const run = (exchange: Exchange): void =>
     void handle(exchange).catch((error: unknown) => {
@@ -40,7 +46,8 @@ export function serveExchanges(server: Server, handle: (exchange: Exchange) => P
     try {
       response.assignSocket(socket);
     } catch {
-      // The upgrade was pipelined behind a request that is still being answered.
+      // `assignSocket` throws if the upgrade was pipelined after a request whose response is still being sent. Such a
+      // connection is dropped.
       return void socket.destroy();
     }
     response.once('finish', () => socket.destroySoon());
@@ -48,7 +55,7 @@ export function serveExchanges(server: Server, handle: (exchange: Exchange) => P
   });
 }
 
-/** Sends 101, and returns the connection. */
+/** Sends a 101 Switching Protocols response, and returns the raw connection. */
 export function switchProtocols({ request, response }: Exchange, headers: OutgoingHttpHeaders): Duplex {
   response.writeHead(101, { ...headers, connection: 'Upgrade' }).flushHeaders();
   response.detachSocket(request.socket);
@@ -66,10 +73,13 @@ export interface ApiSender {
 
 const connectTimeoutMs = 5_000;
 const idleMs = 30_000;
-/** Time for one side of an upgraded connection to close after the other. */
+/** How long one side of an upgraded connection may stay open after the other side has closed. */
 const lingerMs = 300_000;
 
-/** Sends to one API server with a credential, over verified TLS. @throws OperatingError `INVALID_SERVER` */
+/**
+ * Returns a sender for authenticated requests to one API server, over TLS with certificate verification.
+ * @throws OperatingError `INVALID_SERVER` if the server URL is not HTTPS or there are no TLS settings
+ */
 export function apiSender({ server, tls, token }: KubeconfigOptions): ApiSender {
   if (!tls || !server.startsWith('https://'))
     throw new OperatingError(
@@ -90,7 +100,7 @@ export function apiSender({ server, tls, token }: KubeconfigOptions): ApiSender 
       const headers = { ...options.headers, ...(token !== undefined && authorizationHeader(token)) };
       return httpsRequest(server, { ...options, headers, agent }).once('socket', (socket) => {
         if (!socket.connecting) return;
-        // Otherwise a watch would wait for ever on a server that has lost power.
+        // TCP keep-alive is enabled, because a watch would otherwise wait forever on a server that has lost power.
         socket.setKeepAlive(true, idleMs).setNoDelay();
         const timer = setTimeout(() => socket.destroy(new Error('connection timed out')), connectTimeoutMs);
         for (const event of ['secureConnect', 'close']) socket.once(event, () => clearTimeout(timer));
@@ -102,7 +112,7 @@ export function apiSender({ server, tls, token }: KubeconfigOptions): ApiSender 
 
 export interface Answer {
   readonly response: IncomingMessage;
-  /** Set if the server has switched protocols. */
+  /** The raw connection, if the server has switched protocols. */
   readonly connection?: Duplex;
 }
 
@@ -118,24 +128,33 @@ export function awaitAnswer(call: ClientRequest): Promise<Answer> {
   });
 }
 
-/** Only these cross the border between two clusters: no credential, cookie, identity or redirect. */
+/**
+ * Matches the only headers that are forwarded between two clusters. Credentials, cookies, identity headers and
+ * redirects are never forwarded.
+ */
 const crossing =
   /^(accept(-encoding)?|cache-control|content-(encoding|type)|etag|if-none-match|kubectl-.+|retry-after|sec-websocket-.+|user-agent|vary|warning|x-(accepted-)?stream-protocol-versions?)$/;
-/** A child's page must not run as one of the parent's origin, which also serves the dashboard. */
+/**
+ * Headers that are added to every response from a child cluster. They prevent a page from the child from running in the
+ * parent's origin, which also serves the dashboard.
+ */
 const inert = { 'content-security-policy': 'sandbox', 'x-content-type-options': 'nosniff' };
 
 function crossingHeaders({ headersDistinct }: IncomingMessage): OutgoingHttpHeaders {
   return Object.fromEntries(Object.entries(headersDistinct).filter(([name]) => crossing.test(name)));
 }
 
-/** Without these, Node sends the body of a GET or DELETE unframed, and the next server reads it as another request. */
+/**
+ * Returns the header that delimits a forwarded request's body. Without it, Node sends the body of a GET or DELETE
+ * unframed, and the next server would parse that body as another request.
+ */
 function framingOf(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
   if (headers['transfer-encoding'] !== undefined) return { 'transfer-encoding': 'chunked' };
   return { 'content-length': headers['content-length'] ?? 0 };
 }
 
 export interface NextHop {
-  /** For errors. */
+  /** A description of the next hop, for error messages. */
   readonly name: string;
   readonly send: Send;
   readonly path: string;
@@ -143,8 +162,9 @@ export interface NextHop {
 }
 
 /**
- * Streams a request to the next hop, and the response back. The connections are joined only after a 101 (CVE-2018-1002105).
- * @throws ApiError ServiceUnavailable
+ * Streams a request to the next hop, and streams the response back. For an upgrade request, the two connections are
+ * joined only after a 101 response (see CVE-2018-1002105).
+ * @throws ApiError ServiceUnavailable if the next hop is unreachable or sends an unexpected 1xx status
  */
 export async function forwardToNextHop(exchange: Exchange, { name, send, path, headers }: NextHop): Promise<void> {
   const { request, response, upgrade } = exchange;
@@ -170,7 +190,10 @@ export async function forwardToNextHop(exchange: Exchange, { name, send, path, h
   pipeline(answer, response, (error) => error && call.destroy());
 }
 
-/** When one side closes, the other still gets all that was sent: `pipeline` would drop the end of a command's output. */
+/**
+ * Pipes one side of an upgraded connection to the other. When `from` closes, `to` still receives all data that was
+ * sent. `pipeline` is not used because it would drop the end of a command's output.
+ */
 function passOn(from: Duplex, to: Duplex): void {
   from.pipe(to);
   finished(from, () => {
@@ -180,11 +203,11 @@ function passOn(from: Duplex, to: Duplex): void {
   });
 }
 
-/** In this header a hub names the visitor and its groups, to an agent or to another hub. */
+/** The header in which a hub passes the name and groups of the requesting user to an agent or to another hub. */
 const visitorHeader = 'x-flotilla-visitor';
 
 export interface Visitor {
-  /** Empty if the header is missing. */
+  /** The requesting user's name. Empty if the request has no visitor header. */
   readonly user: string;
   readonly groups: string[];
 }

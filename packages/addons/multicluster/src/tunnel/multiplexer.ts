@@ -1,22 +1,30 @@
 /**
- * Many streams over one connection, each with flow control of its own. A frame is a type (1 byte), a stream's ID (4), a length (4) and a
- * payload. A peer that breaks a rule loses the connection.
+ * This file multiplexes many streams over one connection, with separate flow control for each stream. A frame consists
+ * of a type (1 byte), a stream ID (4 bytes), a payload length (4 bytes) and the payload. If the peer violates the
+ * protocol, the connection is closed.
  *
- * It is not Node's HTTP/2, whose native assertions can abort the process on an upgraded socket. That process is the parent's API server.
+ * Node's HTTP/2 is not used because its native assertions can abort the process on an upgraded socket, and that process
+ * also runs the parent's API server.
  */
 import { Duplex } from 'node:stream';
 
 const types = { open: 1, data: 2, end: 3, reset: 4, credit: 5, message: 6 } as const;
 const headBytes = 9;
 const payloadMaxBytes = 64 * 1024;
-/** A `credit` frame allows this much more. A stream begins with four. */
+/**
+ * The number of additional bytes that one `credit` frame allows the peer to send. A new stream starts with four such
+ * credits.
+ */
 const creditBytes = 128 * 1024;
 const windowBytes = 4 * creditBytes;
-/** Tiny frames take more memory than their length. */
+/**
+ * Returns the flow control cost of a frame. It adds a fixed overhead, because a tiny frame uses much more memory than
+ * its payload length.
+ */
 const costOf = (payload: Buffer): number => payload.length + 128;
 
 export interface MultiplexerOptions {
-  /** Absent at the end that opens the streams. */
+  /** Called for each stream that the peer opens. The side that opens the streams leaves it unset. */
   readonly onStream?: (stream: Duplex) => void;
   readonly onMessage?: (text: string) => void;
 }
@@ -24,13 +32,13 @@ export interface MultiplexerOptions {
 export interface Multiplexer {
   readonly streamCount: number;
   open(): Duplex;
-  /** Sends a short text outside of all streams. */
+  /** Sends a short text message to the peer, outside of any stream. */
   tell(text: string): void;
 }
 
 type SendFrame = (type: number, payload?: Buffer, onWritten?: () => void) => void;
 
-/** All streams end with the socket. */
+/** Creates a multiplexer on a socket. When the socket closes, all streams are destroyed. */
 export function createMultiplexer(socket: Duplex, { onStream, onMessage }: MultiplexerOptions): Multiplexer {
   const streams = new Map<number, Stream>();
   let lastId = 0;
@@ -81,25 +89,25 @@ export function createMultiplexer(socket: Duplex, { onStream, onMessage }: Multi
 class Stream extends Duplex {
   readonly #send: SendFrame;
   #sendableBytes = windowBytes;
-  /** Received, and not yet credited to the peer. */
+  /** The number of received bytes for which no credit has been returned to the peer yet. */
   #owedBytes = 0;
   #blockedWrite: (() => void) | undefined;
   #peer: 'open' | 'ended' | 'gone' = 'open';
 
   constructor(send: SendFrame) {
     super();
-    // Nothing may follow a reset.
+    // A destroyed stream sends only its reset frame, because no frame may follow a reset.
     this.#send = (type, ...rest) => (!this.destroyed || type === types.reset) && send(type, ...rest);
   }
 
-  /** Returns false for a frame that breaks a rule. */
+  /** Handles an incoming frame for this stream. Returns false if the frame violates the protocol. */
   receive(type: number, payload: Buffer): boolean {
     if (this.#peer === 'gone') return false;
     switch (type) {
       case types.data:
         this.#owedBytes += costOf(payload);
         if (this.#peer !== 'open' || this.#owedBytes > windowBytes) return false;
-        // A copy, so that a small payload does not keep a large buffer alive.
+        // The payload is copied, so that a small slice does not keep a large socket buffer in memory.
         if (this.push(Buffer.from(payload))) this._read();
         return true;
       case types.end:
@@ -108,7 +116,8 @@ class Stream extends Duplex {
         this.push(null);
         return true;
       case types.reset:
-        // After an orderly end, the reader still gets all that has arrived.
+        // If the peer ended the stream cleanly before the reset, the stream is destroyed only after the reader has
+        // consumed all received data.
         if (this.#peer !== 'ended' || this.readableEnded) this.destroy();
         else this.once('end', () => this.destroy());
         this.#peer = 'gone';
@@ -125,7 +134,10 @@ class Stream extends Duplex {
     }
   }
 
-  /** Node's HTTP calls it after a response. Without it, the stream would stay until the peer ends it. */
+  /**
+   * Ends the stream, and destroys it once the written data is flushed. Node's HTTP server calls this method after a
+   * response. Without it, the stream would stay open until the peer ends it.
+   */
   destroySoon(): void {
     this.end(() => this.destroy());
   }

@@ -1,7 +1,10 @@
 /**
- * The tunnel between a hub and an agent. The agent opens it, by an HTTP upgrade at one of the parent's API servers. The hub opens a
- * stream for each visit, which carries an HTTP/1.1 connection to the agent and names no address. The heartbeat is a message with the
- * parent's addresses, which the agent answers. Any other bytes are a sign of life too, so a busy link does not look dead.
+ * This file implements both ends of the tunnel between a hub and an agent. The agent opens the tunnel with an HTTP
+ * upgrade request to one of the parent's API servers. For each visit (a user's API request for the child cluster), the
+ * hub opens a stream that carries an HTTP/1.1 connection to the agent. A stream has no destination address.
+ *
+ * The hub's heartbeat is a message with the parent's API server addresses, and the agent replies to it. Any other
+ * received data also counts as a heartbeat, so that a busy link is not mistaken for a dead one.
  */
 import type { Duplex } from 'node:stream';
 import { tooManyRequests } from '@flotilla/api';
@@ -10,16 +13,22 @@ import { createMultiplexer } from './multiplexer.ts';
 
 export const tunnelProtocol = 'flotilla-tunnel.v1';
 export const heartbeatMs = 4_000;
-/** Each end closes the tunnel after this many silent periods. */
+/** The number of heartbeat intervals without any received data after which either end closes the tunnel. */
 const maxMissed = 3;
 const maxVisits = 1_000;
 
 export interface HubEnd {
-  /** False while the answer to a heartbeat is overdue. */
+  /** False while the agent's reply to a heartbeat is overdue. */
   readonly isResponsive: boolean;
-  /** Call it every `heartbeatMs`. @param servers `host:port` of the parent's API servers */
+  /**
+   * Sends a heartbeat, or closes the tunnel if the agent has missed too many. Call this method every `heartbeatMs`.
+   * @param servers the `host:port` of each of the parent's API servers
+   */
   beat(servers: readonly string[]): void;
-  /** Opens a connection for one visit. @throws ApiError TooManyRequests */
+  /**
+   * Opens a stream to the agent for one forwarded request.
+   * @throws ApiError TooManyRequests if `maxVisits` streams are already open
+   */
   open(): Duplex;
   close(): void;
 }
@@ -47,13 +56,13 @@ export function hubEnd(socket: Duplex, onClose: () => void): HubEnd {
 
 export interface AgentEndOptions {
   readonly onVisit: (connection: Duplex) => void;
-  /** Called at each heartbeat. */
+  /** Called at each heartbeat with the addresses of the parent's API servers. */
   readonly onServers: (servers: readonly string[]) => void;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
-/** Resolves when the tunnel has closed, and with it all visits. */
+/** Runs the agent's end of a tunnel. Resolves when the tunnel has closed, which also closes all of its streams. */
 export async function runAgentEnd(
   socket: Duplex,
   { onVisit, onServers, clock, signal }: AgentEndOptions,

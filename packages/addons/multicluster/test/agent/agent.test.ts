@@ -1,4 +1,7 @@
-/** The agent of a child: its link, its visits and its reports. Parent and child are in-memory API servers behind HTTPS. */
+/**
+ * These tests check a child cluster's agent: its link to the parent, the requests that it forwards, and its status
+ * reports. The parent and the child are in-memory API servers behind HTTPS.
+ */
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import {
@@ -41,7 +44,10 @@ const shop = { namespace: 'clusternet-shop', name: 'shop' };
 const membershipSecret = { namespace: 'clusternet-system', name: 'parent-cluster' };
 const { signal: never } = new AbortController();
 
-/** Starts a parent with the child `shop`. Its API servers take tunnels unless they have a `rejection`. */
+/**
+ * Starts a parent cluster that has the child `shop`. Each of its API servers accepts tunnels unless a test sets that
+ * server's `rejection`.
+ */
 async function startParent(t: Test) {
   const clock = createManualClock();
   const server = createMemoryServer({ clock, customKinds: parentKinds });
@@ -78,7 +84,10 @@ async function startParent(t: Test) {
   return { clock, server, client, tunnels, addApiServer, status };
 }
 
-/** Starts a child's API server that tells its version, and echoes who makes any other request. */
+/**
+ * Starts a fake API server for the child cluster. It serves /version, and responds to any other request with the
+ * request's URL and identity.
+ */
 async function startChildServer(t: Test, versionCode = 200) {
   const address = await serveHttps(
     t,
@@ -117,66 +126,72 @@ async function startLink(t: Test, clock: ReturnType<typeof createManualClock>, s
   return { parent, problems, learned, logger, close };
 }
 
-t.test("the link's client waits for a tunnel, and follows it to the next server", async (t) => {
-  const { clock, tunnels, addApiServer } = await startParent(t);
-  const servers = [await addApiServer(), await addApiServer()];
-  const { parent, problems, logger, close } = await startLink(
-    t,
-    clock,
-    servers.map(({ address }) => address),
-  );
-  const resource = parent.resource(configMaps);
-  const created = await resource.create({ ...configMap({}), data: { a: '0' } });
-  const first = await until(() => tunnels[0]);
-  t.equal(first.request, '/apis/proxies.clusternet.io/v1alpha1/sockets/shop flotilla-tunnel.v1 Bearer child-token');
+t.test(
+  "the agent's client for the parent waits until a tunnel is open, and switches to the next API server with the tunnel",
+  async (t) => {
+    const { clock, tunnels, addApiServer } = await startParent(t);
+    const servers = [await addApiServer(), await addApiServer()];
+    const { parent, problems, logger, close } = await startLink(
+      t,
+      clock,
+      servers.map(({ address }) => address),
+    );
+    const resource = parent.resource(configMaps);
+    const created = await resource.create({ ...configMap({}), data: { a: '0' } });
+    const first = await until(() => tunnels[0]);
+    t.equal(first.request, '/apis/proxies.clusternet.io/v1alpha1/sockets/shop flotilla-tunnel.v1 Bearer child-token');
 
-  first.end.close();
-  await until(() => problems.length === 2);
-  const updated = resource.update({ ...created, data: { a: '1' } });
-  await clock.advance(200);
-  t.strictSame(
-    [(await updated).data, (await updated).metadata.managedFields?.[0]?.manager],
-    [{ a: '1' }, 'clusternet-agent'],
-  );
-  t.strictSame(
-    servers.map(({ calls }) => calls),
-    [1, 1],
-  );
-  t.strictSame((await merge(parent, configMaps, web, { data: { b: '2' } })).data, { a: '1', b: '2' });
-  await resource.delete(web);
-  t.strictSame((await resource.list()).items, []);
-  t.ok((await discoverResources(parent)).resources.some(({ kind }) => kind === 'Description'));
+    first.end.close();
+    await until(() => problems.length === 2);
+    const updated = resource.update({ ...created, data: { a: '1' } });
+    await clock.advance(200);
+    t.strictSame(
+      [(await updated).data, (await updated).metadata.managedFields?.[0]?.manager],
+      [{ a: '1' }, 'clusternet-agent'],
+    );
+    t.strictSame(
+      servers.map(({ calls }) => calls),
+      [1, 1],
+    );
+    t.strictSame((await merge(parent, configMaps, web, { data: { b: '2' } })).data, { a: '1', b: '2' });
+    await resource.delete(web);
+    t.strictSame((await resource.list()).items, []);
+    t.ok((await discoverResources(parent)).resources.some(({ kind }) => kind === 'Description'));
 
-  const second = await until(() => tunnels[1]);
-  await Promise.all([close(), closing(second.socket)]);
-  t.strictSame(problems, [
-    undefined,
-    `no link to the parent at ${first.address}: the tunnel has closed`,
-    undefined,
-    undefined,
-  ]);
-  t.strictSame(logger.lines, [
-    ['info', 'connected to the parent', { server: first.address }],
-    ['warn', 'no link to the parent', { server: first.address, reason: 'the tunnel has closed' }],
-    ['info', 'connected to the parent', { server: second.address }],
-  ]);
-  await t.rejects(resource.get(web), { name: 'AbortError' });
-});
-
-t.test("the link learns of the parent's new servers, unless it came through a load balancer", async (t) => {
-  const { clock, tunnels, addApiServer } = await startParent(t);
-  const [{ address }, added] = [await addApiServer(), await addApiServer()];
-  const { learned, problems } = await startLink(t, clock, [address]);
-  const { end } = await until(() => tunnels[0]);
-  for (const servers of [['10.0.0.1:6443'], [address], [address, added.address]]) end.beat(servers);
-  t.strictSame(await until(() => learned[0]), [address, added.address]);
-  end.close();
-  await until(() => problems.at(-1)).then(() => clock.advance(200));
-  t.equal((await until(() => tunnels[1])).address, added.address);
-});
+    const second = await until(() => tunnels[1]);
+    await Promise.all([close(), closing(second.socket)]);
+    t.strictSame(problems, [
+      undefined,
+      `no link to the parent at ${first.address}: the tunnel has closed`,
+      undefined,
+      undefined,
+    ]);
+    t.strictSame(logger.lines, [
+      ['info', 'connected to the parent', { server: first.address }],
+      ['warn', 'no link to the parent', { server: first.address, reason: 'the tunnel has closed' }],
+      ['info', 'connected to the parent', { server: second.address }],
+    ]);
+    await t.rejects(resource.get(web), { name: 'AbortError' });
+  },
+);
 
 t.test(
-  'the link reports each reason once, and retries within 2 s, or after 30 s if the child was removed',
+  "the agent's link adopts the API server list that the parent announces, unless it is connected through a load balancer",
+  async (t) => {
+    const { clock, tunnels, addApiServer } = await startParent(t);
+    const [{ address }, added] = [await addApiServer(), await addApiServer()];
+    const { learned, problems } = await startLink(t, clock, [address]);
+    const { end } = await until(() => tunnels[0]);
+    for (const servers of [['10.0.0.1:6443'], [address], [address, added.address]]) end.beat(servers);
+    t.strictSame(await until(() => learned[0]), [address, added.address]);
+    end.close();
+    await until(() => problems.at(-1)).then(() => clock.advance(200));
+    t.equal((await until(() => tunnels[1])).address, added.address);
+  },
+);
+
+t.test(
+  "the agent's link reports each failure reason once, and retries within 2 s, or after 30 s if the parent has removed the child",
   async (t) => {
     const { clock, addApiServer } = await startParent(t);
     const server = Object.assign(await addApiServer(), { rejection: serviceUnavailable('the hub is starting') });
@@ -200,15 +215,18 @@ t.test(
   },
 );
 
-t.test('a tunnel that cannot be opened gives the reason', async (t) => {
-  const membership = { ...shop, servers: [], authority: identity.ca, token: 'child-token' };
-  const gateway = await serveHttps(t, identity, async ({ response }) => sendJson(response, 502, 'Bad Gateway'));
-  await t.rejects(addon.openTunnel(gateway, membership, never), { message: 'status 502' });
-  await t.rejects(addon.openTunnel(closedAddress, membership, never), { code: 'ECONNREFUSED' });
-  const stop = new AbortController();
-  const silent = await serveHttps(t, identity, async () => stop.abort(new Error('stopped')));
-  await t.rejects(addon.openTunnel(silent, membership, stop.signal), { code: 'ABORTED' });
-});
+t.test(
+  'openTunnel rejects with the reason if the server returns an error status, refuses the connection, or the call is aborted',
+  async (t) => {
+    const membership = { ...shop, servers: [], authority: identity.ca, token: 'child-token' };
+    const gateway = await serveHttps(t, identity, async ({ response }) => sendJson(response, 502, 'Bad Gateway'));
+    await t.rejects(addon.openTunnel(gateway, membership, never), { message: 'status 502' });
+    await t.rejects(addon.openTunnel(closedAddress, membership, never), { code: 'ECONNREFUSED' });
+    const stop = new AbortController();
+    const silent = await serveHttps(t, identity, async () => stop.abort(new Error('stopped')));
+    await t.rejects(addon.openTunnel(silent, membership, stop.signal), { code: 'ABORTED' });
+  },
+);
 
 function addNode(child: ApiClient, name: string, ready?: string) {
   const conditions = [
@@ -223,55 +241,63 @@ function addNode(child: ApiClient, name: string, ready?: string) {
   return child.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata: { name }, spec: {}, status });
 }
 
-t.test('the status is reported within 20 s of a change, and otherwise every three minutes', async (t) => {
-  const { clock, server, client, status } = await startParent(t);
-  const [child, group, logger] = [createMemoryServer().client(), createTaskGroup(), createRecordingLogger()];
-  t.teardown(() => group.close());
-  const conditions = [{ type: 'Ready', status: 'True' }];
-  await merge(client, addon.managedClusters, shop, { status: { conditions } }, { subresource: 'status' });
-  group.run('reporter', (signal) =>
-    runReporter({ parent: client, cluster: shop, child, access: undefined, clock, logger, signal }),
-  );
-  await clock.advance(0);
-  const none = { cpu: '0', memory: '0', pods: '0' };
-  const common = { conditions, heartbeatFrequencySeconds: 180 };
-  t.strictSame(await status(), {
-    ...common,
-    lastObservedTime: '2026-01-01T00:00:00Z',
-    capacity: none,
-    allocatable: none,
-    nodeStatistics: { readyNodes: 0, notReadyNodes: 0, unknownNodes: 0 },
-  });
+t.test(
+  "the agent reports its cluster's status within 20 s of a change, and otherwise every three minutes",
+  async (t) => {
+    const { clock, server, client, status } = await startParent(t);
+    const [child, group, logger] = [createMemoryServer().client(), createTaskGroup(), createRecordingLogger()];
+    t.teardown(() => group.close());
+    const conditions = [{ type: 'Ready', status: 'True' }];
+    await merge(client, addon.managedClusters, shop, { status: { conditions } }, { subresource: 'status' });
+    group.run('reporter', (signal) =>
+      runReporter({ parent: client, cluster: shop, child, access: undefined, clock, logger, signal }),
+    );
+    await clock.advance(0);
+    const none = { cpu: '0', memory: '0', pods: '0' };
+    const common = { conditions, heartbeatFrequencySeconds: 180 };
+    t.strictSame(await status(), {
+      ...common,
+      lastObservedTime: '2026-01-01T00:00:00Z',
+      capacity: none,
+      allocatable: none,
+      nodeStatistics: { readyNodes: 0, notReadyNodes: 0, unknownNodes: 0 },
+    });
 
-  for (const [i, ready] of ['True', 'False', 'False', 'Unknown', 'Unknown', undefined].entries())
-    await addNode(child, `node-${i}`, ready);
-  const failures = [conflict({ group: '', resource: 'managedclusters' }, 'shop')];
-  server.intercept = ({ verb }) =>
-    verb === 'update' && failures[0] ? Promise.reject(failures.shift() as Error) : undefined;
-  await clock.advance(199_999);
-  t.strictSame(await status(), {
-    ...common,
-    lastObservedTime: '2026-01-01T00:00:20Z',
-    capacity: { cpu: '12', memory: '12Gi', pods: '660' },
-    allocatable: { cpu: '9', memory: '6Gi', pods: '600' },
-    nodeStatistics: { readyNodes: 1, notReadyNodes: 2, unknownNodes: 3 },
-  });
-  failures.push(serviceUnavailable('the store is down'));
-  await clock.advance(1);
-  t.strictSame(logger.lines, [['warn', 'failed to report the status to the parent', { reason: 'the store is down' }]]);
-  await clock.advance(20_000);
-  t.equal((await status())?.lastObservedTime, '2026-01-01T00:03:40Z');
-});
+    for (const [i, ready] of ['True', 'False', 'False', 'Unknown', 'Unknown', undefined].entries())
+      await addNode(child, `node-${i}`, ready);
+    const failures = [conflict({ group: '', resource: 'managedclusters' }, 'shop')];
+    server.intercept = ({ verb }) =>
+      verb === 'update' && failures[0] ? Promise.reject(failures.shift() as Error) : undefined;
+    await clock.advance(199_999);
+    t.strictSame(await status(), {
+      ...common,
+      lastObservedTime: '2026-01-01T00:00:20Z',
+      capacity: { cpu: '12', memory: '12Gi', pods: '660' },
+      allocatable: { cpu: '9', memory: '6Gi', pods: '600' },
+      nodeStatistics: { readyNodes: 1, notReadyNodes: 2, unknownNodes: 3 },
+    });
+    failures.push(serviceUnavailable('the store is down'));
+    await clock.advance(1);
+    t.strictSame(logger.lines, [
+      ['warn', 'failed to report the status to the parent', { reason: 'the store is down' }],
+    ]);
+    await clock.advance(20_000);
+    t.equal((await status())?.lastObservedTime, '2026-01-01T00:03:40Z');
+  },
+);
 
-t.test('a child whose API server refuses to tell its version is unreachable', async (t) => {
-  const access = await startChildServer(t, 500);
-  await t.rejects(addon.readClusterVersion(access, never), {
-    code: 'API_UNREACHABLE',
-    message: `${access.server}/version answers 500`,
-  });
-});
+t.test(
+  "readClusterVersion fails with API_UNREACHABLE if the child's API server returns an error for /version",
+  async (t) => {
+    const access = await startChildServer(t, 500);
+    await t.rejects(addon.readClusterVersion(access, never), {
+      code: 'API_UNREACHABLE',
+      message: `${access.server}/version returned status 500`,
+    });
+  },
+);
 
-/** Starts an agent in a child that has not joined yet. */
+/** Starts an agent in a child cluster that has not joined a parent yet. */
 async function startIdleAgent(t: Test, options: Partial<addon.AgentOptions> = {}) {
   const parent = await startParent(t);
   const { address } = await parent.addApiServer();
@@ -289,7 +315,7 @@ async function startIdleAgent(t: Test, options: Partial<addon.AgentOptions> = {}
 }
 
 t.test(
-  'an agent works while its cluster is a member: it reports, deploys, and keeps the list of servers',
+  "while its cluster is joined to a parent, the agent reports status, deploys Descriptions and stores the parent's server list",
   async (t) => {
     const { join, status, client, child, tunnels, address, agent } = await startIdleAgent(t, {
       access: await startChildServer(t),
@@ -343,42 +369,48 @@ t.test(
   },
 );
 
-t.test("a visit impersonates its visitor with a prefix, and never has the agent's own rights", async (t) => {
-  const { end } = await (await startIdleAgent(t, { access: await startChildServer(t) })).join();
-  const send = sendOver(() => end.open());
-  const headers = {
-    ...impersonationHeaders({ user: 'alice', groups: ['dev', 'system:masters'] }),
-    authorization: 'Bearer stolen',
-  };
-  t.strictSame(JSON.parse((await ask(send, '/api/v1/pods?watch=1', { headers })).body), {
-    url: '/api/v1/pods?watch=1',
-    authorization: 'Bearer agent-token',
-    hasCertificate: true,
-    user: 'parent:alice',
-    groups: ['parent:dev', 'parent:system:masters'],
-  });
-  t.equal(describeStatus(await ask(send, '/api')), '401 Unauthorized');
-});
+t.test(
+  "the agent forwards a request by impersonating the parent's user with a prefix, never with the agent's own permissions",
+  async (t) => {
+    const { end } = await (await startIdleAgent(t, { access: await startChildServer(t) })).join();
+    const send = sendOver(() => end.open());
+    const headers = {
+      ...impersonationHeaders({ user: 'alice', groups: ['dev', 'system:masters'] }),
+      authorization: 'Bearer stolen',
+    };
+    t.strictSame(JSON.parse((await ask(send, '/api/v1/pods?watch=1', { headers })).body), {
+      url: '/api/v1/pods?watch=1',
+      authorization: 'Bearer agent-token',
+      hasCertificate: true,
+      user: 'parent:alice',
+      groups: ['parent:dev', 'parent:system:masters'],
+    });
+    t.equal(describeStatus(await ask(send, '/api')), '401 Unauthorized');
+  },
+);
 
-t.test('a visit says when the agent has no API server to pass it to', async (t) => {
-  const visit = async (options: Partial<addon.AgentOptions>) => {
-    const { end } = await (await startIdleAgent(t, options)).join();
-    return describeStatus(
-      await ask(
-        sendOver(() => end.open()),
-        '/',
-        { headers: impersonationHeaders({ user: 'alice', groups: [] }) },
-      ),
+t.test(
+  "the agent responds to a forwarded request with 503 if the child's API server is not configured or is unreachable",
+  async (t) => {
+    const visit = async (options: Partial<addon.AgentOptions>) => {
+      const { end } = await (await startIdleAgent(t, options)).join();
+      return describeStatus(
+        await ask(
+          sendOver(() => end.open()),
+          '/',
+          { headers: impersonationHeaders({ user: 'alice', groups: [] }) },
+        ),
+      );
+    };
+    t.equal(await visit({}), '503 this agent cannot forward requests to its cluster');
+    t.match(
+      await visit({ access: { server: `https://${closedAddress}`, tls, token: undefined } }),
+      /^503 error trying to reach the child's API server: /,
     );
-  };
-  t.equal(await visit({}), '503 this agent takes no visits');
-  t.match(
-    await visit({ access: { server: `https://${closedAddress}`, tls, token: undefined } }),
-    /^503 error trying to reach the child's API server: /,
-  );
-});
+  },
+);
 
-t.test('an agent that fails starts again after 5 s', async (t) => {
+t.test('the multicluster agent restarts itself 5 s after a failure', async (t) => {
   const { join, childServer, logger, clock, tunnels, address } = await startIdleAgent(t);
   const { end } = await join();
   childServer.intercept = ({ verb, ref }) => {
@@ -397,24 +429,27 @@ t.test('an agent that fails starts again after 5 s', async (t) => {
   await until(() => tunnels[1]);
 });
 
-t.test("helm's kubeconfig has the agent's credential, and names no file", async (t) => {
-  const server = 'https://child:6443';
-  const pem = { ca: 'CA', cert: 'CERT', key: 'KEY', serverName: 'kubernetes' };
-  t.hasStrict(addon.kubeconfigFor({ server, tls: pem, token: undefined }), {
-    clusters: [
-      { name: 'child', cluster: { server, 'certificate-authority-data': 'Q0E=', 'tls-server-name': 'kubernetes' } },
-    ],
-  });
-  const usersFor = (tls: object, token?: string) =>
-    asJson((addon.kubeconfigFor({ server, tls: { ...pem, ...tls }, token }, 'shop') as { users: unknown }).users);
-  t.strictSame(usersFor({}), [
-    { name: 'shop', user: { 'client-certificate-data': 'Q0VSVA==', 'client-key-data': 'S0VZ' } },
-  ]);
-  for (const missing of ['cert', 'key'])
-    t.strictSame(usersFor({ [missing]: undefined }, 'secret'), [{ name: 'shop', user: { token: 'secret' } }]);
-  for (const access of [undefined, { server, tls: undefined, token: 'secret' }])
-    t.throws(() => addon.kubeconfigFor(access), {
-      code: 'INVALID_KUBECONFIG',
-      message: 'there is no kubeconfig with a certificate authority',
+t.test(
+  "kubeconfigFor returns a kubeconfig for Helm with the agent's credential embedded instead of referenced as files",
+  async (t) => {
+    const server = 'https://child:6443';
+    const pem = { ca: 'CA', cert: 'CERT', key: 'KEY', serverName: 'kubernetes' };
+    t.hasStrict(addon.kubeconfigFor({ server, tls: pem, token: undefined }), {
+      clusters: [
+        { name: 'child', cluster: { server, 'certificate-authority-data': 'Q0E=', 'tls-server-name': 'kubernetes' } },
+      ],
     });
-});
+    const usersFor = (tls: object, token?: string) =>
+      asJson((addon.kubeconfigFor({ server, tls: { ...pem, ...tls }, token }, 'shop') as { users: unknown }).users);
+    t.strictSame(usersFor({}), [
+      { name: 'shop', user: { 'client-certificate-data': 'Q0VSVA==', 'client-key-data': 'S0VZ' } },
+    ]);
+    for (const missing of ['cert', 'key'])
+      t.strictSame(usersFor({ [missing]: undefined }, 'secret'), [{ name: 'shop', user: { token: 'secret' } }]);
+    for (const access of [undefined, { server, tls: undefined, token: 'secret' }])
+      t.throws(() => addon.kubeconfigFor(access), {
+        code: 'INVALID_KUBECONFIG',
+        message: 'there is no kubeconfig with a certificate authority',
+      });
+  },
+);

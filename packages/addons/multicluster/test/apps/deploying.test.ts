@@ -1,3 +1,7 @@
+/**
+ * These tests run the hub together with the agents of several in-memory child clusters. They check overrides, drift
+ * correction, pruning, error reporting and size limits.
+ */
 import { randomUUID } from 'node:crypto';
 import {
   clusterRoles,
@@ -31,7 +35,7 @@ const overriding = (overrides: readonly object[], more = {}) => ({
   spec: { feed: toFeed(configMap({})), overridePolicy: 'ApplyNow', overrides, ...more },
 });
 
-t.test('Globalizations come before Localizations, each by priority and then by age', async (t) => {
+t.test('the hub applies Globalizations before Localizations, each ordered by priority and then by age', async (t) => {
   const {
     subscribe,
     apply,
@@ -70,129 +74,141 @@ t.test('Globalizations come before Localizations, each by priority and then by a
   t.equal((await b.get(configMaps))?.data?.['order'], '["b","all"]');
 });
 
-t.test('ApplyLater waits for a change, and a bad override is reported and deploys nothing', async (t) => {
-  const {
-    subscribe,
-    store,
-    apply,
-    settle,
-    condition,
-    parent,
-    children: [a, b],
-  } = await startFleet(t);
-  const override = (type: string, value: string, more = {}) =>
-    apply(localizations, a.at, overriding([{ type, value }], more)).then(settle);
-  const data = async (child = a) => (await child.get(configMaps))?.data;
-  await subscribe([configMap({ v: '1', dropped: 'x' })]);
-  await override('MergePatch', 'data: {later: x}', { overridePolicy: undefined });
-  t.strictSame(await data(), { v: '1', dropped: 'x' });
-  await store(configMap({ v: '2' }));
-  t.strictSame(await data(), { v: '2', later: 'x' });
-  await override('MergePatch', 'metadata: {namespace: kube-system}');
-  await store(configMap({ v: '3' }));
-  t.strictSame([await data(), await data(b)], [{ v: '2', later: 'x' }, { v: '3' }]);
-  t.match(await condition(), { reason: 'Failed', message: /Localization a.*cannot be overridden/ });
-  await override('JSONPatch', '[{"op":"remove","path":"/no/such"}]');
-  t.strictSame(await data(), { v: '3' });
-  t.strictSame((await parent.resource(events).list()).items.map(({ reason = '' }) => reason).sort(), [
-    'OverrideFailed',
-    'OverrideSkipped',
-  ]);
-  await t.rejects(override('Helm', '{}'), /no other feed takes those/);
-});
+t.test(
+  'an ApplyLater override takes effect with the next template change, and a failing override is reported and blocks the update',
+  async (t) => {
+    const {
+      subscribe,
+      store,
+      apply,
+      settle,
+      condition,
+      parent,
+      children: [a, b],
+    } = await startFleet(t);
+    const override = (type: string, value: string, more = {}) =>
+      apply(localizations, a.at, overriding([{ type, value }], more)).then(settle);
+    const data = async (child = a) => (await child.get(configMaps))?.data;
+    await subscribe([configMap({ v: '1', dropped: 'x' })]);
+    await override('MergePatch', 'data: {later: x}', { overridePolicy: undefined });
+    t.strictSame(await data(), { v: '1', dropped: 'x' });
+    await store(configMap({ v: '2' }));
+    t.strictSame(await data(), { v: '2', later: 'x' });
+    await override('MergePatch', 'metadata: {namespace: kube-system}');
+    await store(configMap({ v: '3' }));
+    t.strictSame([await data(), await data(b)], [{ v: '2', later: 'x' }, { v: '3' }]);
+    t.match(await condition(), { reason: 'Failed', message: /Localization a.*cannot be overridden/ });
+    await override('JSONPatch', '[{"op":"remove","path":"/no/such"}]');
+    t.strictSame(await data(), { v: '3' });
+    t.strictSame((await parent.resource(events).list()).items.map(({ reason = '' }) => reason).sort(), [
+      'OverrideFailed',
+      'OverrideSkipped',
+    ]);
+    await t.rejects(override('Helm', '{}'), /no other feed takes those/);
+  },
+);
 
-t.test("drift is corrected without the parent, and others' fields are left alone", async (t) => {
-  const {
-    subscribe,
-    store,
-    settle,
-    server,
-    replicas,
-    images,
-    children: [a, b, c],
-  } = await startFleet(t);
-  await subscribe([workload()]);
-  server.intercept = () => Promise.reject(serviceUnavailable('cut'));
-  const scale = (child: typeof a, fieldManager: string) =>
-    merge(child.client, deployments, web, { spec: { replicas: 9 } }, { subresource: 'scale', fieldManager });
-  await merge(a.client, deployments, web, {
-    spec: { minReadySeconds: 3, template: workload({ image: 'edited' }).spec.template },
-  });
-  await a.client.resource(horizontalPodAutoscalers).create({
-    apiVersion: 'autoscaling/v2',
-    kind: 'HorizontalPodAutoscaler',
-    metadata: web,
-    spec: { maxReplicas: 9, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' } },
-  });
-  await scale(a, 'kube-controller-manager');
-  await scale(b, 'script');
-  await c.client.resource(deployments).delete(web).then(settle);
-  t.strictSame(
-    [await replicas(), await images()],
-    [
-      [9, 6, 6],
-      ['v1', 'v1', 'v1'],
-    ],
-  );
-  server.intercept = () => undefined;
-  await store(workload({ image: 'v2', replicas: 2 }));
-  t.strictSame(
-    [await replicas(), await images()],
-    [
-      [9, 2, 2],
-      ['v2', 'v2', 'v2'],
-    ],
-  );
-  t.equal((await a.get(deployments))?.spec.minReadySeconds, 3);
-});
+t.test(
+  'the agent reverts drift while the parent is unreachable, and preserves fields that other managers own',
+  async (t) => {
+    const {
+      subscribe,
+      store,
+      settle,
+      server,
+      replicas,
+      images,
+      children: [a, b, c],
+    } = await startFleet(t);
+    await subscribe([workload()]);
+    server.intercept = () => Promise.reject(serviceUnavailable('cut'));
+    const scale = (child: typeof a, fieldManager: string) =>
+      merge(child.client, deployments, web, { spec: { replicas: 9 } }, { subresource: 'scale', fieldManager });
+    await merge(a.client, deployments, web, {
+      spec: { minReadySeconds: 3, template: workload({ image: 'edited' }).spec.template },
+    });
+    await a.client.resource(horizontalPodAutoscalers).create({
+      apiVersion: 'autoscaling/v2',
+      kind: 'HorizontalPodAutoscaler',
+      metadata: web,
+      spec: { maxReplicas: 9, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' } },
+    });
+    await scale(a, 'kube-controller-manager');
+    await scale(b, 'script');
+    await c.client.resource(deployments).delete(web).then(settle);
+    t.strictSame(
+      [await replicas(), await images()],
+      [
+        [9, 6, 6],
+        ['v1', 'v1', 'v1'],
+      ],
+    );
+    server.intercept = () => undefined;
+    await store(workload({ image: 'v2', replicas: 2 }));
+    t.strictSame(
+      [await replicas(), await images()],
+      [
+        [9, 2, 2],
+        ['v2', 'v2', 'v2'],
+      ],
+    );
+    t.equal((await a.get(deployments))?.spec.minReadySeconds, 3);
+  },
+);
 
-t.test("a key that leaves a Secret's stringData leaves the child", async (t) => {
-  const { subscribe, store, children } = await startFleet(t);
-  const secret = (stringData: object) => ({ apiVersion: 'v1', kind: 'Secret', metadata: web, stringData });
-  await subscribe([secret({ old: 'x' })]);
-  await store(secret({ next: 'y' }));
-  t.strictSame((await children[0].get(secrets))?.data, { next: btoa('y') });
-});
+t.test(
+  "removing a key from a Secret template's stringData removes the key from the Secret in the child cluster",
+  async (t) => {
+    const { subscribe, store, children } = await startFleet(t);
+    const secret = (stringData: object) => ({ apiVersion: 'v1', kind: 'Secret', metadata: web, stringData });
+    await subscribe([secret({ old: 'x' })]);
+    await store(secret({ next: 'y' }));
+    t.strictSame((await children[0].get(secrets))?.data, { next: btoa('y') });
+  },
+);
 
-t.test('pruning spares what is shared, adopted or a Namespace, and waits for an absent child', async (t) => {
-  const {
-    subscribe,
-    unsubscribe,
-    parent,
-    hub,
-    settle,
-    children: [a, b],
-  } = await startFleet(t);
-  const names = async ({ client } = a) =>
-    (await client.resource(configMaps).list()).items.map(({ metadata }) => metadata.name).sort();
-  const [shared, adopted, namespace] = [
-    configMap({}, 'shared'),
-    configMap({}, 'adopted'),
-    { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } },
-  ];
-  await a.client.resource(configMaps).create({ ...adopted, data: {} });
-  await subscribe([namespace, shared, adopted, configMap({}), configMap({}, 'dropped')]);
-  await subscribe([shared], {}, 'other');
-  await subscribe([namespace, shared, adopted, configMap({})]);
-  await parent.resource(manifests).delete({ namespace: reservedNamespace, name: 'configmaps.shop.web' }).then(settle);
-  t.strictSame(await names(), ['adopted', 'shared', 'web'], 'a missing template removes nothing');
-  await b.lose();
-  await hub
-    .stop()
-    .then(() => unsubscribe())
-    .then(hub.start)
-    .then(settle);
-  t.strictSame(await names(), ['adopted', 'shared']);
-  t.equal((await a.get(namespaces, namespace.metadata))?.status?.phase, 'Active');
-  await unsubscribe('other');
-  await b.recover();
-  t.strictSame(
-    [await names(b), (await parent.resource(descriptions).list()).items, (await parent.resource(bases).list()).items],
-    [[], [], []],
-  );
-});
+t.test(
+  'withdrawing a feed keeps shared objects, adopted objects and Namespaces, and completes in a lost child when it returns',
+  async (t) => {
+    const {
+      subscribe,
+      unsubscribe,
+      parent,
+      hub,
+      settle,
+      children: [a, b],
+    } = await startFleet(t);
+    const names = async ({ client } = a) =>
+      (await client.resource(configMaps).list()).items.map(({ metadata }) => metadata.name).sort();
+    const [shared, adopted, namespace] = [
+      configMap({}, 'shared'),
+      configMap({}, 'adopted'),
+      { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } },
+    ];
+    await a.client.resource(configMaps).create({ ...adopted, data: {} });
+    await subscribe([namespace, shared, adopted, configMap({}), configMap({}, 'dropped')]);
+    await subscribe([shared], {}, 'other');
+    await subscribe([namespace, shared, adopted, configMap({})]);
+    await parent.resource(manifests).delete({ namespace: reservedNamespace, name: 'configmaps.shop.web' }).then(settle);
+    t.strictSame(await names(), ['adopted', 'shared', 'web'], 'a missing template removes nothing');
+    await b.lose();
+    await hub
+      .stop()
+      .then(() => unsubscribe())
+      .then(hub.start)
+      .then(settle);
+    t.strictSame(await names(), ['adopted', 'shared']);
+    t.equal((await a.get(namespaces, namespace.metadata))?.status?.phase, 'Active');
+    await unsubscribe('other');
+    await b.recover();
+    t.strictSame(
+      [await names(b), (await parent.resource(descriptions).list()).items, (await parent.resource(bases).list()).items],
+      [[], [], []],
+    );
+  },
+);
 
-t.test('a claim stays in a child from which its Subscription is withdrawn', async (t) => {
+t.test('a PersistentVolumeClaim stays in a child cluster after its Subscription is deleted', async (t) => {
   const { subscribe, unsubscribe, children } = await startFleet(t);
   const metadata = { namespace: 'shop', name: 'data' };
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
@@ -203,29 +219,32 @@ t.test('a claim stays in a child from which its Subscription is withdrawn', asyn
   t.ok(claim !== undefined && claim.metadata.deletionTimestamp === undefined);
 });
 
-t.test('leaving removes no work unless asked', async (t) => {
-  const {
-    subscribe,
-    unsubscribe,
-    parent,
-    replicas,
-    children: [a],
-  } = await startFleet(t);
-  await subscribe([workload()]);
-  await parent.resource(managedClusters).delete(a.at);
-  for (const { metadata } of (await parent.resource(descriptions).list(a.at)).items)
-    await parent.resource(descriptions).delete(metadata);
-  await merge(parent, subscriptions, web, { spec: { preserveResourcesOnDeletion: true } });
-  await unsubscribe();
-  t.strictSame([await replicas(), (await parent.resource(descriptions).list()).items], [[6, 6, 6], []]);
-  t.strictSame(
-    await removeDeployedWork({ child: a.client, kubeconfig: () => ({}), signal: new AbortController().signal }),
-    ['Deployment shop/web'],
-  );
-  t.strictSame(await replicas(), [undefined, 6, 6]);
-});
+t.test(
+  'a child keeps its workloads when it is removed or a preserving Subscription is deleted, until removeDeployedWork is called',
+  async (t) => {
+    const {
+      subscribe,
+      unsubscribe,
+      parent,
+      replicas,
+      children: [a],
+    } = await startFleet(t);
+    await subscribe([workload()]);
+    await parent.resource(managedClusters).delete(a.at);
+    for (const { metadata } of (await parent.resource(descriptions).list(a.at)).items)
+      await parent.resource(descriptions).delete(metadata);
+    await merge(parent, subscriptions, web, { spec: { preserveResourcesOnDeletion: true } });
+    await unsubscribe();
+    t.strictSame([await replicas(), (await parent.resource(descriptions).list()).items], [[6, 6, 6], []]);
+    t.strictSame(
+      await removeDeployedWork({ child: a.client, kubeconfig: () => ({}), signal: new AbortController().signal }),
+      ['Deployment shop/web'],
+    );
+    t.strictSame(await replicas(), [undefined, 6, 6]);
+  },
+);
 
-t.test('what a child cannot deploy is told in the Subscription', async (t) => {
+t.test("a Subscription's Ready condition reports why a feed cannot be deployed to a child cluster", async (t) => {
   const {
     subscribe,
     apply,
@@ -244,7 +263,7 @@ t.test('what a child cannot deploy is told in the Subscription', async (t) => {
     { schedulingStrategy: 'Dividing', subscribers: [{ clusterAffinity: {}, weight: 1 }] },
     'other',
   );
-  t.match(await condition('other'), { reason: 'Failed', message: 'with other content' });
+  t.match(await condition('other'), { reason: 'Failed', message: 'with different content' });
 
   const feed = toFeed(
     await apply(helmCharts, web, {
@@ -272,7 +291,7 @@ for (const [count, leftOut] of [
   [500, ['feedStatusDetails']],
 ] as const) {
   t.test(
-    `with ${count} feeds no object grows until it cannot be stored`,
+    `a Subscription with ${count} feeds, two of them about 1 MB, creates no object that exceeds the store's size limit`,
     fullSizeOnlyUnless(count === 3),
     async (t) => {
       const { subscribe, server, status } = await startFleet(t);
@@ -288,50 +307,56 @@ for (const [count, leftOut] of [
   );
 }
 
-t.test("a namespace can't fill the store with copies of its templates", async (t) => {
-  const { subscribe, apply, condition, parent } = await startFleet(t);
-  for (let i = 0; i < 70; i++)
-    await apply(
-      managedClusters,
-      { namespace: `clusternet-${i}`, name: `c${i}` },
-      { spec: { clusterId: randomUUID() } },
-    );
-  await subscribe(['a', 'b', 'c', 'd'].map((name) => configMap({ text: 'x'.repeat(1_000_000) }, name)));
-  t.match(await condition(), { reason: 'TooLarge' });
-  t.equal((await parent.resource(descriptions).list()).items.length, 0);
-});
+t.test(
+  "the hub writes no Descriptions for a Subscription whose copies across all clusters would exceed the namespace's size limit",
+  async (t) => {
+    const { subscribe, apply, condition, parent } = await startFleet(t);
+    for (let i = 0; i < 70; i++)
+      await apply(
+        managedClusters,
+        { namespace: `clusternet-${i}`, name: `c${i}` },
+        { spec: { clusterId: randomUUID() } },
+      );
+    await subscribe(['a', 'b', 'c', 'd'].map((name) => configMap({ text: 'x'.repeat(1_000_000) }, name)));
+    t.match(await condition(), { reason: 'TooLarge' });
+    t.equal((await parent.resource(descriptions).list()).items.length, 0);
+  },
+);
 
-t.test('neither a child nor a tenant holds up the hub', async (t) => {
-  const {
-    subscribe,
-    store,
-    apply,
-    server,
-    parent,
-    clock,
-    images,
-    children: [a],
-  } = await startFleet(t);
-  await subscribe([workload()]);
-  await a.agent.stop();
-  const [{ metadata } = { metadata: web }] = (await parent.resource(descriptions).list(a.at)).items;
-  const report = (status: object) => merge(parent, descriptions, metadata, { status }, { subresource: 'status' });
-  await t.rejects(report({ reason: 'x'.repeat(2000) }), /Too long/);
-  await t.rejects(report({ capacity: -1 }), /capacity/);
-  let writes = 0;
-  server.intercept = ({ ref }) => void (ref.resource === 'subscriptions' && writes++);
-  for (let i = 0; i < 100; i++) await report({ state: 'failed', reason: `${i}` }).then(() => clock.advance(10));
-  t.ok(writes > 0 && writes <= 4, `100 reports in a second cause ${writes} writes`);
+t.test(
+  "the hub keeps deploying when one child floods it with reports or fails, or when one tenant's Subscriptions are stuck",
+  async (t) => {
+    const {
+      subscribe,
+      store,
+      apply,
+      server,
+      parent,
+      clock,
+      images,
+      children: [a],
+    } = await startFleet(t);
+    await subscribe([workload()]);
+    await a.agent.stop();
+    const [{ metadata } = { metadata: web }] = (await parent.resource(descriptions).list(a.at)).items;
+    const report = (status: object) => merge(parent, descriptions, metadata, { status }, { subresource: 'status' });
+    await t.rejects(report({ reason: 'x'.repeat(2000) }), /Too long/);
+    await t.rejects(report({ capacity: -1 }), /capacity/);
+    let writes = 0;
+    server.intercept = ({ ref }) => void (ref.resource === 'subscriptions' && writes++);
+    for (let i = 0; i < 100; i++) await report({ state: 'failed', reason: `${i}` }).then(() => clock.advance(10));
+    t.ok(writes > 0 && writes <= 4, `100 reports in a second cause ${writes} writes`);
 
-  let release = (): void => undefined;
-  const stuck = new Promise<void>((resolve) => (release = resolve));
-  server.intercept = ({ ref }) => {
-    if (ref.namespace === a.at.namespace) throw serviceUnavailable('broken');
-    return ref.namespace === 'tenant' && ref.subresource ? stuck : undefined;
-  };
-  for (let i = 0; i < 50; i++)
-    await apply(subscriptions, { namespace: 'tenant', name: `s${i}` }, { spec: { feeds: [], subscribers: [] } });
-  await store(workload({ image: 'v2' }));
-  t.strictSame(await images(), ['v1', 'v2', 'v2']);
-  release();
-});
+    let release = (): void => undefined;
+    const stuck = new Promise<void>((resolve) => (release = resolve));
+    server.intercept = ({ ref }) => {
+      if (ref.namespace === a.at.namespace) throw serviceUnavailable('broken');
+      return ref.namespace === 'tenant' && ref.subresource ? stuck : undefined;
+    };
+    for (let i = 0; i < 50; i++)
+      await apply(subscriptions, { namespace: 'tenant', name: `s${i}` }, { spec: { feeds: [], subscribers: [] } });
+    await store(workload({ image: 'v2' }));
+    t.strictSame(await images(), ['v1', 'v2', 'v2']);
+    release();
+  },
+);

@@ -1,4 +1,7 @@
-/** The parent's verdict on silent children, on a manual clock. The test plays the hubs. */
+/**
+ * These tests check, on a manual clock, when the parent marks a disconnected child cluster as lost. The tests write the
+ * hubs' Leases themselves.
+ */
 import { randomUUID } from 'node:crypto';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
@@ -24,7 +27,10 @@ async function startParent(t: Test) {
   t.teardown(() => controller.close());
   const { signal } = new AbortController();
 
-  /** Lets time pass while these hubs list these children, and returns the state of `a` and `b`. */
+  /**
+   * Advances the clock while each hub in `hubs` lists the given children in its Lease. Returns the states of the
+   * clusters `a` and `b`.
+   */
   async function pass(seconds: number, hubs: Readonly<Record<string, string>>): Promise<string> {
     for (let second = 0; second < seconds; second++) {
       for (const [identity, children] of Object.entries(hubs))
@@ -46,67 +52,76 @@ async function startParent(t: Test) {
   };
 }
 
-t.test('a silent child is lost after the grace period, and back at once, with its other taints', async (t) => {
-  const { pass, clusters } = await startParent(t);
-  t.equal(await pass(13, { one: 'a', two: '' }), 'True True');
-  t.equal(await pass(3, { one: 'a', two: '' }), 'True Lost');
-  t.equal(await pass(2, { one: 'ab' }), 'True True');
-  t.strictSame((await clusters.get({ namespace: 'b', name: 'b' })).spec.taints, [maintenance]);
-});
+t.test(
+  'the parent marks a disconnected child as lost after the grace period, and clears only that taint as soon as it reconnects',
+  async (t) => {
+    const { pass, clusters } = await startParent(t);
+    t.equal(await pass(13, { one: 'a', two: '' }), 'True True');
+    t.equal(await pass(3, { one: 'a', two: '' }), 'True Lost');
+    t.equal(await pass(2, { one: 'ab' }), 'True True');
+    t.strictSame((await clusters.get({ namespace: 'b', name: 'b' })).spec.taints, [maintenance]);
+  },
+);
 
-t.test('the condition Ready, the taint and the log say that a child is lost, and that it is back', async (t) => {
-  const { pass, clusters, logger } = await startParent(t);
-  const stateOfB = async () => {
-    const { spec, status } = await clusters.get({ namespace: 'b', name: 'b' });
-    return [spec.taints, status?.conditions];
-  };
-  t.equal(await pass(14, { one: 'a', two: '' }), 'True True');
-  await pass(1, { one: 'a', two: '' });
-  t.strictSame(await stateOfB(), [
-    [maintenance, { key: 'clusters.clusternet.io/unschedulable', effect: 'NoSchedule' }],
-    [
-      {
-        type: 'Ready',
-        status: 'Unknown',
-        reason: 'AgentSilent',
-        message: 'the cluster, its agent or its link is down',
-        lastTransitionTime: '2026-01-01T00:00:19Z',
-      },
-    ],
-  ]);
-  await pass(1, { one: 'ab' });
-  t.strictSame(await stateOfB(), [
-    [maintenance],
-    [
-      {
-        type: 'Ready',
-        status: 'True',
-        reason: 'AgentConnected',
-        message: 'the agent answers heartbeats',
-        lastTransitionTime: '2026-01-01T00:00:20Z',
-      },
-    ],
-  ]);
-  t.strictSame(logger.lines.slice(-2), [
-    ['info', 'a cluster is lost', { cluster: 'b' }],
-    ['info', 'a cluster is back', { cluster: 'b' }],
-  ]);
-});
+t.test(
+  'the parent updates the Ready condition and the taint, and logs a line, when a child is lost and when it returns',
+  async (t) => {
+    const { pass, clusters, logger } = await startParent(t);
+    const stateOfB = async () => {
+      const { spec, status } = await clusters.get({ namespace: 'b', name: 'b' });
+      return [spec.taints, status?.conditions];
+    };
+    t.equal(await pass(14, { one: 'a', two: '' }), 'True True');
+    await pass(1, { one: 'a', two: '' });
+    t.strictSame(await stateOfB(), [
+      [maintenance, { key: 'clusters.clusternet.io/unschedulable', effect: 'NoSchedule' }],
+      [
+        {
+          type: 'Ready',
+          status: 'Unknown',
+          reason: 'AgentSilent',
+          message: 'the cluster, its agent or its link is down',
+          lastTransitionTime: '2026-01-01T00:00:19Z',
+        },
+      ],
+    ]);
+    await pass(1, { one: 'ab' });
+    t.strictSame(await stateOfB(), [
+      [maintenance],
+      [
+        {
+          type: 'Ready',
+          status: 'True',
+          reason: 'AgentConnected',
+          message: 'the agent responds to heartbeats',
+          lastTransitionTime: '2026-01-01T00:00:20Z',
+        },
+      ],
+    ]);
+    t.strictSame(logger.lines.slice(-2), [
+      ['info', 'a cluster is lost', { cluster: 'b' }],
+      ['info', 'a cluster is back', { cluster: 'b' }],
+    ]);
+  },
+);
 
-t.test('nothing is written about children at rest', async (t) => {
+t.test('the parent does not write to the ManagedClusters of children that stay connected', async (t) => {
   const { pass, clusters } = await startParent(t);
   const { items } = await clusters.list();
   await pass(30, { one: 'a', two: 'b' });
   t.strictSame((await clusters.list()).items, items);
 });
 
-t.test("a dead hub's child has time to find another, and is lost if it does not", async (t) => {
-  const { pass } = await startParent(t);
-  t.equal(await pass(22, { one: 'a' }), 'True True');
-  t.equal(await pass(6, { one: 'a' }), 'True Lost');
-});
+t.test(
+  'when a hub dies, its child has time to reconnect to another hub, and is marked as lost only if it does not',
+  async (t) => {
+    const { pass } = await startParent(t);
+    t.equal(await pass(22, { one: 'a' }), 'True True');
+    t.equal(await pass(6, { one: 'a' }), 'True Lost');
+  },
+);
 
-t.test('the time in which the parent was down does not count', async (t) => {
+t.test("time during which the parent's controller was down does not count toward a child's grace period", async (t) => {
   const { pass, beDown } = await startParent(t);
   await beDown(3_600);
   t.equal(await pass(13, { one: 'a' }), 'True True');
@@ -115,14 +130,20 @@ t.test('the time in which the parent was down does not count', async (t) => {
   t.equal(await pass(5, { one: 'a' }), 'True Lost', "a dead hub's Lease brings nobody back");
 });
 
-t.test("an outage of the parent's store does not count, although the leader's term outlasts it", async (t) => {
-  const { pass } = await startParent(t);
-  t.equal(await pass(60, {}), 'True True');
-});
+t.test(
+  "an outage of the parent's store does not make children lost, even if the controller stays leader throughout",
+  async (t) => {
+    const { pass } = await startParent(t);
+    t.equal(await pass(60, {}), 'True True');
+  },
+);
 
-t.test('if all are silent nobody is lost, and the first to return does not get the work of the others', async (t) => {
-  const { pass } = await startParent(t);
-  t.equal(await pass(40, { one: '', two: '' }), 'Unknown Unknown');
-  t.equal(await pass(13, { one: 'a' }), 'True Unknown');
-  t.equal(await pass(3, { one: 'a' }), 'True Lost');
-});
+t.test(
+  'no child is marked as lost while all children are disconnected, and the grace period restarts when the first one returns',
+  async (t) => {
+    const { pass } = await startParent(t);
+    t.equal(await pass(40, { one: '', two: '' }), 'Unknown Unknown');
+    t.equal(await pass(13, { one: 'a' }), 'True Unknown');
+    t.equal(await pass(3, { one: 'a' }), 'True Lost');
+  },
+);

@@ -1,4 +1,7 @@
-/** These tests check what the commands do: invite, join, leave and remove. The parent is an in-memory API server behind HTTPS. */
+/**
+ * These tests check the operations behind `flotilla clusters invite`, `join`, `leave` and `remove`. The parent cluster
+ * is an in-memory API server behind HTTPS.
+ */
 import { X509Certificate } from 'node:crypto';
 import {
   type ApiError,
@@ -79,38 +82,41 @@ async function newChild() {
 const adminBinding = (child: ApiClient) =>
   unlessNotFound(child.resource(clusterRoleBindings).get({ name: 'clusternet:parent-admins' }));
 
-t.test('an invitation is a bootstrap token that expires, with the addresses and the CA', async (t) => {
-  const admin = createMemoryServer().client();
-  const [servers, startMs] = [['10.0.0.1:6443', '[::1]:6443'], Date.now()];
-  const invitation = await addon.createInvitation(admin, { servers, authority: identity.ca, ttlMs: 3_600_000 });
-  const [, id, secret] = /^flotilla-child:([a-z0-9]{6})\.([a-z0-9]{16})@/.exec(invitation) ?? [];
-  t.strictSame(addon.parseInvitation(` ${invitation}\n`), {
-    token: `${id}.${secret}`,
-    servers,
-    authority: identity.ca,
-  });
-  const stored = await admin.resource(secrets).get({ namespace: 'kube-system', name: `bootstrap-token-${id}` });
-  const { expiration = '', ...fields } = decodeMembershipFields(stored) as Record<string, string>;
-  t.strictSame(
-    [stored.type, fields],
-    [
-      'bootstrap.kubernetes.io/token',
-      {
-        'token-id': id,
-        'token-secret': secret,
-        'usage-bootstrap-authentication': 'true',
-        'auth-extra-groups': 'system:bootstrappers:clusternet:register-cluster-token',
-      },
-    ],
-  );
-  t.ok(Date.parse(expiration) > startMs + 3_598_000 && Date.parse(expiration) <= Date.now() + 3_600_000);
-  await t.rejects(addon.createInvitation(admin, { servers: ['a:1', 'parent'], authority: identity.ca, ttlMs: 1 }), {
-    code: 'INVALID_OPTIONS',
-    message: '"parent" is not HOST:PORT',
-  });
-});
+t.test(
+  "createInvitation creates an expiring bootstrap token, and encodes it with the parent's addresses and CA certificate",
+  async (t) => {
+    const admin = createMemoryServer().client();
+    const [servers, startMs] = [['10.0.0.1:6443', '[::1]:6443'], Date.now()];
+    const invitation = await addon.createInvitation(admin, { servers, authority: identity.ca, ttlMs: 3_600_000 });
+    const [, id, secret] = /^flotilla-child:([a-z0-9]{6})\.([a-z0-9]{16})@/.exec(invitation) ?? [];
+    t.strictSame(addon.parseInvitation(` ${invitation}\n`), {
+      token: `${id}.${secret}`,
+      servers,
+      authority: identity.ca,
+    });
+    const stored = await admin.resource(secrets).get({ namespace: 'kube-system', name: `bootstrap-token-${id}` });
+    const { expiration = '', ...fields } = decodeMembershipFields(stored) as Record<string, string>;
+    t.strictSame(
+      [stored.type, fields],
+      [
+        'bootstrap.kubernetes.io/token',
+        {
+          'token-id': id,
+          'token-secret': secret,
+          'usage-bootstrap-authentication': 'true',
+          'auth-extra-groups': 'system:bootstrappers:clusternet:register-cluster-token',
+        },
+      ],
+    );
+    t.ok(Date.parse(expiration) > startMs + 3_598_000 && Date.parse(expiration) <= Date.now() + 3_600_000);
+    await t.rejects(addon.createInvitation(admin, { servers: ['a:1', 'parent'], authority: identity.ca, ttlMs: 1 }), {
+      code: 'INVALID_OPTIONS',
+      message: '"parent" is not HOST:PORT',
+    });
+  },
+);
 
-t.test('a damaged invitation is rejected without being quoted', async (t) => {
+t.test('parseInvitation rejects a malformed invitation without quoting it in the error message', async (t) => {
   const whole = invitationTo(['a:1']);
   const message =
     /^this is not an invitation, or it is incomplete: run `flotilla clusters invite` in the parent, and copy the whole line$/;
@@ -125,14 +131,14 @@ t.test('a damaged invitation is rejected without being quoted', async (t) => {
     t.throws(() => addon.parseInvitation(text), { code: 'INVALID_JOIN_STRING', message, cause: Error });
 });
 
-t.test('a Secret that lacks any field is no membership', async (t) => {
+t.test('toMembership returns undefined if any field of the membership Secret is missing', async (t) => {
   const fields = { ...shop, servers: 'a:1,b:2', authority: 'PEM', token: 'secret' };
   t.strictSame(toMembership({ ...fields, id: clusterId }), { ...fields, servers: ['a:1', 'b:2'] });
   for (const name of Object.keys(fields)) t.equal(toMembership({ ...fields, [name]: '' }), undefined, name);
 });
 
 t.test(
-  "joining registers at the first server that answers, stores the credential, and binds the parent's administrators",
+  "joinParent registers at the first reachable server, stores the credential, and binds a role to the parent's administrators",
   async (t) => {
     const [parent, child] = [await startParent(t), await newChild()];
     const servers = [closedAddress, parent.address];
@@ -175,7 +181,7 @@ t.test(
 );
 
 t.test(
-  'an interrupted join is repeated with the same ID and secret, and another parent gets another secret',
+  'joinParent repeats an interrupted join with the same ID and secret, and uses a different secret for a different parent',
   async (t) => {
     const [parent, other, child] = [await startParent(t), await startParent(t, otherIdentity), await newChild()];
     for (const one of [parent, parent, other]) {
@@ -191,7 +197,7 @@ t.test(
   },
 );
 
-t.test('a join that fails says why, and leaves the cluster without a parent', async (t) => {
+t.test('a failed joinParent reports the reason, and leaves the cluster without a membership', async (t) => {
   const [parent, impostor, child] = [await startParent(t), await startParent(t, otherIdentity), await newChild()];
   const join = (options = {}) => addon.joinParent(child, { invitation: parent.invitation, name: 'shop', ...options });
   await t.rejects(join({ adminRole: 'absent' }), { code: 404, message: /"absent" not found/ });
@@ -202,7 +208,7 @@ t.test('a join that fails says why, and leaves the cluster without a parent', as
   t.strictSame([parent.registrations, impostor.registrations], [[], []]);
   for (const answer of [null, { namespace: 'clusternet-shop' }, { token: 'child-token' }]) {
     parent.answer = answer;
-    await t.rejects(join(), { code: 'PARENT_UNREACHABLE', message: "the parent's answer has no credential" });
+    await t.rejects(join(), { code: 'PARENT_UNREACHABLE', message: "the parent's response contains no credential" });
   }
   parent.rejection = unauthorized();
   await t.rejects(join(), {
@@ -214,7 +220,7 @@ t.test('a join that fails says why, and leaves the cluster without a parent', as
   t.equal(await addon.readMembership(child), undefined);
 });
 
-t.test('a child is connected once the parent says that it is Ready', async (t) => {
+t.test("untilConnected resolves once the parent reports the child's ManagedCluster as Ready", async (t) => {
   const { client, server, membership } = await startParent(t);
   await addCluster(client, shop);
   const statuses = ['Unknown', 'True'];
@@ -233,17 +239,22 @@ t.test('a child is connected once the parent says that it is Ready', async (t) =
   t.equal(reads, 3);
 });
 
-t.test('a child that leaves is removed from the parent, unless it already was', async (t) => {
-  const parent = await startParent(t);
-  await addCluster(parent.client, shop);
-  for (const _ of ['once', 'again']) await addon.deregister(parent.membership);
-  t.strictSame(await addon.listChildren(parent.client), []);
-  parent.rejection = unauthorized();
-  await addon.deregister(parent.membership);
-  await t.rejects(addon.deregister({ ...parent.membership, servers: [closedAddress] }), { code: 'PARENT_UNREACHABLE' });
-});
+t.test(
+  "deregister deletes the child's ManagedCluster in the parent, and also succeeds if the child was already removed",
+  async (t) => {
+    const parent = await startParent(t);
+    await addCluster(parent.client, shop);
+    for (const _ of ['once', 'again']) await addon.deregister(parent.membership);
+    t.strictSame(await addon.listChildren(parent.client), []);
+    parent.rejection = unauthorized();
+    await addon.deregister(parent.membership);
+    await t.rejects(addon.deregister({ ...parent.membership, servers: [closedAddress] }), {
+      code: 'PARENT_UNREACHABLE',
+    });
+  },
+);
 
-t.test('enabling the add-on waits until both of its APIs are available', async (t) => {
+t.test('enableParent waits until both APIServices of the multicluster add-on are available', async (t) => {
   const server = createMemoryServer();
   const admin = server.client();
   const polled: (string | undefined)[] = [];
@@ -270,39 +281,45 @@ t.test('enabling the add-on waits until both of its APIs are available', async (
   t.equal(addon.agentAddon, 'multicluster-agent');
 });
 
-t.test('a cluster without the add-on has no children, and the commands say how to enable it', async (t) => {
-  const client = createMemoryServer().client();
-  t.strictSame(await addon.listChildren(client), []);
-  await t.rejects(addon.checkParent(client), {
-    code: 'ADDON_DISABLED',
-    message: 'the multicluster add-on is disabled: `flotilla clusters invite` enables it',
-  });
-  const asked: unknown[] = [];
-  await addon.checkParent(
-    clientOver(
-      { ...client.transport, get: async (ref) => asked.push(ref) },
-      { fieldManager: 'test', fence: undefined },
-    ),
-  );
-  t.strictSame(asked, [{ group: 'proxies.clusternet.io', version: 'v1alpha1', resource: '' }]);
-});
+t.test(
+  'without the multicluster add-on, listChildren returns no children and checkParent explains how to enable the add-on',
+  async (t) => {
+    const client = createMemoryServer().client();
+    t.strictSame(await addon.listChildren(client), []);
+    await t.rejects(addon.checkParent(client), {
+      code: 'ADDON_DISABLED',
+      message: 'the multicluster add-on is disabled: `flotilla clusters invite` enables it',
+    });
+    const asked: unknown[] = [];
+    await addon.checkParent(
+      clientOver(
+        { ...client.transport, get: async (ref) => asked.push(ref) },
+        { fieldManager: 'test', fence: undefined },
+      ),
+    );
+    t.strictSame(asked, [{ group: 'proxies.clusternet.io', version: 'v1alpha1', resource: '' }]);
+  },
+);
 
-t.test('children are listed in the natural order of their names, and found by name', async (t) => {
-  const client = newParent().client();
-  for (const [i, name] of ['shop-10', 'shop-9', 'depot'].entries())
-    await addCluster(client, { namespace: `clusternet-${i}`, name });
-  t.strictSame(
-    (await addon.listChildren(client)).map(({ metadata }) => metadata.name),
-    ['depot', 'shop-9', 'shop-10'],
-  );
-  t.equal((await addon.findChild(client, 'shop-9')).metadata.namespace, 'clusternet-1');
-  await t.rejects(addon.findChild(client, 'shop'), {
-    code: 'CLUSTER_NOT_FOUND',
-    message: 'there is no child shop: see `flotilla clusters list`',
-  });
-});
+t.test(
+  'listChildren sorts child clusters by name in natural order, and findChild finds one by its exact name',
+  async (t) => {
+    const client = newParent().client();
+    for (const [i, name] of ['shop-10', 'shop-9', 'depot'].entries())
+      await addCluster(client, { namespace: `clusternet-${i}`, name });
+    t.strictSame(
+      (await addon.listChildren(client)).map(({ metadata }) => metadata.name),
+      ['depot', 'shop-9', 'shop-10'],
+    );
+    t.equal((await addon.findChild(client, 'shop-9')).metadata.namespace, 'clusternet-1');
+    await t.rejects(addon.findChild(client, 'shop'), {
+      code: 'CLUSTER_NOT_FOUND',
+      message: 'there is no child shop: see `flotilla clusters list`',
+    });
+  },
+);
 
-t.test('removing a child waits until its request is gone', async (t) => {
+t.test("removeChild waits until the child's ClusterRegistrationRequest is deleted", async (t) => {
   const server = newParent();
   const [client, metadata] = [server.client(), { name: `clusternet-${clusterId}` }];
   const { apiVersion, kind } = addon.registrationRequests;
@@ -315,7 +332,7 @@ t.test('removing a child waits until its request is gone', async (t) => {
   t.strictSame([reads, await addon.listChildren(client)], [2, []]);
 });
 
-t.test('a wait polls at least twice a second, and ends after two minutes or when it is aborted', async (t) => {
+t.test('pollUntil polls at least twice a second, and fails after two minutes or when it is aborted', async (t) => {
   const clock = createManualClock();
   const readsAtMs: number[] = [];
   const read = async (): Promise<undefined> => void readsAtMs.push(clock.monotonicMs());

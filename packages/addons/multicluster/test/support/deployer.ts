@@ -1,4 +1,7 @@
-/** One child's deployer between two in-memory API servers. The test writes the releases, as the parent's controller would. */
+/**
+ * Runs the deployer of one child cluster between two in-memory API servers, a parent and a child. The test writes the
+ * release objects that the parent's controller would normally write.
+ */
 import { deepStrictEqual } from 'node:assert';
 import { type KubeObject, applyPatchType } from '@flotilla/api';
 import { type ObjectName, type ResourceType, createMemoryServer, unlessNotFound } from '@flotilla/api-client';
@@ -14,7 +17,7 @@ export const childNamespace = 'clusternet-shop';
 
 const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
 
-/** The child serves this kind, in the versions `v1` and `v2`. */
+/** A CustomResourceDefinition that the child cluster serves, in the versions `v1` and `v2`. */
 export const widgetDefinition = {
   apiVersion: 'apiextensions.k8s.io/v1',
   kind: 'CustomResourceDefinition',
@@ -27,7 +30,10 @@ export const widgetDefinition = {
   },
 };
 
-/** @param type the kind of the releases that the test writes */
+/**
+ * Starts the two API servers and the deployer, and returns their clients and functions that write and read releases.
+ * @param type the kind of the releases that the test writes
+ */
 export function startDeployer<R extends Release>(t: Test, type: ResourceType<R>, helm?: string) {
   const clock = createManualClock();
   const parentServer = createMemoryServer({ clock, customKinds: parentKinds });

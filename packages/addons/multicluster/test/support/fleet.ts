@@ -1,4 +1,7 @@
-/** A parent and its children on in-memory API servers, without tunnel or RBAC. The test says who is lost, and moves the clock. */
+/**
+ * A test fleet: a parent cluster and its child clusters on in-memory API servers, without tunnels or RBAC. The test
+ * decides which children are reported as lost, and advances the clock.
+ */
 import { randomUUID } from 'node:crypto';
 import { type KubeObject, applyPatchType, deployments, statefulSets } from '@flotilla/api';
 import {
@@ -26,7 +29,10 @@ import { parentKinds } from './parent-kinds.ts';
 
 export const web = { namespace: 'shop', name: 'web' };
 
-/** With an image that starts with `bad`, a Deployment never gets ready. */
+/**
+ * Returns a workload manifest, by default a Deployment. In the test fleet, a Deployment whose image starts with `bad`
+ * never becomes ready.
+ */
 export function workload({ kind = 'Deployment', replicas = 6, image = 'v1', pod = {} } = {}) {
   const labels = { app: 'web' };
   const template = {
@@ -56,7 +62,9 @@ export const merge = <T extends KubeObject>(
   options = {},
 ) => client.resource(type).patch(at, { type: 'application/merge-patch+json', body }, options);
 
-/** Starts three children: `a`, `b` and `c`, each with the label `name`. */
+/**
+ * Starts a parent cluster and three child clusters named `a`, `b` and `c`. Each child has its name in the label `name`.
+ */
 export async function startFleet(t: Test) {
   const clock = createManualClock();
   const server = createMemoryServer({ clock, customKinds: parentKinds });

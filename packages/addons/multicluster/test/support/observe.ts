@@ -1,4 +1,4 @@
-/** Ways to look at what the code under test has produced. */
+/** Test helpers for observing the code under test: its results, its log lines and its API calls. */
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { type ApiClient, type CallOptions, type ResourceRef, clientOver } from '@flotilla/api-client';
 import type { LogFields, Logger } from '@flotilla/base';
@@ -6,7 +6,10 @@ import type { LogFields, Logger } from '@flotilla/base';
 /** Returns the value as a client would receive it: without the properties that are undefined. */
 export const asJson = (value: unknown): unknown => (value === undefined ? value : JSON.parse(JSON.stringify(value)));
 
-/** Waits for work on real sockets or in a child process. The runner's time limit ends a wait that never succeeds. */
+/**
+ * Polls `read` until it returns a truthy value, and returns that value. Use it to wait for real sockets or a child
+ * process. It has no timeout and relies on the test runner's time limit.
+ */
 export async function until<T>(read: () => T | Promise<T>): Promise<NonNullable<T>> {
   for (let attempt = 0; ; attempt++) {
     const value = await read();
@@ -17,7 +20,7 @@ export async function until<T>(read: () => T | Promise<T>): Promise<NonNullable<
 
 export type LogLine = readonly [level: string, message: string, fields: LogFields | undefined];
 
-/** Returns a logger that keeps all lines above the debug level. */
+/** Returns a logger that records all lines above the debug level in `lines`. */
 export function createRecordingLogger(): Logger & { readonly lines: LogLine[] } {
   const lines: LogLine[] = [];
   const at = (level: string) => (message: string, fields?: LogFields) => void lines.push([level, message, fields]);
@@ -26,7 +29,10 @@ export function createRecordingLogger(): Logger & { readonly lines: LogLine[] } 
   return recording;
 }
 
-/** Returns a client that adds `VERB RESOURCE` to `found` for each call without a signal. Such a call would hold up a shutdown. */
+/**
+ * Wraps a client so that each call without an AbortSignal adds `VERB RESOURCE` to `found`. Such a call cannot be
+ * canceled and would delay a shutdown.
+ */
 export function noteUnabortableCalls({ transport }: ApiClient, found: Set<string>): ApiClient {
   const verbs = (['get', 'list', 'create', 'update', 'patch', 'delete'] as const).map((verb) => {
     const call = (ref: ResourceRef, ...rest: unknown[]): unknown => {

@@ -1,4 +1,7 @@
-/** The add-on's kinds for an in-memory API server, with their validation and defaults. */
+/**
+ * Builds the multicluster add-on's custom kinds, including their validation and defaults, for use in an in-memory API
+ * server.
+ */
 import {
   type CustomResourceDefinition,
   type Kind,

@@ -1,4 +1,7 @@
-/** HTTP and HTTPS servers on the loopback, and a client that sends exactly what a test says. */
+/**
+ * Test helpers that start HTTP and HTTPS servers on the loopback address, and a low-level client that sends requests
+ * exactly as a test specifies them.
+ */
 import { once } from 'node:events';
 import {
   type IncomingHttpHeaders,
@@ -41,21 +44,24 @@ export async function socketPair(t: Test): Promise<readonly [Socket, Socket]> {
   return [near, far];
 }
 
-/** Resolves when the connection has closed, whether in order or by a reset. */
+/** Resolves when the connection has closed, either gracefully or by a reset. */
 export const closing = (socket: Duplex): Promise<unknown> =>
   new Promise((resolve) => void socket.once('close', resolve));
 
-/** Nothing listens on this address. */
+/** An address on which nothing listens, so that connections to it are refused. */
 export const closedAddress = '127.0.0.1:1';
 
 export interface Identity {
-  /** PEM. The certificate is its own authority. */
+  /** The CA certificate in PEM format. It is the same as `cert`, which is self-signed. */
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
 }
 
-/** Returns a certificate for servers and clients. Its only name is the one that every API server has. */
+/**
+ * Returns a self-signed certificate that both servers and clients can use. Its only host name is
+ * `kubernetes.default.svc`, which every API server's certificate has.
+ */
 export async function createIdentity(): Promise<Identity> {
   const { certificate, key } = await makeCertificate({
     subject: { commonName: 'test' },
@@ -77,7 +83,7 @@ export function serveHttps(
   return listen(t, server);
 }
 
-/** Sends plain HTTP on a connection of its own. */
+/** Returns a function that sends each plain HTTP request over a new connection created by `open`. */
 export const sendOver =
   (open: () => Duplex): Send =>
   (options) =>
@@ -105,12 +111,15 @@ export async function ask(
   return { code: response.statusCode ?? 0, headers: response.headers, body: await text(response) };
 }
 
-/** Describes a rejection as `CODE MESSAGE`. */
+/** Formats an error response that contains a Kubernetes Status as `CODE MESSAGE`. */
 export const describeStatus = ({ code, body }: Reply): string => `${code} ${(JSON.parse(body) as Status).message}`;
 
 const restPath = /^\/(?:api|apis\/([^/]+))\/([^/]+)(?:\/namespaces\/([^/]+))?\/([^/]+)(?:\/([^/]+))?(?:\/([^/]+))?$/;
 
-/** Answers a request of Kubernetes' REST API from an in-memory API server. @throws ApiError */
+/**
+ * Serves a Kubernetes REST API request from an in-memory API server.
+ * @throws ApiError if the in-memory API server rejects the request
+ */
 export async function answerFromMemory(
   transport: Transport,
   request: IncomingMessage,

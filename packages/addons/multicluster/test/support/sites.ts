@@ -1,4 +1,7 @@
-/** The inputs of the pure planning functions: feeds, clusters and their releases. */
+/**
+ * Builds test inputs for the pure planning functions: feeds (references to the objects to deploy), child clusters and
+ * their releases.
+ */
 import type { Directives, Release, ReleaseStatus } from '../../dist/apps/kinds/objects.js';
 import type { Site } from '../../dist/apps/plan/schedule.js';
 
@@ -15,7 +18,10 @@ export const serviceId = '/Service/shop/web';
 
 export type SiteFields = Partial<Omit<Site, 'releases'>> & { readonly releases?: Readonly<Record<string, Release>> };
 
-/** Returns a cluster with the label `name`, which has nothing of the Subscription unless `fields` says so. */
+/**
+ * Returns a child cluster with its name in the label `name`. It has no base and no releases of the Subscription unless
+ * `fields` provides them.
+ */
 export function site(name: string, { releases = {}, ...fields }: SiteFields = {}): Site {
   const identity = { name, namespace: `clusternet-${name}`, clusterId: `id-${name}`, labels: { name } };
   return {
@@ -35,7 +41,10 @@ interface ReleaseFields extends ReleaseStatus {
   readonly ageMs?: number;
 }
 
-/** Returns a release whose status is about its current spec, unless `observedGeneration` says otherwise. */
+/**
+ * Returns a release. By default its status, if any, is up to date with its spec. Pass `observedGeneration` to make the
+ * status stale.
+ */
 export function release({
   spec = {},
   revision = 'new',

@@ -1,4 +1,7 @@
-/** Predicts how many replicas of a workload a cluster can hold. Pure. Pod affinity, host ports and quotas are not considered. */
+/**
+ * This file has a pure function that predicts how many replicas of a workload fit into a cluster. It ignores pod
+ * affinity, host ports and quotas.
+ */
 import {
   type Node,
   type Pod,
@@ -14,7 +17,10 @@ import {
 import type { Workload } from '../kinds/objects.ts';
 import { sum } from '../plan/divide.ts';
 
-/** The workload's own pods count as free, so the answer does not depend on how many of them have started. */
+/**
+ * Returns how many replicas of a workload fit on these nodes. Resources used by the workload's own pods count as free,
+ * so that the result does not depend on how many of those pods have started.
+ */
 export function capacityFor(
   { metadata, spec }: Workload,
   nodes: readonly Node[],
@@ -25,7 +31,8 @@ export function capacityFor(
   const selector = compileLabelSelector(spec.selector);
   const isOwn = (other: Pod): boolean =>
     other.metadata.namespace === metadata.namespace && matchesLabels(selector, other.metadata.labels);
-  // In a pod, but not in a template, a limit is the default of its request.
+  // Missing requests are filled in from the limits, because the API server applies that default to pods but not to pod
+  // templates.
   const containers = pod.containers.map((one) => ({
     ...one,
     resources: { requests: { ...one.resources?.limits, ...one.resources?.requests } },
@@ -40,7 +47,7 @@ export function capacityFor(
       sum(others.map((requests) => quantityMillis(requests[name] ?? 0)));
     return Math.max(0, Math.min(...needs.map(([name, amount]) => Math.floor(free(name) / quantityMillis(amount)))));
   };
-  // Nodes that are cordoned or not ready have a taint.
+  // Checking taints also excludes nodes that are cordoned or not ready, because such nodes are tainted.
   const isTolerated = (node: Node): boolean =>
     (node.spec.taints ?? []).every(
       (taint) => taint.effect === 'PreferNoSchedule' || tolerates(pod.tolerations ?? [], taint),

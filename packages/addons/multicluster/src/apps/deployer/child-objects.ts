@@ -1,4 +1,7 @@
-/** Objects in the child: finding their resource, noticing drift, and applying them without taking an autoscaler's field. */
+/**
+ * This file has the deployer's functions for objects in the child cluster: finding an object's resource type, detecting
+ * drift, and applying an object without taking the replica count away from an autoscaler.
+ */
 import {
   type KubeObject,
   type Readiness,
@@ -15,7 +18,10 @@ import { type Feed, shortDigest, formatGroupKind } from '../kinds/feed.ts';
 import type { Workload } from '../kinds/objects.ts';
 import { stripClusterFields } from '../templates/manifest.ts';
 
-/** Returns undefined for a kind that the child does not serve. */
+/**
+ * Looks up the resource type for an API version and kind. Resolves to undefined if the child cluster does not serve the
+ * kind.
+ */
 export type TypeFinder = (feed: Pick<Feed, 'apiVersion' | 'kind'>) => Promise<ResourceType | undefined>;
 
 export function typeFinder(child: ApiClient, clock: Clock): TypeFinder {
@@ -30,20 +36,28 @@ export function typeFinder(child: ApiClient, clock: Clock): TypeFinder {
   };
 }
 
-/** Changes when anything but the status does. */
+/**
+ * Returns a hash of a live object for detecting drift. The hash changes when anything other than the object's status
+ * changes.
+ */
 export const fingerprintWithoutStatus = (live: KubeObject | undefined): string =>
   live ? shortDigest([live.metadata.uid, stripClusterFields(live)]) : '';
 
-/** Such an object is not created again when it is deleted, as it may be by its own TTL. */
+/**
+ * Returns true for a Job. The deployer does not recreate a deleted Job, because the Job's own TTL may have deleted it.
+ */
 export const runsOnce = (object: Pick<Feed, 'apiVersion' | 'kind'>): boolean => formatGroupKind(object) === 'batch/Job';
 
-/** The HorizontalPodAutoscaler of an object, once it has been scaled. Without one, scaling is drift. */
+/**
+ * Returns the name of the HorizontalPodAutoscaler that targets an object, provided that the object has been scaled
+ * through its scale subresource. If there is no such autoscaler, a changed replica count is treated as drift.
+ */
 export async function findActiveAutoscaler(
   child: ApiClient,
   live: KubeObject | undefined,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  // An autoscaler does not scale up from 0.
+  // An object with 0 replicas has no active autoscaler, because an autoscaler does not scale up from 0.
   if (
     !live?.metadata.managedFields?.some(({ subresource }) => subresource === 'scale') ||
     (live as Workload).spec?.replicas === 0
@@ -55,7 +69,10 @@ export async function findActiveAutoscaler(
     ?.metadata.name;
 }
 
-/** Server-side apply. @throws ApiError Conflict if a scalable object has changed since `live` was read */
+/**
+ * Applies `wanted` with a forced server-side apply. If `autoscaler` is set, a non-zero replica count is left out.
+ * @throws ApiError Conflict if an object with replicas has changed since `live` was read
+ */
 export function applyOver(
   resource: ResourceClient<KubeObject>,
   wanted: Workload,
@@ -65,7 +82,7 @@ export function applyOver(
     ...options
   }: { readonly autoscaler?: string | undefined; readonly fieldManager: string; readonly signal: AbortSignal },
 ): Promise<KubeObject> {
-  // Zero replicas switch an autoscaler off, so they are always applied.
+  // A replica count of 0 is applied even if there is an autoscaler, because 0 disables the autoscaler.
   const body = wanted.spec?.replicas
     ? {
         ...wanted,
@@ -77,17 +94,19 @@ export function applyOver(
 }
 
 function applicable(object: KubeObject): object {
-  // A controller owns the rules of an aggregated role.
+  // The rules of an aggregated ClusterRole are left out, because the aggregation controller owns them.
   if (object.kind === 'ClusterRole' && 'aggregationRule' in object) return { ...object, rules: undefined };
   const { stringData, ...secret } = object as Secret;
   if (formatGroupKind(object) !== '/Secret' || !stringData) return object;
-  // Nobody would own these keys in `data`, so they could never be removed.
+  // `stringData` is converted to `data` here. Otherwise no field manager would own the resulting keys in `data`, and a
+  // later apply could never remove them.
   const encoded = Object.entries(stringData).map(([key, text]) => [key, Buffer.from(text).toString('base64')] as const);
   return { ...secret, data: { ...secret.data, ...Object.fromEntries(encoded) } };
 }
 
 export function assessObjectHealth(live: KubeObject): Readiness {
   if (live.metadata.deletionTimestamp) return { state: 'waiting', why: 'it is being deleted' };
-  // A claim may wait for a consumer that this cluster has no share of. If one needs it, that one is not ready.
+  // A claim always counts as ready, because it may be waiting for a first consumer of which this cluster runs no
+  // replica. If a workload does need the claim, that workload is reported as not ready.
   return live.kind === 'PersistentVolumeClaim' ? { state: 'ready' } : assessReadiness({ ...live });
 }

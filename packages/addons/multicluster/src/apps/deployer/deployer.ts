@@ -1,4 +1,8 @@
-/** The child's side of deploying. It removes work only when it is told to: never because the parent, or a release, is gone. */
+/**
+ * This file runs the deployer, which applies the parent's releases in a child cluster. It deletes deployed objects only
+ * when the parent explicitly requests it, and never just because the parent is unreachable or a release has
+ * disappeared.
+ */
 import { once } from 'node:events';
 import { apiVersionOf, secrets } from '@flotilla/api';
 import { type ApiClient, discoverResources, nameKey, nameOfKey, unlessNotFound } from '@flotilla/api-client';
@@ -13,7 +17,7 @@ export interface DeployerOptions extends Omit<DeployerContext, 'group'>, HelmAcc
   readonly signal: AbortSignal;
 }
 
-/** Runs until the signal is aborted. */
+/** Deploys the parent's Descriptions and HelmReleases in the child cluster until the signal is aborted. */
 export async function runDeployer(options: DeployerOptions): Promise<void> {
   const { signal } = options;
   const context = { ...options, group: createTaskGroup() };
@@ -26,7 +30,11 @@ export async function runDeployer(options: DeployerOptions): Promise<void> {
   }
 }
 
-/** Removes all that an agent has created, without the parent. Stop the agent first. @returns what was removed, for people */
+/**
+ * Deletes the objects and uninstalls the Helm releases that an agent has created, without contacting the parent. Stop
+ * the agent first.
+ * @returns a human-readable line for each removed item
+ */
 export async function removeDeployedWork(
   options: HelmAccess & { readonly child: ApiClient; readonly signal: AbortSignal },
 ): Promise<string[]> {

@@ -1,4 +1,7 @@
-/** Deploys Descriptions. Each deployed kind is watched in the child, so drift and health are noticed without polling. */
+/**
+ * This file deploys Descriptions, each of which holds one object, in the child cluster. The agent watches each deployed
+ * kind, so that it detects drift and health changes without polling.
+ */
 import { type KubeObject, type Node, type Pod, apiVersionOf, nodes, pods } from '@flotilla/api';
 import {
   type ResourceType,
@@ -27,17 +30,26 @@ import {
 } from './child-objects.ts';
 import type { DeployerContext, Driver } from './releases.ts';
 
-/** `created`, or `adopted` for an object that was there before. */
+/**
+ * The label on each object that the agent deploys. Its value is `created`, or `adopted` if the object already existed.
+ */
 export const managedLabel = 'multicluster.flotilla.dev/managed';
 const fieldManager = 'flotilla-multicluster';
-/** Bounds the rate of a fight with another controller. */
+/**
+ * The delay before a changed object is reconciled again. It limits the write rate if another controller keeps reverting
+ * the object.
+ */
 const driftDelayMs = 500;
-/** For capacity, and for the removal of an autoscaler. */
+/**
+ * The interval at which a Description is reconciled again to refresh its predicted capacity, or to notice that its
+ * autoscaler was deleted.
+ */
 const pollMs = 15_000;
 
 /**
- * Deleting a Namespace or a definition would delete the objects of others with it. Claims and volumes hold users' data, and a
- * scheduler's decision or a changed label is enough to withdraw them.
+ * The kinds that the agent never deletes. Deleting a Namespace or a CustomResourceDefinition would also delete other
+ * users' objects. Claims and volumes hold users' data, and a mere scheduling decision or label change can withdraw them
+ * from a cluster.
  */
 const keptKinds = [
   '/Namespace',
@@ -46,7 +58,10 @@ const keptKinds = [
   '/PersistentVolume',
 ];
 
-/** The label alone does not show that the agent has created an object: controllers copy labels to their dependents. */
+/**
+ * Returns true if the agent created this object and may delete it. The agent's field manager is checked as well as the
+ * label, because controllers copy labels to their dependents.
+ */
 export function isRemovable(live: KubeObject): boolean {
   const isKept = keptKinds.includes(formatGroupKind(live));
   return !isKept && live.metadata.labels?.[managedLabel] === 'created' && isApplied(live);
@@ -84,7 +99,8 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
 
   const resourceOf = async (feed: Feed) => {
     const type = await findType(feed);
-    // Otherwise a feed could claim a tenant's namespace, and reach a cluster-scoped object.
+    // The kind's scope must match the feed. Otherwise a feed could name a tenant's namespace and still write a
+    // cluster-scoped object.
     return type?.namespaced === Boolean(feed.namespace) ? child.resource(type) : undefined;
   };
 
@@ -120,7 +136,8 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
         const origin = live ? (live.metadata.labels?.[managedLabel] ?? before?.origin ?? 'adopted') : 'created';
         live = await applyOver(resource, objectIn(description, origin), live, { fieldManager, signal, autoscaler });
         applied.set(feedId(feed), { content, origin, fingerprint: fingerprintWithoutStatus(live) });
-        // The watch misses an object that is deleted before its first list.
+        // The object is checked once more, because the informer would miss a deletion that happens before its first
+        // list.
         queue.addAfter(feedId(feed), driftDelayMs);
       }
       watch(resource.type);

@@ -1,6 +1,7 @@
 /**
- * Deploys HelmReleases. Helm's own record of a release carries a digest of the spec as a label, so a restarted agent upgrades nothing.
- * Between upgrades the chart's objects are polled for health and drift, without running Helm.
+ * This file deploys HelmReleases in the child cluster. A digest of the spec is stored as a label on Helm's own release
+ * record, so that a restarted agent does not upgrade unchanged releases. Between upgrades, the agent polls the chart's
+ * objects for health and drift without running Helm.
  */
 import { type KubeObject, type Readiness, applyMergePatch, customResourceDefinitions, secrets } from '@flotilla/api';
 import { type ApiClient, createWorkQueue, unlessNotFound } from '@flotilla/api-client';
@@ -21,10 +22,13 @@ import type { DeployerContext, Driver } from './releases.ts';
 
 export const digestLabel = 'multicluster.flotilla.dev/digest';
 const pollMs = { ready: 15_000, failed: 15_000, waiting: 2000 };
-/** Corrections are made in Helm's name, so that its next upgrade can remove their fields. */
+/**
+ * The field manager for drift corrections. It is Helm's own, so that Helm's next upgrade can remove the fields that a
+ * correction wrote.
+ */
 const fieldManager = 'helm';
 
-/** The output of `helm status`, `install` and `upgrade`. */
+/** The JSON output of `helm status`, `helm install` and `helm upgrade`. */
 interface HelmOutput {
   readonly version: number;
   readonly manifest?: string;
@@ -36,21 +40,28 @@ interface HelmOutput {
 interface Installed {
   readonly status: HelmReleaseStatus;
   readonly objects: readonly KubeObject[];
-  /** An object without one is applied at the next poll. */
+  /**
+   * The fingerprint of each chart object when it was last applied. An object without a fingerprint is applied at the
+   * next poll.
+   */
   readonly fingerprints: Map<KubeObject, string>;
 }
 
 const nameOf = ({ spec, metadata }: HelmRelease): string => spec.releaseName ?? metadata.name;
 const targetOf = (release: HelmRelease): string => `${release.spec.targetNamespace}/${nameOf(release)}`;
 const contentOf = ({ spec }: HelmRelease): string => shortDigest({ ...spec, chartPullSecret: undefined });
-/** An upgrade by hand inherits the label, but has another revision. */
+/**
+ * Returns the value of the digest label for one Helm revision. It includes the revision number because a manual
+ * `helm upgrade` inherits the label, and must not be mistaken for the agent's own upgrade.
+ */
 const labelOf = (release: HelmRelease, revision: number): string => `${contentOf(release)}-${revision}`;
 
 export function helmDriver(context: DeployerContext, access: HelmAccess): Driver<HelmRelease> {
   const { child, clock } = context;
   const findType = typeFinder(child, clock);
   const known = new Map<string, Installed>();
-  // Helm's timeout holds for each of its steps, and not for downloads.
+  // An overall deadline is needed because Helm's `--timeout` applies to each step separately, and does not cover
+  // downloads.
   const using = <T>({ spec }: HelmRelease, signal: AbortSignal, use: (helm: Helm) => Promise<T>) =>
     withHelm(access, AbortSignal.any([signal, timeoutSignal(300_000 + 5000 * (spec.timeoutSeconds ?? 0))]), use);
 
@@ -72,8 +83,9 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
     }
     if (latest && status.startsWith('pending-')) {
       if (!digest?.endsWith(`-${version}`))
-        throw new Error(`somebody else's operation on ${targetOf(release)} is in progress`);
-      // A killed `helm` process leaves the release pending, which blocks every later upgrade.
+        throw new Error(`a Helm operation that the agent did not start is in progress on ${targetOf(release)}`);
+      // The pending release record is deleted, because a killed `helm` process leaves the release pending, which blocks
+      // every later upgrade.
       await child.resource(secrets).delete(latest, {}, { signal });
       return install(release, signal);
     }
@@ -84,7 +96,7 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
     );
   };
 
-  /** Corrects the drift of one of a chart's objects, and returns its health. */
+  /** Reapplies one object of a chart if it has drifted, and returns the object's health. */
   const maintain = async (
     release: HelmRelease,
     object: KubeObject,
@@ -144,7 +156,7 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
 interface DeployChartOptions {
   readonly child: ApiClient;
   readonly credentials: Credentials | undefined;
-  /** False for an upgrade. */
+  /** True to run `helm install`, false to run `helm upgrade`. */
   readonly isInstall: boolean;
   /** The number that Helm will give the new revision. */
   readonly revision: number;
@@ -179,7 +191,10 @@ async function deployChart(
   );
 }
 
-/** Helm keeps each revision in a Secret. */
+/**
+ * Reads a Helm release's history from the Secrets in which Helm stores its revisions. Returns the metadata of the
+ * latest revision, and whether the agent deployed any revision.
+ */
 async function historyOf(child: ApiClient, release: HelmRelease, signal: AbortSignal) {
   const { items } = await child
     .resource(secrets)
@@ -202,7 +217,10 @@ async function credentialsOf(
   return { username: decoded('username'), password: decoded('password') };
 }
 
-/** Charts leave values empty that a controller fills in, such as a webhook's `caBundle`. That is no drift. */
+/**
+ * Returns `wanted` without the empty strings that have a value in `live`. Charts leave some fields empty for a
+ * controller to fill in, such as a webhook's `caBundle`, and those values must not be reverted as drift.
+ */
 function withoutPlaceholders(wanted: unknown, live: unknown): unknown {
   if (Array.isArray(wanted) && Array.isArray(live)) return wanted.map((item, i) => withoutPlaceholders(item, live[i]));
   if (!isRecord(wanted) || !isRecord(live)) return wanted;
@@ -210,7 +228,10 @@ function withoutPlaceholders(wanted: unknown, live: unknown): unknown {
   return Object.fromEntries(kept.map(([key, value]) => [key, withoutPlaceholders(value, live[key])]));
 }
 
-/** Flattens lists, and drops the nulls that templates leave behind. */
+/**
+ * Parses a rendered chart manifest into objects. Lists are flattened, and the null values that templates leave behind
+ * are removed.
+ */
 function objectsIn(manifest: string): readonly KubeObject[] {
   return parseYaml(manifest)
     .flatMap((document) => (isRecord(document) && document['kind'] === 'List' ? document['items'] : document))
@@ -219,7 +240,7 @@ function objectsIn(manifest: string): readonly KubeObject[] {
 }
 
 function installedFrom(output: string): Installed {
-  // Pulling from a registry prints lines before the JSON.
+  // Text before the JSON is skipped, because Helm prints extra lines when it pulls a chart from a registry.
   const { version, manifest = '', info } = JSON.parse(output.slice(output.search(/^\{/m))) as HelmOutput;
   const text = (name: keyof typeof info): string => info[name]?.slice(0, textMaxLength) ?? '';
   const status = {

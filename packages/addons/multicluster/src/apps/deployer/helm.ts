@@ -1,4 +1,7 @@
-/** Runs Helm 3.13 or later, in a private directory that holds its credentials. A password is never an argument. */
+/**
+ * This file runs Helm (3.13 or later) in a private temporary directory that holds its credentials. Passwords are never
+ * passed as command-line arguments.
+ */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { OperatingError, errorMessageOf, redact, findTemporaryDirectory } from '@flotilla/base';
@@ -6,9 +9,9 @@ import { runProgram } from '@flotilla/base/child-process';
 import type { ChartSpec } from '../kinds/objects.ts';
 
 export interface HelmAccess {
-  /** Returns a kubeconfig of the child. */
+  /** Returns a kubeconfig for the child cluster. */
   readonly kubeconfig: () => object | Promise<object>;
-  /** Default: `helm`, on the PATH. */
+  /** The Helm executable. Default: `helm`, looked up on the PATH. */
   readonly helm?: string | undefined;
 }
 
@@ -18,9 +21,14 @@ export interface Credentials {
 }
 
 export interface Helm {
-  /** @returns the standard output. @throws OperatingError `HELM_FAILED` */
+  /**
+   * Runs Helm with these arguments and standard input, and returns its standard output.
+   * @throws OperatingError `HELM_FAILED` if Helm cannot be started or exits with an error
+   */
   run(args: readonly string[], input?: string): Promise<string>;
-  /** Logs in to the chart's repository, and returns the arguments that name the chart. */
+  /**
+   * Logs in to the chart's repository if there are credentials, and returns the Helm arguments that identify the chart.
+   */
   locate(spec: ChartSpec, credentials: Credentials | undefined): Promise<readonly string[]>;
 }
 
@@ -40,7 +48,9 @@ export async function withHelm<T>(
     HELM_CONFIG_HOME: join(cwd, '.config'),
   };
   const save = (path: string, value: object) => writeFile(path, JSON.stringify(value), { mode: 0o600 });
-  /** Helm passes on a repository's errors, which may quote the credentials. */
+  /**
+   * The strings to redact from error messages. Helm relays a repository's errors, which may contain the credentials.
+   */
   const secrets: string[] = [];
 
   const run: Helm['run'] = async (args, input = '') => {
@@ -85,7 +95,7 @@ const switched = (switches: Readonly<Record<string, boolean | undefined>>): read
     .filter((name) => switches[name])
     .map((name) => `--${name}`);
 
-/** The flags of install, upgrade and uninstall. */
+/** Returns the flags that `helm install`, `helm upgrade` and `helm uninstall` have in common. */
 export function commonFlags({
   targetNamespace,
   timeoutSeconds,
@@ -109,11 +119,12 @@ export function deployFlags(
     'skip-crds': spec.skipCRDs,
     'create-namespace': isInstall && spec.createNamespace,
     replace: isInstall && spec.replace,
-    // Without it, an upgrade with no values would keep the old ones.
+    // Without `--reset-values`, an upgrade with no values would keep the previous release's values.
     'reset-values': !isInstall,
     [isHelm3 ? 'atomic' : 'rollback-on-failure']: isInstall ? spec.atomic : spec.upgradeAtomic,
     [isHelm3 ? 'force' : 'force-replace']: !isInstall && spec.force,
-    // Helm 4 applies on the server unless it replaces objects, and would fail on any drift.
+    // Helm 4 uses server-side apply unless it replaces objects. Without `--force-conflicts`, any drift would then make
+    // the upgrade fail.
     [`server-side=${!spec.force}`]: !isHelm3,
     'force-conflicts': !isHelm3 && !spec.force,
   });

@@ -1,7 +1,9 @@
 /**
- * The loop that Descriptions and HelmReleases share. Releases are grouped by their target in the child, which several Subscriptions may
- * name: the oldest decides its content, and it is removed when the last is withdrawn. Reports have their own queue, so a cut link holds
- * up no work.
+ * This file has the agent's reconcile loop, which is shared by Descriptions and HelmReleases. Releases are grouped by
+ * their target, the object or Helm release that they deploy in the child cluster, because several Subscriptions may
+ * deploy the same target. The oldest release determines the target's content, and the target is removed when its last
+ * release is withdrawn. Status reports use a separate queue, so that a broken link to the parent does not block
+ * deployments.
  */
 import { stableJson } from '@flotilla/api';
 import {
@@ -22,7 +24,7 @@ import { type Release, type ReleaseStatus, byAge, textMaxLength } from '../kinds
 export interface DeployerContext {
   readonly parent: ApiClient;
   readonly child: ApiClient;
-  /** The child's namespace in the parent. */
+  /** The namespace in the parent cluster that is dedicated to this child. */
   readonly namespace: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -36,20 +38,26 @@ export interface Outcome {
 
 export interface Driver<T extends Release> {
   readonly type: ResourceType<T>;
-  /** Has targets as its keys. */
+  /** The work queue. Its keys are the targets that `targetOf` returns. */
   readonly queue: WorkQueue;
   readonly failedPhase: string;
   targetOf(release: T): string;
-  /** Releases of one target are in conflict unless this is equal. */
+  /** Returns a digest of a release's content. Two releases of the same target conflict if their digests differ. */
   contentOf(release: T): string;
-  /** @param last the latest status of this generation */
+  /**
+   * Applies a release in the child cluster, and returns the status to report.
+   * @param last the most recent status for the release's current generation, if any
+   */
   deploy(release: T, signal: AbortSignal, last: ReleaseStatus | undefined): Promise<Outcome>;
   remove(release: T, signal: AbortSignal): Promise<void>;
-  /** Drops what is remembered about a target that no release wants. */
+  /** Drops the cached state of a target that no release deploys any more. */
   forget(target: string): void;
 }
 
-/** Pods that start change the status many times a second. The delay also lets the parent write to the other children first. */
+/**
+ * The delay before a status is reported to the parent. It batches updates, because starting pods change the status many
+ * times a second. It also lets the parent finish writing to the other children first.
+ */
 const reportDelayMs = 500;
 
 export function followReleases<T extends Release>(
@@ -100,7 +108,7 @@ export function followReleases<T extends Release>(
       if (release.spec.withdrawn) return { state: 'ready' };
       return driver.contentOf(release) === driver.contentOf(owner)
         ? status
-        : failure(`the older ${type.kind} ${owner.metadata.name} deploys it with other content`);
+        : failure(`the older ${type.kind} ${owner.metadata.name} deploys the same target with different content`);
     };
     const last =
       owner &&

@@ -1,4 +1,7 @@
-/** A release copies its template for each cluster, outside any ResourceQuota. This bounds what one namespace can have stored that way. */
+/**
+ * This file limits the total size of the releases that the Subscriptions of one namespace create. The limit is needed
+ * because a template is copied into a release for each cluster, and no ResourceQuota covers those copies.
+ */
 import type { Subscription } from '../kinds/objects.ts';
 import { sum } from '../plan/divide.ts';
 import type { SitePlan } from '../plan/rollout.ts';
@@ -8,7 +11,10 @@ import { type Caches, releaseBytes } from './caches.ts';
 
 const namespaceMaxMiB = 256;
 
-/** The problem, if the planned updates would take the namespace over its budget. Releases that await their withdrawal count too. */
+/**
+ * Returns a problem if the planned updates would make the namespace's releases exceed the size limit, and otherwise
+ * undefined. Releases that are still being withdrawn count toward the limit.
+ */
 export function overBudget(
   caches: Caches,
   { metadata: { namespace = '' } }: Subscription,

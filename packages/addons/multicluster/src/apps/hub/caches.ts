@@ -1,4 +1,7 @@
-/** The hub's informers, and their views for one Subscription. */
+/**
+ * This file creates the informers of the hub (the controller in the parent cluster), and has the functions that read
+ * one Subscription's data from them.
+ */
 import type { KubeObject } from '@flotilla/api';
 import { type Informer, nameKey, nameOfKey, withoutManagedFields } from '@flotilla/api-client';
 import type { ControllerTerm } from '@flotilla/api-client/controller';
@@ -23,11 +26,14 @@ import type { Content } from '../plan/rollout.ts';
 import type { Site } from '../plan/schedule.ts';
 import { stripClusterFields } from '../templates/manifest.ts';
 
-/** The key of the Subscription, on Bases and releases. An owner reference can't cross namespaces. */
+/**
+ * The annotation on Bases and releases that holds the key of their Subscription. It replaces an owner reference, which
+ * cannot cross namespaces.
+ */
 export const subscriptionAnnotation = 'multicluster.flotilla.dev/subscription';
-/** The `feedId` of a release. */
+/** The annotation on a release that holds the `feedId` of the feed that the release deploys. */
 export const feedAnnotation = 'multicluster.flotilla.dev/feed';
-/** The `storedBytes` of a release's template. */
+/** The annotation on a release that holds the size of its template, as computed by `storedBytes`. */
 export const bytesAnnotation = 'multicluster.flotilla.dev/bytes';
 
 export const releaseBytes = (release: Release | undefined): number =>
@@ -48,7 +54,7 @@ export function createCaches(term: ControllerTerm) {
   const overriding = {
     indexers: { feed: ({ metadata, spec }: OverrideSet) => [`${metadata.namespace ?? ''}/${feedId(spec.feed)}`] },
   };
-  // Otherwise each template would be in memory once for every cluster.
+  // The content is dropped from cached releases. Otherwise each template would be held in memory once per cluster.
   const withoutContent = (release: Release): Release => {
     const spec = { ...release.spec, raw: undefined, overrides: undefined };
     return { ...withoutManagedFields(release), spec };
@@ -69,7 +75,10 @@ export function createCaches(term: ControllerTerm) {
   };
 }
 
-/** A cluster that is being removed is left out, so nothing is withdrawn from it. */
+/**
+ * Returns each managed cluster with its Base and releases for the Subscription `key`, sorted by name. Clusters that are
+ * being deleted are left out, so that their workloads are not withdrawn.
+ */
 export function listSites(caches: Caches, clusters: Informer<ManagedCluster>, key: string): readonly Site[] {
   const base = baseName(key);
   const sites = new Map<string | undefined, Site & { readonly releases: Map<string, Release> }>();

@@ -1,6 +1,7 @@
 /**
- * The parent's side of deploying, for one term of the leader. Namespaces share it fairly: each has one pass running at most, so any
- * number of Subscriptions delays only those beside them. However often a child reports, it causes a few passes a second.
+ * This file sets up the hub, the controller in the parent cluster that deploys Subscriptions, for one leadership term.
+ * For fairness, each namespace runs at most one reconcile pass at a time, so a namespace with many Subscriptions delays
+ * only itself. A child's status reports trigger at most a few passes per second, no matter how often the child reports.
  */
 import { type KubeObject, deepEqual } from '@flotilla/api';
 import { type Informer, type Reconcile, keyOf, nameOfKey } from '@flotilla/api-client';
@@ -11,10 +12,16 @@ import { type Feed, feedId, toFeed } from '../kinds/feed.ts';
 import { createCaches, subscriptionKeysOf } from './caches.ts';
 import { subscriptionReconciler } from './reconcile.ts';
 
-/** Lets the other caches catch up, so that an override that was written before a template is seen with it. */
+/**
+ * The delay between a change and the reconcile pass. It lets the other informers catch up, so that a pass that sees a
+ * template also sees the overrides that were written before it.
+ */
 const changeDelayMs = 20;
 const reportDelayMs = 250;
-/** A pass takes time in proportion to the releases of its Subscription, so large ones take reports in less often. */
+/**
+ * The additional delay after a status report, per release of the Subscription. The cost of a pass is proportional to
+ * the number of releases, so large Subscriptions process reports less often.
+ */
 const reportDelayPerReleaseMs = 0.2;
 
 export function setUpAppsHub(term: ControllerTerm, clusters: Informer<ManagedCluster>): void {
@@ -54,7 +61,10 @@ export function setUpAppsHub(term: ControllerTerm, clusters: Informer<ManagedClu
   );
 }
 
-/** Calls `changed` with the old and the new object, if they differ in what `matters`. */
+/**
+ * Calls `changed` for each added or deleted object, and with both the old and the new version of an updated object. If
+ * `matters` is given, an update is ignored unless the result of `matters` has changed.
+ */
 function follow<T extends KubeObject>(
   informer: Informer<T>,
   changed: (object: T) => void,
@@ -69,16 +79,23 @@ function follow<T extends KubeObject>(
   });
 }
 
-/** Runs one pass at a time in each namespace. The waiting pass with the highest priority is next; among equals, the oldest. */
+/**
+ * Wraps `reconcile` so that only one pass runs at a time in each namespace. The waiting pass with the highest priority
+ * runs next, and passes of equal priority run in order of arrival.
+ */
 function onePerNamespace(
   reconcile: Reconcile,
   { clock, priorityOf }: { readonly clock: Clock; readonly priorityOf: (key: string) => number },
 ): Reconcile {
-  /** A namespace has a line, which may be empty, as long as one of its passes runs or is about to. */
+  /**
+   * The queue of waiting passes for each namespace. A namespace has an entry, possibly empty, for as long as one of its
+   * passes is running or about to start.
+   */
   const lines = new Map<string | undefined, { readonly priority: number; readonly start: () => void }[]>();
   const startNext = async (namespace: string | undefined, signal: AbortSignal): Promise<void> => {
     if (lines.get(namespace)?.length === 0) return void lines.delete(namespace);
-    // Passes that are due together join the line meanwhile. And a pass that writes nothing never yields to the event loop.
+    // This sleep lets all passes that became due at the same time enter the queue before one is chosen. It also yields
+    // to the event loop, which a pass without writes would never do.
     await sleep(clock, 0, signal);
     lines.get(namespace)?.shift()?.start();
   };

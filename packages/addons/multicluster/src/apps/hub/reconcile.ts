@@ -1,4 +1,7 @@
-/** One pass over a Subscription: schedule, write to the clusters' namespaces, and sum the status. A cluster that fails holds up no other. */
+/**
+ * This file implements one reconcile pass for a Subscription: it schedules the feeds, writes Bases and releases to the
+ * clusters' namespaces, and aggregates the status. A failure for one cluster does not block the other clusters.
+ */
 import { type KubeObject, type Secret, deepEqual, secrets } from '@flotilla/api';
 import {
   type ApiClient,
@@ -31,19 +34,28 @@ export interface HubDependencies {
   readonly clock: Clock;
 }
 
-/** The writes of one pass, for each cluster. */
+/** The writes of one reconcile pass, grouped by cluster. */
 type Work = readonly (readonly [Site, readonly Write[]])[];
 
 const concurrentClusters = 32;
-/** The hub may not watch Secrets, so it reads pull secrets again this often. */
+/**
+ * The interval at which the hub rereads the pull secrets of charts. It polls because its role does not allow watching
+ * Secrets.
+ */
 const pullSecretPeriodMs = 60_000;
 const cacheWaitMs = 20;
 
 export function subscriptionReconciler(dependencies: HubDependencies) {
   const { client, caches, clusters, clock } = dependencies;
-  /** Subscription → kind → revision of the last write. A pass on older caches would divide twice, or roll on too early. */
+  /**
+   * The resourceVersion of the last write, by Subscription and kind. A pass waits until the caches have reached these
+   * versions. With stale caches it would divide replicas twice, or advance a rollout too early.
+   */
   const unseen = new Map<string, Map<string, number>>();
-  /** Deleted Subscriptions whose work stays. Their Bases may not say so yet. */
+  /**
+   * The keys of deleted Subscriptions that had `preserveResourcesOnDeletion` set. They are tracked here because their
+   * Bases may not have that flag yet.
+   */
   const preserved = new Set<string>();
   caches.subscriptions.onChange({
     added: ({ metadata }) => preserved.delete(nameKey(metadata)),
@@ -108,7 +120,8 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
         .map((site) => [site, writer.unbind(site, { keepsWork: false })] as const),
     ].filter(([, writes]) => writes.length > 0);
     const failures = await write(key, work, signal);
-    // The plans are out of date now. The writes cause another pass, which sums the status.
+    // The status is not updated after writes, because the plans are now stale. The writes trigger another pass, which
+    // aggregates the status.
     if (work.length > 0 && failures.length === 0) return undefined;
 
     const status = subscriptionStatus({
@@ -136,8 +149,10 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
 }
 
 /**
- * Runs each cluster's writes in order, up to its first failure, and returns a problem for each cluster that failed.
- * @throws ApiError LeaderFenced; the signal's reason
+ * Runs each cluster's writes in order, stopping at that cluster's first failure. Returns one problem for each cluster
+ * that had a failure.
+ * @throws ApiError LeaderFenced if this hub is no longer the leader
+ * @throws the signal's reason if the signal is aborted
  */
 async function writeToSites(
   work: Work,
@@ -167,7 +182,11 @@ async function writeToSites(
   );
 }
 
-/** A template may have skipped validation. Without a valid count it is not divided, and the children say what is wrong. */
+/**
+ * Returns a template's replica count (default: 1), or undefined if the count is invalid, which is possible because
+ * templates may have skipped validation. Such a template is deployed undivided, and the child clusters report the
+ * error.
+ */
 function replicasIn(template: Workload | undefined): number | undefined {
   const replicas = template && (template.spec?.replicas ?? 1);
   return replicas !== undefined && Number.isSafeInteger(replicas) && replicas >= 0 ? replicas : undefined;

@@ -1,6 +1,6 @@
 /**
- * The writes that bring a cluster's namespace in line with its plan. Releases are patched without a resourceVersion, so that the status
- * writes of their agent cause no conflicts.
+ * This file builds the API writes that make a cluster's namespace in the parent match the cluster's plan. Releases are
+ * patched without a resourceVersion, so that the agent's status updates do not cause conflicts.
  */
 import { type KubeObject, applyPatchType, deepEqual, secrets } from '@flotilla/api';
 import { type ApiClient, type EventRecorder, unlessNotFound } from '@flotilla/api-client';
@@ -22,13 +22,17 @@ import type { Site } from '../plan/schedule.ts';
 import { checkedJson, storedBytes, stripClusterFields } from '../templates/manifest.ts';
 import { baseName, bytesAnnotation, feedAnnotation, subscriptionAnnotation } from './caches.ts';
 
-/** Returns the written object, or nothing after a deletion. */
+/** A function that performs one API write. It resolves to the written object, or to undefined after a deletion. */
 export type Write = () => Promise<KubeObject | undefined>;
 
 const directiveNames = ['replicas', 'predict', 'recheck', 'withdrawn'] as const;
 const strict = { fieldValidation: 'Strict' } as const;
 
-/** @param key the Subscription's @param step see `stepAnnotation` */
+/**
+ * Returns functions that build the writes for one Subscription in a cluster's namespace.
+ * @param key the Subscription's key
+ * @param step the rollout step to record on updated releases (see `stepAnnotation`)
+ */
 export function siteWriter(
   { client, recorder }: { readonly client: ApiClient; readonly recorder: EventRecorder },
   key: string,
@@ -82,7 +86,8 @@ export function siteWriter(
         '/spec': next.spec,
         '/metadata/labels': labels,
         '/metadata/annotations': annotations,
-        // This ends the tracking of managers, a large part of each write's cost.
+        // Setting managedFields to `[{}]` turns off field manager tracking, which is a large part of the cost of each
+        // write.
         '/metadata/managedFields': [{}],
       };
       const body = Object.entries(parts).map(([path, value]) => ({ op: 'add', path, value }));
@@ -90,12 +95,15 @@ export function siteWriter(
     };
 
   return {
-    /** The Base and the directives. These never wait, so neither a stopped rollout nor a bad override holds up a failover. */
+    /**
+     * Returns the writes that update the cluster's Base and its releases' directives. These writes are never held back,
+     * so that neither a stalled rollout nor a bad override delays a failover.
+     */
     steer: ({ site, base, deliveries }: SitePlan, { mayGrow }: { readonly mayGrow: boolean }): readonly Write[] => [
       ...(mayGrow || base.feeds.length <= (site.base?.feeds.length ?? 0) ? writeBase(site, base) : []),
       ...[...deliveries.values()].flatMap(({ release, directives }) => (release ? direct(release, directives) : [])),
     ],
-    /** New content, in the order of the feeds. */
+    /** Returns the writes that deliver new content to the cluster, in the order of the Subscription's feeds. */
     update: ({ site, deliveries }: SitePlan): readonly Write[] =>
       [...deliveries.values()].flatMap((delivery) =>
         delivery.update ? [deliver(site, delivery, delivery.update)] : [],
@@ -118,11 +126,14 @@ interface RenderOptions {
   /** The key of the Subscription. */
   readonly key: string;
   readonly step: number;
-  /** Gets an Event for each override that fails. */
+  /** The recorder for the Warning Event that is emitted for each failed override. */
   readonly recorder: EventRecorder;
 }
 
-/** Builds the Description or HelmRelease of a feed, with its overrides applied. @throws Error if an override fails */
+/**
+ * Builds the Description or HelmRelease for a feed, with the feed's overrides applied.
+ * @throws Error if an override fails and cannot be skipped
+ */
 function renderRelease(
   feed: Feed,
   { template, overrides, revision, pullSecret }: Content,

@@ -1,6 +1,7 @@
 /**
- * The CustomResourceDefinitions. They have only the fields and values that are honored, so the API server reports any other. Everything
- * that a child may write has a maximum size.
+ * This file has the CustomResourceDefinitions of `apps.clusternet.io`. Their schemas contain only the fields and values
+ * that Flotilla supports, so that the API server reports all others. Every field that a child cluster may write has a
+ * maximum size.
  */
 import type { ResourceType } from '@flotilla/api-client';
 import {
@@ -35,9 +36,15 @@ const base64 = { ...longText, format: 'byte' };
 const matching = (pattern: string, maxLength: number) => ({ ...longText, pattern, maxLength });
 const firstOf = (...values: readonly string[]) => ({ ...enumSchema(...values), default: values[0] });
 const each = (names: readonly string[], schema: object) => Object.fromEntries(names.map((name) => [name, schema]));
-/** Atomic, so that `managedFields` does not grow with the content. */
+/**
+ * The schema of an object with arbitrary fields. It is atomic, so that `managedFields` does not grow with the object's
+ * content.
+ */
 const opaque = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true, 'x-kubernetes-map-type': 'atomic' };
-/** @param rules message → CEL rule */
+/**
+ * Adds CEL validation rules to a schema.
+ * @param rules the CEL rules, keyed by the error message that each rule reports
+ */
 const ruled = (schema: object, rules: Readonly<Record<string, string>>) => ({
   ...schema,
   'x-kubernetes-validations': Object.entries(rules).map(([message, rule]) => ({ rule, message })),
@@ -155,7 +162,8 @@ const chartSpec = (more: object) =>
   objectSchema(
     {
       repo: matching(String.raw`^(https?|oci)://\S+$`, textMaxLength),
-      // Neither a flag nor a path outside helm's working directory.
+      // The pattern ensures that the chart name cannot be read as a Helm flag or as a path outside Helm's working
+      // directory.
       chart: matching(String.raw`^\w[-\w.]*(/\w[-\w.]*)*$`, 253),
       version: text,
       targetNamespace: namespaceName,
@@ -237,7 +245,10 @@ const manifest = {
   },
 };
 
-/** @param columns title → JSONPath */
+/**
+ * Builds the CustomResourceDefinition of one kind.
+ * @param columns the JSONPath of each printer column, keyed by the column's title
+ */
 function define(
   type: Omit<ResourceType, 'model'>,
   properties: object,

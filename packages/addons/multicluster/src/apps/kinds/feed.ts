@@ -1,4 +1,7 @@
-/** Feeds, which name what is deployed, and the identities that are derived from them. */
+/**
+ * This file defines the Feed, a reference to an object that a Subscription deploys, and the IDs and names that are
+ * derived from a feed.
+ */
 import { createHash } from 'node:crypto';
 import { type KubeObject, parseApiVersion, stableJson } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
@@ -16,31 +19,37 @@ export function toFeed({ apiVersion, kind, metadata: { namespace, name } }: Kube
   return { apiVersion, kind, name, ...(namespace && { namespace }) };
 }
 
-/** Such as `apps/Deployment`, or `/Service` in the core group. */
+/** Returns a feed's API group and kind, such as `apps/Deployment`, or `/Service` for the core group. */
 export function formatGroupKind({ apiVersion, kind }: Pick<Feed, 'apiVersion' | 'kind'>): string {
   return `${parseApiVersion(apiVersion).group}/${kind}`;
 }
 
-/** The identity of an object, which is the same in all versions of its kind. */
+/** Returns a string that identifies a feed's object, regardless of the API version. */
 export const feedId = (feed: Feed): string => `${formatGroupKind(feed)}/${feed.namespace ?? ''}/${feed.name}`;
 
-/** For messages. */
+/** Formats a feed for use in messages, such as `Deployment shop/web`. */
 export const feedText = (feed: Feed): string => `${feed.kind} ${nameKey(feed)}`;
 
 export const isChart = (feed: Feed): boolean => formatGroupKind(feed) === `${appsGroup}/HelmChart`;
 
-/** Whether replicas are interchangeable, so that running some of them twice does no harm. */
+/**
+ * Returns true for a Deployment or ReplicaSet. Their replicas are interchangeable, so it is safe to run some of them in
+ * two clusters at once.
+ */
 export const isStateless = (feed: Feed): boolean =>
   ['apps/Deployment', 'apps/ReplicaSet'].includes(formatGroupKind(feed));
 
 export const isDivisible = (feed: Feed): boolean => isStateless(feed) || formatGroupKind(feed) === 'apps/StatefulSet';
 
-/** 64 bits, in hexadecimal. */
+/** Returns the first 64 bits of the SHA-256 hash of a value's JSON, in hexadecimal. */
 export function shortDigest(value: unknown): string {
   return createHash('sha256').update(stableJson(value)).digest('hex').slice(0, 16);
 }
 
-/** A valid object name that resembles `hint` and is unique for `identity`. */
+/**
+ * Returns a valid object name that consists of the words of `hint` and a digest of `identity`, which makes the name
+ * unique.
+ */
 export function derivedName(hint: string, identity: string): string {
   const words =
     hint

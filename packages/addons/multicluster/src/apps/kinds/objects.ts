@@ -1,20 +1,26 @@
-/** The kinds of `apps.clusternet.io`. docs/multicluster.md lists the fields that Clusternet does not have. */
+/**
+ * This file declares the types of the kinds in the API group `apps.clusternet.io`. docs/multicluster.md lists the
+ * fields that Flotilla adds to those of Clusternet.
+ */
 import type { Condition, KubeObject, LabelSelector, PodTemplateSpec, Toleration } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 import { type Feed, appsGroup } from './feed.ts';
 
 /** The namespace of all Manifests. */
 export const reservedNamespace = 'clusternet-reserved';
-/** Maximum size of a template as JSON: a full ConfigMap fits, and its base64 stays below the store's 1.5 MiB. */
+/**
+ * The maximum size of a template as JSON, in bytes. It is large enough for a full ConfigMap, and small enough that the
+ * base64 encoding stays below the store's limit of 1.5 MiB.
+ */
 export const templateMaxBytes = 1_100_000;
-/** Maximum length of a text in a status. */
+/** The maximum length of a string in a status, in characters. */
 export const textMaxLength = 1024;
 
 export interface Manifest extends KubeObject {
   readonly template: KubeObject;
 }
 
-/** The fields of a template that matter if it is divisible. */
+/** The fields of a workload template that are needed to divide its replicas among clusters. */
 export interface Workload extends KubeObject {
   readonly spec?: {
     readonly replicas?: number;
@@ -35,7 +41,10 @@ export interface SubscriptionSpec {
   readonly schedulingStrategy?: 'Replication' | 'Dividing';
   readonly dividingScheduling?: { readonly type?: 'Static' | 'Dynamic' };
   readonly schedulingBySubGroup?: boolean;
-  /** Among the waiting Subscriptions of a namespace, the highest is scheduled first. Default: 0. */
+  /**
+   * The scheduling priority. Among the waiting Subscriptions of a namespace, the one with the highest priority is
+   * scheduled first. Default: 0.
+   */
   readonly priority?: number;
   readonly clusterTolerations?: readonly Toleration[];
   readonly rollout?: { readonly maxConcurrentClusters?: number };
@@ -72,7 +81,7 @@ export interface SubscriptionStatus {
   readonly completedReleases: number;
   readonly aggregatedStatuses: readonly AggregatedStatus[];
   readonly conditions: readonly Condition[];
-  /** The fields that were left out to keep the object small. */
+  /** The names of the status fields that were omitted to keep the Subscription object small. */
   readonly omitted?: readonly string[];
 }
 
@@ -81,42 +90,55 @@ export interface Subscription extends KubeObject {
   readonly status?: SubscriptionStatus;
 }
 
-/** A cluster's part of a divided feed. */
+/** The replicas that one cluster is assigned of a workload that is divided among clusters. */
 export interface Share {
   readonly replicas: number;
-  /** Further replicas that it runs for clusters that are away. */
+  /** Additional replicas that this cluster runs on behalf of clusters that have the role `Away`. */
   readonly failover: number;
-  /** True until the first predictions are in. */
+  /** True until the clusters have reported their first capacity predictions. */
   readonly isPending?: boolean;
-  /** True if `replicas` is more than the exact share by weight. The clusters take turns at that. */
+  /**
+   * True if `replicas` was rounded up from the cluster's exact share by weight. Clusters take turns at getting the
+   * extra replica.
+   */
   readonly isRoundedUp?: boolean;
-  /** Further replicas that it keeps until those that replace them in other clusters are ready. */
+  /** Additional replicas that this cluster keeps running until their replacements in other clusters are ready. */
   readonly retained?: number;
-  /** The number of its replicas that are not ready yet, and for which another cluster retains its own. */
+  /**
+   * The number of this cluster's new replicas that are not ready yet, and for which another cluster still keeps its old
+   * replicas running.
+   */
   readonly awaited?: number;
 }
 
 export const noShare: Share = { replicas: 0, failover: 0 };
 
-/** The number of replicas that a cluster is to have when no replicas are moving. */
+/** Returns the number of replicas that a cluster should run once no replicas are moving between clusters. */
 export const replicasIn = ({ replicas, failover }: Share): number => replicas + failover;
 
-/** The number of replicas that a cluster is told to run now. */
+/** Returns the number of replicas that a cluster should run right now, including retained replicas. */
 export const runningIn = (share: Share): number => replicasIn(share) + (share.retained ?? 0);
 
-/** The scheduler's decision for one Subscription and cluster, which is also all its memory. */
+/**
+ * The spec of a Base: the scheduling decision for one Subscription in one cluster. Bases are the only state that the
+ * multicluster scheduler keeps.
+ */
 export interface BaseSpec {
-  /** Empty while the work is being withdrawn. */
+  /**
+   * The feeds that are deployed to the cluster. The list is empty while the Subscription is being withdrawn from the
+   * cluster.
+   */
   readonly feeds: readonly Feed[];
-  /** Keyed by `feedId`. */
+  /** The cluster's share of each divided feed, keyed by `feedId`. */
   readonly shares?: Readonly<Record<string, Share>>;
-  /** A digest of the subscribers that the shares were computed for. */
+  /** A digest of the Subscription's subscribers at the time when the shares were computed. */
   readonly dividedFor?: string;
-  /** Digests of the selectors whose subgroups the cluster was chosen for. */
+  /** The subgroups for which the cluster was chosen, each identified by a digest of its subscriber's selector. */
   readonly subgroups?: readonly string[];
   /**
-   * `Away`: lost, or back but not yet ready. `StandIn`: outside the subgroups, and bound only while all others are away. A cluster that
-   * is no longer chosen has no role.
+   * The cluster's role in the Subscription. `Member` is the normal role. `Away` means that the cluster is lost, or has
+   * returned but is not ready yet. `StandIn` means that the cluster is not in a chosen subgroup, and is used only while
+   * all chosen clusters are away. A cluster that is no longer chosen has no role.
    */
   readonly role?: 'Member' | 'Away' | 'StandIn';
   readonly preserveResourcesOnDeletion?: boolean;
@@ -126,31 +148,36 @@ export interface Base extends KubeObject {
   readonly spec: BaseSpec;
 }
 
-/** The status that agents report for both kinds of release. */
+/** The status that an agent reports for a Description or a HelmRelease. */
 export interface ReleaseStatus {
   readonly observedGeneration?: number | undefined;
-  /** A withdrawn release is `ready` once its work is removed. */
+  /** The health of the deployed objects. A withdrawn release is `ready` once its objects have been removed. */
   readonly state?: 'ready' | 'waiting' | 'failed';
   readonly phase?: string;
   readonly reason?: string | undefined;
   readonly manifestStatuses?: readonly (Feed & { readonly observedStatus: ReplicaStatus })[];
-  /** The number of replicas that the cluster can hold, including those that run. */
+  /** The predicted number of replicas that fit into the cluster, including the replicas that are already running. */
   readonly capacity?: number | undefined;
 }
 
-/** The fields of a release that change without a rollout. */
+/**
+ * The spec fields of a release that the hub changes immediately, without waiting for the cluster's turn in a rollout.
+ */
 export interface Directives {
   /** Replaces the template's `spec.replicas`. */
   readonly replicas?: number | undefined;
-  /** Asks for `status.capacity`. Without `replicas`, nothing is applied yet. */
+  /** Makes the agent report `status.capacity`. If `replicas` is unset, the agent does not apply the workload yet. */
   readonly predict?: boolean | undefined;
-  /** Set when a lost cluster is back. The new generation invalidates the status from before the loss. */
+  /**
+   * Set when a lost cluster has returned. Setting it increments the release's generation, which invalidates the status
+   * from before the outage.
+   */
   readonly recheck?: boolean | undefined;
-  /** Tells the agent to remove the work. Deleting a release removes nothing. */
+  /** Instructs the agent to remove the deployed objects. Deleting the release itself does not remove them. */
   readonly withdrawn?: boolean | undefined;
 }
 
-/** One feed in one cluster: a Description or a HelmRelease. */
+/** The deployment of one feed to one cluster: either a Description or a HelmRelease. */
 export interface Release extends KubeObject {
   readonly spec: Directives;
   readonly status?: ReleaseStatus;
@@ -238,14 +265,14 @@ export const helmReleases = typeOf<HelmRelease>('HelmRelease');
 export const localizations = typeOf<OverrideSet>('Localization');
 export const globalizations = { ...typeOf<OverrideSet>('Globalization'), namespaced: false };
 
-/** The status of a release, unless it is about an earlier spec. */
+/** Returns a release's status, or undefined if the status describes an earlier generation. */
 export function currentStatus(release: Release | undefined): ReleaseStatus | undefined {
   return release?.status?.observedGeneration === release?.metadata.generation ? release?.status : undefined;
 }
 
 export const isReady = (release: Release | undefined): boolean => currentStatus(release)?.state === 'ready';
 
-/** Oldest first; ties go by name. */
+/** Compares two objects for sorting them oldest first, and by name if they were created at the same time. */
 export function byAge({ metadata: a }: KubeObject, { metadata: b }: KubeObject): number {
   return `${a.creationTimestamp}/${a.name}` < `${b.creationTimestamp}/${b.name}` ? -1 : 1;
 }

@@ -1,6 +1,9 @@
 /**
- * The rights of the hub and of a child, and the admission policies that keep the hub from doing for a user what the user may not do.
- * A *fleet administrator* is whoever may create Descriptions in all namespaces, and so can deploy anything anywhere.
+ * This file defines the RBAC rules of the hub and of a child cluster's agent, and the admission policies that prevent
+ * users from escalating their privileges through the hub.
+ *
+ * A *fleet administrator* is a user who may create Descriptions in all namespaces, and who can therefore deploy
+ * anything to any cluster.
  */
 import type { rbacV1 } from '@flotilla/api';
 import { appsGroup } from './feed.ts';
@@ -17,7 +20,7 @@ export const appsHubRules: readonly rbacV1.PolicyRule[] = [
   },
   { verbs: ['update'], apiGroups, resources: ['subscriptions/status'] },
   { verbs: [...reads, 'create', 'patch', 'delete'], apiGroups, resources: ['bases', 'descriptions', 'helmreleases'] },
-  // The pull secrets of charts.
+  // The hub needs access to Secrets to copy the pull secrets of charts to the clusters' namespaces.
   { verbs: ['get', 'create', 'patch', 'delete'], apiGroups: [''], resources: ['secrets'] },
   { verbs: ['create', 'patch', 'update'], apiGroups: [''], resources: ['events'] },
 ];
@@ -28,7 +31,10 @@ export const shadowRules: readonly rbacV1.PolicyRule[] = [
   { verbs: ['create'], apiGroups: ['authorization.k8s.io'], resources: ['subjectaccessreviews'] },
 ];
 
-/** In its own namespace. A child creates nothing, and writes no spec. */
+/**
+ * The RBAC rules of a child cluster's agent in its own namespace in the parent. The agent cannot create objects or
+ * change a spec.
+ */
 export const appsChildRules: readonly rbacV1.PolicyRule[] = [
   { verbs: reads, apiGroups, resources: ['descriptions', 'helmreleases'] },
   { verbs: ['update'], apiGroups, resources: ['descriptions/status', 'helmreleases/status'] },
@@ -36,8 +42,9 @@ export const appsChildRules: readonly rbacV1.PolicyRule[] = [
 ];
 
 /**
- * With these a tenant could lift the limits that a child has set on its namespace, lead a Service to another namespace's pods, or
- * mislead the child's scheduler. The role `edit` can't write them either.
+ * The kinds that only a fleet administrator may deploy. With them, a tenant could lift the limits that a child cluster
+ * has set on the tenant's namespace, point a Service at another namespace's pods, or mislead the child's scheduler. The
+ * built-in role `edit` cannot write these kinds either.
  */
 export const privilegedKinds = [
   'HelmChart',
@@ -49,13 +56,17 @@ export const privilegedKinds = [
   'EndpointSlice',
   'CSIStorageCapacity',
 ];
-/** The right that makes a fleet administrator, as the attributes of a SubjectAccessReview. */
+/** The permission that makes a user a fleet administrator, as the resource attributes of a SubjectAccessReview. */
 export const fleetRight = { verb: 'create', group: appsGroup, resource: 'descriptions' };
 const isFleetAdministrator = `authorizer.group('${fleetRight.group}').resource('${fleetRight.resource}').check('${fleetRight.verb}').allowed()`;
 export const onlyAdministrators = `only a user who may create descriptions.${appsGroup} in all namespaces may`;
 const forAdministrators = { [`${onlyAdministrators} write this kind`]: isFleetAdministrator };
 
-/** @param checks message → expression. They are skipped for updates that leave the spec alone, such as the garbage collector's. */
+/**
+ * Builds a ValidatingAdmissionPolicy. The policy skips updates that do not change the spec, such as those of the
+ * garbage collector.
+ * @param checks the CEL expressions, keyed by the error message that each one reports
+ */
 function policy(
   name: string,
   resources: readonly string[],
@@ -89,10 +100,11 @@ export const appsPolicies = [
   policy('subscriptions', ['subscriptions'], {
     [`${onlyAdministrators} subscribe to a ${privilegedKinds.join(', ')}, or to a feed outside the Subscription's namespace`]: `object.spec.feeds.all(f, !(f.kind in ${JSON.stringify(privilegedKinds)}) && 'namespace' in f && f['namespace'] == request.namespace) || ${isFleetAdministrator}`,
   }),
-  // A forged ManagedCluster would be sent the templates of others. Updates need no check: these exist only in children's namespaces.
+  // Only administrators may create these kinds, because a forged ManagedCluster would receive other users' templates.
+  // Updates need no check, because these objects exist only in the child clusters' namespaces.
   policy('fleet', ['managedclusters', 'bases', 'descriptions', 'helmreleases'], forAdministrators, ['CREATE']),
   policy('helmcharts', ['helmcharts'], {
-    // A chart may contain any object.
+    // Only administrators may write HelmCharts, because a chart can contain objects of any kind.
     ...forAdministrators,
     'this user may not read the chartPullSecret':
       "!object.spec.?chartPullSecret.?name.hasValue() || authorizer.group('').resource('secrets').namespace(object.spec.chartPullSecret[?'namespace'].orValue(request.namespace)).name(object.spec.chartPullSecret.name).check('get').allowed()",

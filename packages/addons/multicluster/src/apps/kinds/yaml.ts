@@ -1,8 +1,11 @@
-/** Reads the YAML of overrides and of rendered charts. */
+/** This file parses the YAML in overrides and in rendered Helm charts. */
 import { kubernetesYaml } from '@flotilla/base';
 import { parseAllDocuments } from 'yaml';
 
-/** The values of all documents. @throws Error for a syntax error */
+/**
+ * Parses a YAML stream, and returns the value of each document.
+ * @throws Error if the text has a syntax error
+ */
 export function parseYaml(text: string): readonly unknown[] {
   return parseAllDocuments(text, { ...kubernetesYaml, uniqueKeys: false, prettyErrors: false }).map((document) => {
     if (document.errors[0]) throw document.errors[0];

@@ -1,8 +1,13 @@
-/** Dividing a number of replicas. All lists have one entry per cluster. */
+/**
+ * This file has the algorithms that divide a number of replicas among clusters. All arrays have one entry per cluster.
+ */
 
 export const sum = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
 
-/** Rounds the proportional shares down, and gives the rest one each to the largest remainders. */
+/**
+ * Divides `total` in proportion to `weights` by the largest remainder method: each share is rounded down, and the
+ * leftover replicas go to the shares with the largest remainders, one each.
+ */
 function apportion(total: number, weights: readonly number[]): readonly number[] {
   const all = sum(weights);
   if (all === 0) return weights;
@@ -12,22 +17,25 @@ function apportion(total: number, weights: readonly number[]): readonly number[]
   return shares.map((share) => Math.floor(share.exact) + (roundedUp.has(share) ? 1 : 0));
 }
 
-/** Decides between clusters that have an equal claim to a replica. */
+/** The data for deciding which cluster gets a replica when several clusters have an equal claim to it. */
 export interface TieBreak {
-  /** A cluster that already runs the replica keeps it. */
+  /** The current replica count of each cluster. In a tie, a cluster that already runs the replica keeps it. */
   readonly present: readonly number[];
-  /** Otherwise the lowest rank wins. */
+  /** Returns a cluster's rank. If `present` does not settle a tie, the cluster with the lowest rank wins. */
   readonly rankOf: (cluster: number) => number;
 }
 
 /**
- * Divides by Webster's method: a cluster's nth replica costs (n - 1/2) / weight, and the cheapest replicas are placed. A larger total only
- * adds replicas to that choice, so no cluster shrinks, as one can when remainders are rounded. 7 at 1:2 gives 2 and 5.
+ * Divides `total` replicas by weight with Webster's method: a cluster's nth replica costs (n - 1/2) / weight, and the
+ * `total` cheapest replicas are placed. Increasing the total therefore never reduces a cluster's share, which can
+ * happen when remainders are rounded. For example, 7 replicas at weights 1:2 give 2 and 5.
  */
 export function byWeight(total: number, weights: readonly number[], { present, rankOf }: TieBreak): readonly number[] {
   const all = sum(weights);
   if (all === 0) return weights;
-  // Each share is within half a replica of the exact share of a total that differs by at most half a replica per cluster.
+  // Only the replicas between a lower and an upper bound of each share need to be compared. The bounds hold because
+  // each share is within half a replica of its exact proportion of an adjusted total, which differs from `total` by at
+  // most half a replica per cluster.
   const exactShare = (weight: number, sign: number): number => ((total + (sign * weights.length) / 2) * weight) / all;
   const shares = weights.map((weight) => Math.max(0, Math.floor(exactShare(weight, -1))));
   const claims = weights.flatMap((weight, cluster) => {
@@ -43,7 +51,7 @@ export function byWeight(total: number, weights: readonly number[], { present, r
   const tied = claims.filter(({ cost }) => cost === highestCost);
   const running = tied.filter(({ isRunning }) => isRunning);
   const cheaper = claims.filter(({ cost }) => cost < highestCost);
-  // Ranks are costly, and are not needed while nothing changes.
+  // Sorting by rank is skipped if the running replicas already settle the tie, because ranks are expensive to compute.
   const byRank = (some: typeof claims) =>
     cheaper.length + running.length === rest ? some : some.toSorted((a, b) => rankOf(a.cluster) - rankOf(b.cluster));
   const placed = [...cheaper, ...byRank(running), ...byRank(tied.filter(({ isRunning }) => !isRunning))];
@@ -52,8 +60,9 @@ export function byWeight(total: number, weights: readonly number[], { present, r
 }
 
 /**
- * Divides only the change, so running replicas stay: growth in proportion to the free capacity and never beyond it, shrinking in
- * proportion to the present counts.
+ * Returns each cluster's replica count for a new total. Only the difference from `present` is divided, so that running
+ * replicas do not move. New replicas are added in proportion to free capacity and never beyond it, and replicas are
+ * removed in proportion to the current counts.
  */
 export function byCapacity(
   total: number,
@@ -66,7 +75,10 @@ export function byCapacity(
   return present.map((count, i) => count + Math.sign(change) * (steps[i] ?? 0));
 }
 
-/** Reaches the total of `ideal` by only adding or only removing replicas, where `present` differs from it. */
+/**
+ * Returns replica counts that have the same total as `ideal`. Starting from `present`, it either only adds replicas to
+ * clusters that are below their ideal count, or only removes replicas from clusters that are above it.
+ */
 export function moveTowardsIdeal(ideal: readonly number[], present: readonly number[]): readonly number[] {
   const change = sum(ideal) - sum(present);
   const gaps = present.map((count, i) => Math.max(0, Math.sign(change) * ((ideal[i] ?? 0) - count)));

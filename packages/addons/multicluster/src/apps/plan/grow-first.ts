@@ -1,29 +1,31 @@
 /**
- * When replicas of a stateless feed move, the old cluster keeps each of them until its replacement is ready. Pure: the state of a move
- * is in the shares. Four replicas go from 4:0 to 1:3 like this:
+ * When replicas of a stateless workload move between clusters, the old cluster keeps each replica until its replacement
+ * is ready. The functions in this file are pure: the progress of a move is stored in the shares. For example, four
+ * replicas move from 4:0 to 1:3 between clusters a and b like this:
  *
  *     ready in b   a                b
  *     0            1, retained 3    3, awaited 3
  *     2            1, retained 1    3, awaited 1
  *     3            1                3
  *
- * Only replicas that were added during the move are awaited, so an unhealthy cluster does not hold up a plain scale-down.
+ * A move waits only for replicas that were added during the move, so that an unhealthy cluster does not block a plain
+ * scale-down.
  */
 import { type Release, type Share, currentStatus, isReady, replicasIn, runningIn } from '../kinds/objects.ts';
 import { sum } from './divide.ts';
 
-/** One cluster's part in the division of a feed. */
+/** The current and the desired share of one cluster in a divided feed, along with the cluster's state. */
 export interface Holding {
   readonly before: Share;
-  /** The share that the cluster is to have when the move is over. */
+  /** The share that the cluster should have when the move is complete. */
   readonly wanted: Share;
   readonly release: Release | undefined;
   readonly isLost: boolean;
 }
 
 /**
- * Returns the wanted shares, with `retained` and `awaited` while replicas move.
- * @param unplaced the number of replicas that no cluster can take yet
+ * Returns each cluster's wanted share, with `retained` and `awaited` set while replicas are moving.
+ * @param unplaced the number of replicas for which no cluster has capacity yet
  */
 export function growFirst(holdings: readonly Holding[], unplaced: number): readonly Share[] {
   const awaited = holdings.map(countAwaited);
@@ -33,7 +35,7 @@ export function growFirst(holdings: readonly Holding[], unplaced: number): reado
     missing -= count;
     return count;
   };
-  // Replicas that are ready are retained first.
+  // Surplus replicas that are ready are retained in preference to those that are not ready.
   const serving = holdings.map((holding) =>
     retain(Math.min(countSurplus(holding), countReady(holding.release) - replicasIn(holding.wanted))),
   );
@@ -58,6 +60,6 @@ function countAwaited({ before, wanted, release, isLost }: Holding): number {
 function countReady(release: Release | undefined): number {
   if (!release || release.spec.withdrawn) return 0;
   const available = currentStatus(release)?.manifestStatuses?.[0]?.observedStatus.availableReplicas ?? 0;
-  // Under an autoscaler, a ready workload may have fewer replicas than its share.
+  // A ready release counts with its full share, because an autoscaler may have scaled the workload below that share.
   return isReady(release) ? (release.spec.replicas ?? available) : available;
 }

@@ -1,4 +1,6 @@
-/** Localizations and Globalizations: their order, and what they make of a template. Pure. */
+/**
+ * This file has the pure functions that sort Localizations and Globalizations and apply their overrides to a template.
+ */
 import {
   ApiError,
   type KubeObject,
@@ -16,7 +18,10 @@ import { type HelmChart, type Override, type OverrideSet, byAge } from '../kinds
 import { parseYaml } from '../kinds/yaml.ts';
 import type { Site } from './schedule.ts';
 
-/** The sets that select the cluster: Globalizations before Localizations, each by rising priority, and then by age. */
+/**
+ * Returns the override sets that select the cluster, in the order in which they are applied: Globalizations before
+ * Localizations, then by ascending priority, and then oldest first.
+ */
 export function inOverrideOrder(sets: readonly OverrideSet[], { labels }: Site): readonly OverrideSet[] {
   const level = ({ metadata }: OverrideSet): number => (metadata.namespace ? 1 : 0);
   return sets
@@ -26,14 +31,17 @@ export function inOverrideOrder(sets: readonly OverrideSet[], { labels }: Site):
 
 export interface Overridden {
   readonly object: KubeObject;
-  /** The values of a chart. */
+  /** The Helm values, if the object is a HelmChart. */
   readonly values: unknown;
 }
 
 export interface OverrideFailure {
   readonly set: OverrideSet;
   readonly message: string;
-  /** A JSON patch with a missing path is skipped, as in Clusternet. After any other failure the result must not be deployed. */
+  /**
+   * True if the override was skipped because its JSON patch refers to a missing path, as in Clusternet. After any other
+   * failure, the result must not be deployed.
+   */
   readonly isSkipped: boolean;
 }
 
@@ -78,7 +86,10 @@ function credentialUse(chart: KubeObject): unknown {
   return chartPullSecret?.name && { chartPullSecret, repo };
 }
 
-/** Unlike a merge patch, this keeps nulls: they tell Helm to drop a default of the chart. */
+/**
+ * Recursively merges `more` into Helm values. Unlike a merge patch, it keeps null values, because null makes Helm
+ * remove one of the chart's defaults.
+ */
 function mergeValues(values: unknown, more: unknown): unknown {
   if (!isRecord(values) || !isRecord(more)) return more;
   return {
@@ -87,7 +98,10 @@ function mergeValues(values: unknown, more: unknown): unknown {
   };
 }
 
-/** Changes the JSON or YAML text in a string field. */
+/**
+ * Returns a copy of the object in which `change` has been applied to the JSON or YAML document in the string field at
+ * `fieldPath`.
+ */
 function changeField(
   object: KubeObject,
   { fieldPath: path = '', fieldFormat }: Override,

@@ -1,18 +1,31 @@
-/** Clusters with an equal claim to a replica take turns: it goes to the one with the fewest shares that are rounded up. */
+/**
+ * Breaks ties between clusters that have an equal claim to a leftover replica. The replica goes to the cluster with the
+ * fewest rounded-up shares, so that clusters take turns.
+ */
 import { type Feed, feedId, shortDigest } from '../kinds/feed.ts';
 import type { BaseSpec, Share } from '../kinds/objects.ts';
 
 export interface RemainderTurns {
-  /** Returns the rank of each cluster, by its index, for a replica of this feed. */
+  /**
+   * Returns a function that maps a cluster's index to its rank for a leftover replica of this feed. The lowest rank
+   * wins.
+   */
   ranksFor(feed: Feed): (cluster: number) => number;
-  /** Counts a feed's new shares, in place of its old ones, for the feeds that are divided after it. */
+  /**
+   * Replaces a feed's old shares with its new shares in the counts of rounded-up shares, so that feeds that are divided
+   * later take them into account.
+   */
   record(feed: Feed, shares: readonly Share[]): void;
 }
 
 export const countRoundedUp = (base: BaseSpec | undefined): number =>
   Object.values(base?.shares ?? {}).filter(({ isRoundedUp }) => isRoundedUp).length;
 
-/** @param countElsewhere is called at most once for each cluster, and only if there is a tie */
+/**
+ * Creates the tie-breaker for the feeds of one Subscription.
+ * @param countElsewhere returns a cluster's number of rounded-up shares in other Subscriptions. It is called at most
+ *   once per cluster, and only if there is a tie.
+ */
 export function remainderTurns<T extends { readonly base: BaseSpec | undefined }>(
   clusters: readonly T[],
   countElsewhere: (cluster: T) => number,
@@ -21,7 +34,8 @@ export function remainderTurns<T extends { readonly base: BaseSpec | undefined }
   let elsewhere: readonly number[] | undefined;
   return {
     ranksFor(feed) {
-      // Subscriptions that are scheduled at the same moment see the same counts, so each feed begins at a cluster of its own.
+      // Each feed starts at a different cluster, chosen by a hash. Otherwise Subscriptions that are scheduled at the
+      // same time would see the same counts and all pick the same cluster.
       const offset = parseInt(shortDigest(feedId(feed)).slice(0, 8), 16);
       return (i) => {
         elsewhere ??= clusters.map(countElsewhere);

@@ -1,6 +1,7 @@
 /**
- * The releases that each cluster should have, and which clusters may get new content now. Pure, and without a memory: how far a
- * rollout has come is read from the revisions of the releases.
+ * This file computes which releases each cluster should have, and which clusters may receive new content at this point
+ * of a rollout. The functions are pure and keep no state: a rollout's progress is derived from the revisions of the
+ * releases.
  */
 import type { KubeObject, Secret } from '@flotilla/api';
 import { type Feed, feedId, isStateless } from '../kinds/feed.ts';
@@ -19,25 +20,34 @@ import { type Site, isDynamic } from './schedule.ts';
 
 export const revisionAnnotation = 'multicluster.flotilla.dev/revision';
 
-/** Orders the updates of a Subscription's releases. */
+/**
+ * The annotation on a release that holds the number of the rollout step in which the release was last updated. It shows
+ * the order in which a Subscription's clusters were updated.
+ */
 export const stepAnnotation = 'multicluster.flotilla.dev/step';
 
 export const lastRolloutStep = ({ releases }: Site): number =>
   Math.max(0, ...[...releases.values()].map(({ metadata }) => Number(metadata.annotations?.[stepAnnotation]) || 0));
 
-/** The inputs of a release. */
+/** The inputs from which a release is rendered. */
 export interface Content {
   readonly template: KubeObject;
   readonly overrides: readonly OverrideSet[];
   readonly pullSecret?: Secret;
-  /** A digest of all but the `ApplyLater` overrides, which therefore wait for the next change of the rest. */
+  /**
+   * A digest of the content, excluding `ApplyLater` overrides. Changes to those overrides are therefore deployed only
+   * when some other part of the content changes.
+   */
   readonly revision: string;
 }
 
 export interface Delivery {
   readonly feed: Feed;
   readonly release: Release | undefined;
-  /** The content that the release does not have yet. A missing template leaves its releases as they are. */
+  /**
+   * The new content to deliver, or undefined if the release is up to date. It is also undefined if the template is
+   * missing, so that existing releases stay unchanged.
+   */
   readonly update: Content | undefined;
   readonly directives: Directives;
 }
@@ -45,7 +55,7 @@ export interface Delivery {
 export interface SitePlan {
   readonly site: Site;
   readonly base: BaseSpec;
-  /** Keyed by `feedId`. */
+  /** The planned delivery of each of the cluster's feeds, keyed by `feedId`. */
   readonly deliveries: ReadonlyMap<string, Delivery>;
   /** Releases of feeds that the cluster should no longer have. */
   readonly surplus: readonly Release[];
@@ -70,7 +80,8 @@ export function planSite(
     deliveries.set(id, { feed, release, update: isCurrent ? undefined : content, directives: directives ?? {} });
   }
   const surplus = [...site.releases].flatMap(([id, release]) => (deliveries.has(id) ? [] : [release]));
-  // Feeds without a template are in no budget, so they are not stored.
+  // Feeds that have neither a template nor a release are left out of the Base, because the namespace's size limit would
+  // not account for them.
   const feeds = [...deliveries.values()].flatMap(({ feed, release, update }) => (release || update ? [feed] : []));
   return { site, base: { ...base, feeds }, deliveries, surplus };
 }
@@ -86,12 +97,15 @@ function isOutdated({ deliveries, surplus }: SitePlan): boolean {
 }
 
 /**
- * The clusters that must keep their old content for now.
+ * Returns the plans of the clusters that must keep their old content for now. The rules are:
  *
- * - An updated cluster takes a slot until it is healthy, even if it is lost: the update may be the cause. A failure takes all slots.
- * - But it holds up no cluster that was updated after it, so a rollback does not wait for those that the bad version never reached.
- * - Broken clusters go first, so that a fix reaches them, and a second bad version breaks no second cluster.
- * - Lost clusters wait for their return. A cluster that has nothing yet never waits.
+ * - An updated cluster occupies one of the `maxConcurrentClusters` slots until it is healthy. This holds even if the
+ *   cluster is lost, because the update may be the cause. A cluster with a failed release occupies all slots.
+ * - Such a cluster does not block clusters whose last update came after its own. A rollback therefore does not wait for
+ *   clusters that the bad version never reached.
+ * - Broken clusters are updated first, so that a fix reaches them, and so that a second bad version does not break a
+ *   second cluster.
+ * - Lost clusters are not updated until they return. A cluster that has no releases yet is never held back.
  */
 export function heldBack({ rollout }: SubscriptionSpec, plans: readonly SitePlan[]): ReadonlySet<SitePlan> {
   if (!rollout) return new Set();

@@ -1,11 +1,13 @@
 /**
- * The scheduler: which clusters a Subscription is bound to, and their shares of its replicas. Pure.
+ * This file is the multicluster scheduler. Its pure functions decide which clusters a Subscription is bound to, and
+ * each cluster's share of the replicas.
  *
- * A lost cluster may be running, so it stays bound and keeps its share. Others run its stateless replicas *in addition*, until it is
- * back and reports them ready. With 6 replicas at 1:1:1:
+ * A lost cluster may still be running, so it stays bound and keeps its share. The other clusters run its stateless
+ * replicas *in addition* to their own, until it returns and reports its replicas ready. With 6 replicas and clusters a,
+ * b and c at weights 1:1:1:
  *
- *     all well   2    2    2
- *     c is away  2+1  2+1  2
+ *     all healthy  2    2    2
+ *     c is away    2+1  2+1  2
  */
 import { type Taint, matchesLabels, compileLabelSelector, tolerates } from '@flotilla/api';
 import { type Feed, shortDigest, feedId, feedText, formatGroupKind, isDivisible, isStateless } from '../kinds/feed.ts';
@@ -22,7 +24,7 @@ import { byCapacity, byWeight, moveTowardsIdeal, sum } from './divide.ts';
 import { growFirst } from './grow-first.ts';
 import { type RemainderTurns, remainderTurns } from './remainder-turns.ts';
 
-/** A cluster, with what it has of one Subscription. */
+/** A managed cluster, together with its Base and its releases for one Subscription. */
 export interface Site {
   readonly namespace: string;
   readonly name: string;
@@ -31,11 +33,11 @@ export interface Site {
   readonly taints: readonly Taint[];
   readonly isLost: boolean;
   readonly base: BaseSpec | undefined;
-  /** Keyed by `feedId`. */
+  /** The Subscription's releases in this cluster, keyed by `feedId`. */
   readonly releases: ReadonlyMap<string, Release>;
 }
 
-/** The reason and message of a Subscription that is not ready. */
+/** Explains why a Subscription is not ready: the reason and message for its Ready condition. */
 export interface Problem {
   readonly reason: string;
   readonly message: string;
@@ -43,26 +45,35 @@ export interface Problem {
 
 export interface Schedule {
   readonly bindings: ReadonlyMap<Site, BaseSpec>;
-  /** Clusters that are no longer chosen, but retain replicas until those are ready elsewhere. They get no new content. */
+  /**
+   * The Bases of clusters that are no longer chosen, but that keep replicas running until their replacements in other
+   * clusters are ready. These clusters get no new content.
+   */
   readonly leaving: ReadonlyMap<Site, BaseSpec>;
   readonly problems: readonly Problem[];
 }
 
 export interface ScheduleInput {
   readonly spec: SubscriptionSpec;
-  /** Sorted by name. */
+  /** All managed clusters, sorted by name. */
   readonly sites: readonly Site[];
-  /** Undefined if the template is missing. */
+  /** Returns the replica count in a feed's template, or undefined if the template is missing. */
   readonly replicasOf: (feed: Feed) => number | undefined;
   /** Returns the number of a cluster's shares in other Subscriptions that are rounded up. */
   readonly roundedUpElsewhere: (site: Site) => number;
   readonly nowMs: number;
 }
 
-/** The time that a cluster has for its first prediction. After that, replicas are divided without it. */
+/**
+ * How long the scheduler waits for a cluster's first capacity prediction. After this timeout, replicas are divided
+ * among the other clusters.
+ */
 export const predictionTimeoutMs = 5000;
 
-/** The kinds that a stand-in gets beside the stateless workloads. None of them runs anything. */
+/**
+ * Matches the kinds that a stand-in cluster receives in addition to the stateless workloads. None of these kinds runs
+ * any pods.
+ */
 const passiveKinds =
   /^(\/(Namespace|Service|ServiceAccount|ConfigMap|Secret)$|(rbac\.authorization|networking|scheduling)\.k8s\.io\/)/;
 
@@ -80,7 +91,8 @@ export function scheduleSubscription(input: ScheduleInput): Schedule {
   const { spec, sites, replicasOf } = input;
   const isDividing =
     isDynamic(spec) || (spec.schedulingStrategy === 'Dividing' && spec.subscribers.some(({ weight }) => weight));
-  // A lost cluster with all replicas of a replicated StatefulSet would leave none to the others, so dividing waits for it.
+  // A StatefulSet that was replicated so far is not divided while one of its clusters is lost. That cluster may still
+  // run all the replicas, which would leave none for the other clusters.
   const mustWait = (feed: Feed): boolean => sites.some((site) => site.base?.role && mayRunUnseen(site, feed));
   const hasCount = (feed: Feed): boolean =>
     (replicasOf(feed) !== undefined && !mustWait(feed)) || sites.some(({ base }) => base?.shares?.[feedId(feed)]);
@@ -147,16 +159,25 @@ function repels(spec: SubscriptionSpec, { taints }: Site, effect: string): boole
   return taints.some((taint) => taint.effect === effect && !tolerates(spec.clusterTolerations ?? [], taint));
 }
 
-/** A `NoExecute` taint withdraws the work at once, so that an administrator can end a move that never finishes. */
+/**
+ * Returns true if a cluster that is no longer chosen may keep its replicas until they are ready elsewhere. A
+ * `NoExecute` taint forbids this, so that an administrator can end a move that never finishes.
+ */
 const mayRetain = (spec: SubscriptionSpec, site: Site): boolean =>
   site.base !== undefined && !repels(spec, site, 'NoExecute');
 
-/** A feed that was replicated until now starts from what runs. */
+/**
+ * Returns a cluster's current share of a feed. If the feed was replicated rather than divided so far, a cluster that
+ * runs it starts with all `total` replicas.
+ */
 function shareBefore({ base, releases }: Site, id: string, total: number | undefined): Share {
   return base?.shares?.[id] ?? { ...noShare, replicas: base?.role && releases.has(id) ? (total ?? 0) : 0 };
 }
 
-/** @param movable the feeds that fail over */
+/**
+ * Selects the clusters that a Subscription is bound to, each with its weight and role.
+ * @param movable the feeds whose replicas can fail over to other clusters
+ */
 function chooseMembers(spec: SubscriptionSpec, sites: readonly Site[], movable: readonly Feed[]): readonly Member[] {
   const rank = (site: Site): number => {
     if (site.base?.role) return site.base.role === 'StandIn' ? 1 : 0;
@@ -189,7 +210,10 @@ function chooseMembers(spec: SubscriptionSpec, sites: readonly Site[], movable: 
   return standIn ? [...members, { site: standIn, weight: 0, role: 'StandIn' }] : members;
 }
 
-/** Whether a stateful feed may be running in a lost cluster that no person has declared off. */
+/**
+ * Returns true if a stateful feed may still be running in a lost cluster. That is assumed until an administrator marks
+ * the cluster as shut down with a `NoExecute` taint.
+ */
 function mayRunUnseen({ isLost, taints, releases }: Site, feed: Feed): boolean {
   return (
     isLost && !isStateless(feed) && releases.has(feedId(feed)) && !taints.some(({ effect }) => effect === 'NoExecute')
@@ -225,7 +249,8 @@ function divide(
   const column = (among: (member: Member) => boolean, valueOf: (member: Member, i: number) => number) =>
     members.map((member, i) => (among(member) ? valueOf(member, i) : 0));
 
-  // A stateful replica in a lost cluster may be running, so it can't be given to another.
+  // A lost cluster keeps its stateful replicas, because they may still be running and must not start in another
+  // cluster.
   const isPinned = ({ site }: Member): boolean => site.isLost && !isStateless(feed);
   const isOpen = (member: Member): boolean => !isPinned(member) && member.role !== 'StandIn';
   const pinned = column(isPinned, (member) => before(member).replicas);
@@ -238,7 +263,7 @@ function divide(
   const ownShares = (): readonly number[] => {
     if (isDynamic(spec)) return byCapacity(wanted, present, isPredicting ? [] : column(isOpen, capacityOf));
     const ideal = byWeight(wanted, ownWeights, { present, rankOf });
-    // Only a change of the subscribers takes a stateful replica from one cluster to another.
+    // Stateful replicas move between clusters only when the Subscription's subscribers have changed.
     const staysPut =
       !isStateless(feed) && members.every(({ site }) => (site.base?.dividedFor ?? dividedFor) === dividedFor);
     return staysPut ? moveTowardsIdeal(ideal, present) : ideal;
@@ -279,7 +304,8 @@ function divide(
 
 function awaitsPrediction({ base, releases }: Site, id: string, nowMs: number): boolean {
   const release = releases.get(id);
-  // A release that could not be created along with its share is not waited for.
+  // If the cluster has a share but no release, creating the release has failed, so the scheduler does not wait for its
+  // prediction.
   if (!release) return !base?.shares?.[id];
   return (
     release.status?.capacity === undefined &&

@@ -1,4 +1,7 @@
-/** The status of a Subscription, summed from its releases. Pure. The last report of a lost cluster counts for nothing. */
+/**
+ * This file has pure functions that aggregate the statuses of a Subscription's releases into the Subscription's status.
+ * The last report of a lost cluster is ignored.
+ */
 import { type Condition, timestamp } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import { type Feed, feedId, feedText } from '../kinds/feed.ts';
@@ -17,7 +20,10 @@ import { sum } from './divide.ts';
 import type { SitePlan } from './rollout.ts';
 import { type Problem, isDynamic } from './schedule.ts';
 
-/** A field that grows with the number of clusters is left out when it has more entries than this. */
+/**
+ * The maximum number of entries in each status field that grows with the number of clusters. A field that would have
+ * more entries is omitted.
+ */
 const maxEntries = { feedStatusDetails: 500, replicas: 10_000, bindingClusters: 2000 };
 
 export interface StatusInput {
@@ -34,7 +40,7 @@ export function subscriptionStatus({ subscription, plans, problems, nowMs }: Sta
   const problem = problems[0] ?? urgency.map((reason) => unfinished.find((one) => one.reason === reason)).find(Boolean);
   const condition = (type: string, isTrue: boolean, { reason, message }: Problem): Condition => {
     const value = isTrue ? 'True' : 'False';
-    // The status has no schema, so its writer may have left anything there.
+    // The stored conditions are read defensively, because the status has no schema and may contain anything.
     const old = [status?.conditions].flat().find((one) => one?.type === type && one.status === value);
     return {
       type,
@@ -109,7 +115,10 @@ function aggregate(
   return { ...feed, feedStatusSummary, feedStatusDetails: details };
 }
 
-/** Clusternet accepts these combinations, and its examples have some, so they can't be rejected. */
+/**
+ * Returns a message that lists the spec fields that have no effect in their current combination, or an empty string.
+ * Such specs cannot be rejected, because Clusternet accepts them and its own examples contain some.
+ */
 function ineffectiveFields(spec: SubscriptionSpec): string {
   const isDividing = spec.schedulingStrategy === 'Dividing';
   const isStatic = isDividing && !isDynamic(spec);

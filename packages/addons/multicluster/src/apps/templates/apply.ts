@@ -1,4 +1,7 @@
-/** `flotilla clusters apply` and `delete`. Clusternet's kinds are written as they are; every other object is a template. */
+/**
+ * This file implements `flotilla clusters apply` and `flotilla clusters delete`. Objects of Clusternet's kinds are
+ * written to the parent directly, and all other objects are stored as templates through the shadow API.
+ */
 import { type KubeObject, applyPatchType, parseApiVersion } from '@flotilla/api';
 import { type ApiClient, type ResourceType, discoverResources, unlessNotFound } from '@flotilla/api-client';
 import { type JsonObject, OperatingError } from '@flotilla/base';
@@ -8,9 +11,9 @@ import { buildManifest, skipsValidation } from './manifest.ts';
 import { isClusternetGroup, shadowVersion } from './shadow-kinds.ts';
 
 export interface ApplyOptions {
-  /** For namespaced objects that name none. */
+  /** The default namespace for namespaced objects that do not specify one. */
   readonly namespace: string;
-  /** Gets one line per object. */
+  /** Called with one line of output for each object. */
   readonly report: (line: string) => void;
 }
 
@@ -20,7 +23,13 @@ interface Destination {
   readonly title: string;
 }
 
-/** @param objects each with apiVersion, kind and name. @throws OperatingError `MANIFEST_INVALID` before anything is written; ApiError */
+/**
+ * Applies objects to the parent cluster with server-side apply, storing them as templates unless they are of
+ * Clusternet's kinds.
+ * @param objects the objects to apply, each with an apiVersion, a kind and a name
+ * @throws OperatingError `MANIFEST_INVALID` if the parent does not know a kind. Nothing has been written in that case.
+ * @throws ApiError if a request fails
+ */
 export async function applyToClusters(
   client: ApiClient,
   objects: readonly JsonObject[],
@@ -50,7 +59,10 @@ export async function deleteFromClusters(
   }
 }
 
-/** Overrides come first and Subscriptions last, so that nothing is deployed without its overrides. */
+/**
+ * Returns an object's position in the apply order. Overrides are applied first and Subscriptions last, so that nothing
+ * is deployed without its overrides.
+ */
 function rank({ kind }: KubeObject): number {
   if (kind === 'Localization' || kind === 'Globalization') return 0;
   return kind === 'Subscription' ? 2 : 1;
@@ -77,7 +89,10 @@ async function destinationsOf(
     });
 }
 
-/** A kind that only the children know has no path in the shadow API, so its Manifest is written directly. */
+/**
+ * Returns the destination for an object whose kind the parent does not know. The shadow API has no path for such a
+ * kind, so the object's Manifest is written directly.
+ */
 function uncheckedDestination(object: KubeObject): Destination {
   const { group } = parseApiVersion(object.apiVersion);
   const problem = `the parent does not know the kind ${object.kind} of ${object.apiVersion}`;

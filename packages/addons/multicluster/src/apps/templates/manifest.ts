@@ -1,4 +1,7 @@
-/** A template is stored in a Manifest, so nothing runs in the parent. */
+/**
+ * This file converts between templates and Manifests. A template is an object to deploy to child clusters. It is stored
+ * wrapped in a Manifest, so that the parent cluster does not run it.
+ */
 import { type KubeObject, parseApiVersion, requestEntityTooLarge } from '@flotilla/api';
 import type { ObjectName } from '@flotilla/api-client';
 import { appsGroup, derivedName } from '../kinds/feed.ts';
@@ -12,20 +15,29 @@ export const skipsValidation = ({ metadata }: KubeObject): boolean =>
 const isSubdomain = (name: string): boolean =>
   name.length <= 253 && name.split('.').every((part) => /^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/.test(part));
 
-/** `<plural>.[<namespace>.]<name>`, as in Clusternet. A name such as `system:viewer` is replaced by a derived one. */
+/**
+ * Returns the namespace and name of a template's Manifest. The name is `<plural>.[<namespace>.]<name>`, as in
+ * Clusternet. If the template's name is not valid there, such as `system:viewer`, a derived name is used.
+ */
 export function manifestName(plural: string, { namespace, name }: ObjectName): ObjectName {
   const prefix = namespace ? `${plural}.${namespace}.` : `${plural}.`;
   return { namespace: reservedNamespace, name: prefix + (isSubdomain(prefix + name) ? name : derivedName(name, name)) };
 }
 
-/** The object without its status, and without the metadata that belongs to one cluster. */
+/**
+ * Returns a copy of the object without its status and without cluster-specific metadata, such as the UID and
+ * resourceVersion.
+ */
 export function stripClusterFields(object: KubeObject): KubeObject {
   const { status: _, ...rest } = object as KubeObject & { readonly status?: unknown };
   const { name, namespace, labels, annotations, finalizers } = object.metadata;
   return { ...rest, metadata: { name, namespace, labels, annotations, finalizers } };
 }
 
-/** @throws ApiError RequestEntityTooLarge */
+/**
+ * Serializes a template as JSON and checks its size.
+ * @throws ApiError RequestEntityTooLarge if the JSON is larger than `templateMaxBytes`
+ */
 export function checkedJson(object: KubeObject): Buffer {
   const json = Buffer.from(JSON.stringify(object));
   if (json.length > templateMaxBytes)
@@ -35,7 +47,10 @@ export function checkedJson(object: KubeObject): Buffer {
 
 const sizes = new WeakMap<KubeObject, number>();
 
-/** For budgets. It includes an allowance for the object around the template. */
+/**
+ * Returns the number of bytes that a template counts toward a namespace's size limits. This is its JSON size plus an
+ * allowance for the object that wraps it.
+ */
 export function storedBytes(template: KubeObject): number {
   const bytes = sizes.get(template) ?? Buffer.byteLength(JSON.stringify(template)) + 2048;
   sizes.set(template, bytes);
@@ -58,7 +73,10 @@ export function buildManifest(plural: string, object: KubeObject): Manifest {
   };
 }
 
-/** The template as the shadow API shows it: with the identity and the version of its Manifest. */
+/**
+ * Returns a Manifest's template as the shadow API serves it, with the Manifest's UID, resourceVersion, creation time
+ * and generation.
+ */
 export function templateIn({
   template,
   metadata: { uid, resourceVersion, creationTimestamp, generation },

@@ -1,6 +1,7 @@
 /**
- * The shadow API: `/apis/shadow/v1alpha1/[namespaces/NAMESPACE/]PLURAL[/NAME[/scale]]`. The API server has authorized the request by
- * its path, so a path that could be read in two ways is not served.
+ * This file serves the shadow API, through which users read and write templates at
+ * `/apis/shadow/v1alpha1/[namespaces/NAMESPACE/]PLURAL[/NAME[/scale]]`. The API server has already authorized each
+ * request based on its path, so ambiguous paths are rejected here.
  */
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -49,11 +50,14 @@ interface Call {
 
 interface Body {
   readonly json: string;
-  /** Empty unless the body is an object. */
+  /** The fields of the parsed body. Empty if the body is not a JSON object. */
   readonly fields: JsonObject;
 }
 
-/** The handler trusts that a request is authenticated and authorized for its path: give it only those from the API server. */
+/**
+ * Returns the HTTP handler of the shadow API. The handler assumes that each request is already authenticated and
+ * authorized for its path, so pass it only requests that come from the API server.
+ */
 export function createShadowApi({ client, clock }: { readonly client: ApiClient; readonly clock: Clock }) {
   const store = createTemplateStore(client, clock);
   const cache = createTtlCache<readonly Kind[]>({ clock, capacity: 1, ttlMs: () => 1000 });
@@ -102,8 +106,10 @@ export function createShadowApi({ client, clock }: { readonly client: ApiClient;
 }
 
 /**
- * An administrator's Subscription may deploy a RoleBinding or a quota from a tenant's namespace, so the tenant must not change its template.
- * @throws ApiError Forbidden
+ * Checks that the requesting user is a fleet administrator. Templates of privileged kinds need this check: an
+ * administrator's Subscription may deploy a RoleBinding or a quota from a tenant's namespace, so the tenant must not be
+ * able to change that template.
+ * @throws ApiError Forbidden if the user is not a fleet administrator
  */
 async function requireFleetAdministrator(client: ApiClient, { request, target }: Call): Promise<void> {
   const { 'x-remote-user': [user] = [], 'x-remote-group': groups } = request.headersDistinct;

@@ -1,4 +1,7 @@
-/** The kinds of the shadow API: the built-in ones, and those of the parent's CustomResourceDefinitions but Clusternet's own. */
+/**
+ * This file determines which kinds the shadow API serves: the built-in kinds, and the kinds of the parent's
+ * CustomResourceDefinitions except Clusternet's own.
+ */
 import {
   type Kind,
   type KubeObject,
@@ -21,7 +24,10 @@ export const isClusternetGroup = (group: string): boolean => group.endsWith('.cl
 export const builtinShadowKinds = (): readonly Kind[] =>
   builtinKinds.kinds.filter(({ resource }) => resource.verbs.includes('watch') && resource.verbs.includes('create'));
 
-/** Oldest first: paths have no group, so a plural belongs to the first kind that had it. */
+/**
+ * Returns the custom kinds that the shadow API serves, oldest first. Shadow API paths contain no group, so if two kinds
+ * have the same plural, the older kind gets it.
+ */
 export async function customShadowKinds(client: ApiClient): Promise<readonly Kind[]> {
   const { items } = await client.resource(customResourceDefinitions).list();
   return items
@@ -30,7 +36,10 @@ export async function customShadowKinds(client: ApiClient): Promise<readonly Kin
     .flatMap((definition) => customKinds(definitionSource(definition, () => definition)));
 }
 
-/** Leaves out the verbs `delete` and `watch`, or the parent's garbage collector would keep a watch on each resource. */
+/**
+ * Returns the discovery document of the shadow API. It omits the verbs `delete` and `watch`, because the parent's
+ * garbage collector would otherwise watch every shadow resource.
+ */
 export function shadowDiscovery(kinds: readonly Kind[]): object {
   const distinct = kinds.filter((kind) => kinds.find(({ plural }) => plural === kind.plural) === kind);
   const resources = distinct.flatMap((served) => {
@@ -51,8 +60,9 @@ export function shadowDiscovery(kinds: readonly Kind[]): object {
 }
 
 /**
- * The kind with the rules of a template: it is validated as if it were created, but stored without defaults. The agent would own
- * those in the child, and a child of another version may not know them.
+ * Returns a variant of a kind with the rules for templates: an object is validated as if it were being created, but is
+ * stored without defaults. Stored defaults would be owned by the agent in the child cluster, and a child with another
+ * Kubernetes version may not know the defaulted fields.
  */
 export function asTemplate(kind: Kind): Kind {
   const { resource } = kind;
@@ -60,7 +70,12 @@ export function asTemplate(kind: Kind): Kind {
   const created = (object: KubeObject): KubeObject => resource.strategy.prepareForCreate(resource.defaults(object));
   const validate = (object: KubeObject) => [
     ...(object.metadata.ownerReferences?.length
-      ? [forbiddenField('metadata.ownerReferences', 'a uid means nothing in another cluster')]
+      ? [
+          forbiddenField(
+            'metadata.ownerReferences',
+            'owner references are not allowed in a template, because UIDs differ between clusters',
+          ),
+        ]
       : []),
     ...(skipsValidation(object)
       ? []

@@ -1,4 +1,7 @@
-/** The verbs of the shadow API, on Manifests. A caller was authorized for one resource and namespace, and is shown no other template. */
+/**
+ * This file implements the verbs of the shadow API on top of Manifests. Each caller is authorized for one resource and
+ * namespace, and never sees templates outside them.
+ */
 import {
   type DeleteOptions,
   type Kind,
@@ -34,7 +37,10 @@ import { configLabel, manifestName, buildManifest, storedBytes, templateIn } fro
 import { asTemplate } from './shadow-kinds.ts';
 
 const maxAttempts = 5;
-/** No ResourceQuota counts templates, and the hub keeps all in memory. */
+/**
+ * The maximum total size of one namespace's templates, in MiB. A limit is needed because no ResourceQuota covers
+ * templates, and the hub keeps all of them in memory.
+ */
 const namespaceMaxMiB = 32;
 
 export type TemplateStore = ReturnType<typeof createTemplateStore>;
@@ -54,7 +60,10 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
   };
 
   const usages = createTtlCache<{ bytes: number }>({ clock, capacity: 1000, ttlMs: () => 5000 });
-  /** Approximate: deletions, and writes through other servers, are seen a few seconds late. */
+  /**
+   * Adds `bytes` to the namespace's template usage, or throws if that would exceed the limit. The usage is approximate:
+   * deletions, and writes through other servers, are noticed a few seconds late.
+   */
   const charge = async (target: Target, bytes: number): Promise<void> => {
     if (bytes <= 0 || target.namespace === '') return;
     const usage = await usages.get(target.namespace, async () => {
@@ -76,7 +85,8 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
   ): Promise<KubeObject> => {
     const { target, operation } = request;
     const manifest = operation === 'create' ? undefined : await find(target);
-    // A patch that names no version is meant for the one that the template is in.
+    // If the request body does not mention the requested kind's API version, the write uses the API version of the
+    // stored template.
     const kind =
       (manifest && !request.body.includes(`"${target.kind.apiVersion}"`) && versionOf(manifest, target.kind)) ||
       target.kind;
@@ -124,7 +134,10 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
         items: items.filter(isNamed).filter(isLabeled).map(templateIn),
       };
     },
-    /** The earlier labels of a template are unknown, so each change of one that does not match is sent as a deletion. */
+    /**
+     * Watches templates. A template's previous labels are unknown, so every modification of a template that does not
+     * match the label selector is sent as a DELETED event.
+     */
     async *watch(target: Target, options: WatchOptions): AsyncIterable<WatchEvent> {
       const { isNamed, isLabeled } = filtersOf(target, options);
       for await (const { type, object } of stored.watch({ ...options, ...scopeOf(target) })) {

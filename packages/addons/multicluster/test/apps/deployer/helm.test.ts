@@ -1,4 +1,7 @@
-/** How an agent installs, upgrades, watches and removes charts. A script stands in for `helm`, and the test writes Helm's records. */
+/**
+ * These tests check how the agent installs, upgrades, monitors and uninstalls Helm charts. A shell script replaces
+ * `helm`, and the tests write Helm's release records themselves.
+ */
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +21,10 @@ const { signal } = new AbortController();
 const helmsDirectory = mkdtempSync(join(tmpdir(), 'flotilla-test-helm-'));
 t.teardown(() => rmSync(helmsDirectory, { recursive: true }));
 
-/** Writes a `helm` that logs its arguments and input, and prints the file that is named like its subcommand. */
+/**
+ * Creates a fake `helm` script. The script logs its arguments and standard input, and prints the contents of the file
+ * that has the subcommand's name.
+ */
 function createHelm() {
   const directory = mkdtempSync(`${helmsDirectory}/`);
   writeFileSync(join(directory, 'calls'), '');
@@ -38,7 +44,7 @@ function createHelm() {
     path,
     calls,
     answer: (name: string, text: string) => writeFileSync(join(directory, name), text),
-    /** Returns the calls since the last time. */
+    /** Returns the `helm` invocations that were logged since the previous call of this method. */
     takeCalls(): string[] {
       const fresh = calls().slice(takenCount);
       takenCount += fresh.length;
@@ -47,32 +53,35 @@ function createHelm() {
   };
 }
 
-t.test("a chart's switches become the flags of Helm 3 or Helm 4", async (t) => {
-  const base = { ...chart, timeoutSeconds: 60 };
-  const common = (spec: object) => commonFlags({ ...base, ...spec }).join(' ');
-  t.equal(common({ wait: false }), '--namespace=shop --timeout=60s');
-  t.equal(common({ wait: true, disableHooks: true }), '--namespace=shop --timeout=60s --wait --no-hooks');
-  t.equal(common({ waitForJob: true }), '--namespace=shop --timeout=60s --wait');
-  const all = { waitForJob: true, skipCRDs: true, createNamespace: true, replace: true, force: true };
-  const cases: [spec: object, isInstall: boolean, isHelm3: boolean, string][] = [
-    [{}, true, true, ''],
-    [{ upgradeAtomic: true }, true, false, '--server-side=true --force-conflicts'],
-    [{ atomic: true }, false, true, '--reset-values'],
-    [{ ...all, atomic: true }, true, true, '--wait-for-jobs --skip-crds --create-namespace --replace --atomic'],
-    [{ ...all, upgradeAtomic: true }, false, true, '--wait-for-jobs --skip-crds --reset-values --atomic --force'],
-    [
-      { force: true, upgradeAtomic: true },
-      false,
-      false,
-      '--reset-values --rollback-on-failure --force-replace --server-side=false',
-    ],
-  ];
-  for (const [spec, isInstall, isHelm3, expected] of cases)
-    t.equal(deployFlags({ ...base, ...spec }, { isInstall, isHelm3 }).join(' '), expected);
-});
+t.test(
+  "commonFlags and deployFlags translate a HelmRelease's options into the flags of Helm 3 and Helm 4",
+  async (t) => {
+    const base = { ...chart, timeoutSeconds: 60 };
+    const common = (spec: object) => commonFlags({ ...base, ...spec }).join(' ');
+    t.equal(common({ wait: false }), '--namespace=shop --timeout=60s');
+    t.equal(common({ wait: true, disableHooks: true }), '--namespace=shop --timeout=60s --wait --no-hooks');
+    t.equal(common({ waitForJob: true }), '--namespace=shop --timeout=60s --wait');
+    const all = { waitForJob: true, skipCRDs: true, createNamespace: true, replace: true, force: true };
+    const cases: [spec: object, isInstall: boolean, isHelm3: boolean, string][] = [
+      [{}, true, true, ''],
+      [{ upgradeAtomic: true }, true, false, '--server-side=true --force-conflicts'],
+      [{ atomic: true }, false, true, '--reset-values'],
+      [{ ...all, atomic: true }, true, true, '--wait-for-jobs --skip-crds --create-namespace --replace --atomic'],
+      [{ ...all, upgradeAtomic: true }, false, true, '--wait-for-jobs --skip-crds --reset-values --atomic --force'],
+      [
+        { force: true, upgradeAtomic: true },
+        false,
+        false,
+        '--reset-values --rollback-on-failure --force-replace --server-side=false',
+      ],
+    ];
+    for (const [spec, isInstall, isHelm3, expected] of cases)
+      t.equal(deployFlags({ ...base, ...spec }, { isInstall, isHelm3 }).join(' '), expected);
+  },
+);
 
 t.test(
-  "helm runs in a private directory with the child's kubeconfig, and without the user's Helm settings",
+  "withHelm runs Helm in a private directory with the child's kubeconfig, and without the user's HELM_ environment variables",
   async (t) => {
     const { path, takeCalls } = createHelm();
     Object.assign(process.env, { HELM_NAMESPACE: 'other', NOT_HELM_SETTING: 'kept' });
@@ -101,7 +110,7 @@ t.test(
   },
 );
 
-t.test("helm's errors are passed on, shortened and without the password", async (t) => {
+t.test("withHelm reports Helm's error output, truncated and with the password redacted", async (t) => {
   const { path, answer } = createHelm();
   const kubeconfig = () => ({});
   await withHelm({ kubeconfig, helm: path }, signal, async (helm) => {
@@ -143,7 +152,7 @@ function start(t: Test, ...objects: readonly unknown[]) {
     return child.resource(secrets).apply({ apiVersion: 'v1', kind: 'Secret', metadata });
   };
   let recordedCount = 0;
-  /** Writes and deletes the records as the calls of `helm` would have. */
+  /** Creates and deletes Helm's release records, as the real `helm` would have done for the logged invocations. */
   const recordCalls = async (): Promise<void> => {
     const fresh = helm.calls().slice(recordedCount);
     recordedCount += fresh.length;
@@ -161,7 +170,10 @@ function start(t: Test, ...objects: readonly unknown[]) {
     helm,
     output,
     record,
-    /** Writes the HelmRelease, and returns its status and Helm's calls, with the digest as `DIGEST`. */
+    /**
+     * Writes the HelmRelease and waits for the agent. Returns the reported status and the `helm` invocations, in which
+     * the digest is replaced by `DIGEST`.
+     */
     async deploy(spec: object = {}, name = 'web') {
       const { metadata } = await deployer.write({ ...chart, ...spec }, name);
       const status = await until(async () => {
@@ -177,88 +189,103 @@ function start(t: Test, ...objects: readonly unknown[]) {
   };
 }
 
-t.test('a chart is installed once, upgraded when its spec changes, and uninstalled when it is withdrawn', async (t) => {
-  const { deploy, helm, clock, restart, status: reported, output } = start(t);
-  const tail = (revision: number) => `--labels=${digestLabel}=DIGEST-${revision} --values=- --output=json`;
-  const installed = await deploy({ overrides: btoa('{"size":1}') });
-  t.strictSame(installed.calls, [
-    'version --short',
-    `install web ${located} --namespace=shop --timeout=300s --create-namespace --server-side=true --force-conflicts ${tail(1)} < {"size":1}`,
-  ]);
-  t.strictSame(installed.status, {
-    observedGeneration: 1,
-    state: 'ready',
-    version: 1,
-    phase: 'deployed',
-    firstDeployed: 'then',
-    lastDeployed: 'now',
-    description: 'Install complete',
-    notes: '',
-  });
-  await clock.advance(40_000);
+t.test(
+  "the agent installs a HelmRelease's chart once, upgrades it when the spec changes, and uninstalls it when it is withdrawn",
+  async (t) => {
+    const { deploy, helm, clock, restart, status: reported, output } = start(t);
+    const tail = (revision: number) => `--labels=${digestLabel}=DIGEST-${revision} --values=- --output=json`;
+    const installed = await deploy({ overrides: btoa('{"size":1}') });
+    t.strictSame(installed.calls, [
+      'version --short',
+      `install web ${located} --namespace=shop --timeout=300s --create-namespace --server-side=true --force-conflicts ${tail(1)} < {"size":1}`,
+    ]);
+    t.strictSame(installed.status, {
+      observedGeneration: 1,
+      state: 'ready',
+      version: 1,
+      phase: 'deployed',
+      firstDeployed: 'then',
+      lastDeployed: 'now',
+      description: 'Install complete',
+      notes: '',
+    });
+    await clock.advance(40_000);
 
-  helm.answer('status', output(1, { notes: 'x'.repeat(2000) }));
-  await restart();
-  await until(async () => clock.advance(100).then(async () => (await reported())?.notes === 'x'.repeat(1024)));
-  t.strictSame(
-    helm.takeCalls(),
-    ['status web --namespace=shop --output=json'],
-    'neither a poll nor a restart upgrades',
-  );
+    helm.answer('status', output(1, { notes: 'x'.repeat(2000) }));
+    await restart();
+    await until(async () => clock.advance(100).then(async () => (await reported())?.notes === 'x'.repeat(1024)));
+    t.strictSame(
+      helm.takeCalls(),
+      ['status web --namespace=shop --output=json'],
+      'neither a poll nor a restart upgrades',
+    );
 
-  helm.answer('version', 'v3.13.0');
-  const upgraded = await deploy();
-  t.strictSame(
-    [upgraded.status.version, upgraded.calls[1]],
-    [2, `upgrade web ${located} --namespace=shop --timeout=300s --reset-values ${tail(2)}`],
-  );
-  t.strictSame((await deploy({ chartPullSecret: {} })).calls, [], 'the name of a pull secret is no change');
-  const withdrawn = await deploy({ withdrawn: true });
-  t.strictSame([withdrawn.status.state, withdrawn.calls], ['ready', ['uninstall web --namespace=shop --timeout=300s']]);
-});
-
-t.test('a release that somebody else has installed, or is changing, is left alone', async (t) => {
-  const { deploy, record } = start(t);
-  await record(1, {});
-  const foreign = await deploy({ releaseName: 'web' }, 'other');
-  t.strictSame(
-    [foreign.status, foreign.calls],
-    [
-      {
-        observedGeneration: 1,
-        state: 'failed',
-        phase: 'failed',
-        reason: 'the Helm release shop/web exists, and was not installed from the parent',
-      },
-      [],
-    ],
-  );
-  t.strictSame((await deploy({ releaseName: 'web', withdrawn: true }, 'other')).calls, []);
-  await record(2, { status: 'superseded', [digestLabel]: 'abc-2' });
-  for (const [i, labels] of [{}, { [digestLabel]: 'abc-2' }].entries()) {
-    await record(10, { status: 'pending-upgrade', ...labels });
-    t.equal((await deploy({ version: `${i}` })).status.reason, "somebody else's operation on shop/web is in progress");
-  }
-});
-
-t.test("a killed helm's pending record is deleted, and an upgrade by hand is undone", async (t) => {
-  const { deploy, record, get, helm, clock } = start(t);
-  await record(7, { status: 'pending-install', [digestLabel]: 'abc-7' });
-  const { calls, digest } = await deploy();
-  t.match(calls[1], /^install web .*DIGEST-1 /);
-  t.equal(await get(secrets, { namespace: 'shop', name: 'sh.helm.release.v1.web.v7' }), undefined);
-  await record(2, { [digestLabel]: `${digest}-1` });
-  await clock.advance(15_000);
-  t.match(await until(() => helm.calls().find((call) => call.startsWith('upgrade'))), `${digest}-3`);
-  t.test('a failed revision of the same spec is upgraded too', async (t) => {
-    const other = start(t);
-    await other.record(1, { status: 'failed', [digestLabel]: `${digest}-1` });
-    t.match((await other.deploy()).calls[1], /^upgrade web /);
-  });
-});
+    helm.answer('version', 'v3.13.0');
+    const upgraded = await deploy();
+    t.strictSame(
+      [upgraded.status.version, upgraded.calls[1]],
+      [2, `upgrade web ${located} --namespace=shop --timeout=300s --reset-values ${tail(2)}`],
+    );
+    t.strictSame((await deploy({ chartPullSecret: {} })).calls, [], 'the name of a pull secret is no change');
+    const withdrawn = await deploy({ withdrawn: true });
+    t.strictSame(
+      [withdrawn.status.state, withdrawn.calls],
+      ['ready', ['uninstall web --namespace=shop --timeout=300s']],
+    );
+  },
+);
 
 t.test(
-  "a private repository gets the parent's pull secret on standard input, and replaceCRDs applies the definitions",
+  'the agent does not touch a Helm release that someone else has installed or is currently upgrading',
+  async (t) => {
+    const { deploy, record } = start(t);
+    await record(1, {});
+    const foreign = await deploy({ releaseName: 'web' }, 'other');
+    t.strictSame(
+      [foreign.status, foreign.calls],
+      [
+        {
+          observedGeneration: 1,
+          state: 'failed',
+          phase: 'failed',
+          reason: 'the Helm release shop/web exists, and was not installed from the parent',
+        },
+        [],
+      ],
+    );
+    t.strictSame((await deploy({ releaseName: 'web', withdrawn: true }, 'other')).calls, []);
+    await record(2, { status: 'superseded', [digestLabel]: 'abc-2' });
+    for (const [i, labels] of [{}, { [digestLabel]: 'abc-2' }].entries()) {
+      await record(10, { status: 'pending-upgrade', ...labels });
+      t.equal(
+        (await deploy({ version: `${i}` })).status.reason,
+        'a Helm operation that the agent did not start is in progress on shop/web',
+      );
+    }
+  },
+);
+
+t.test(
+  'the agent deletes the pending release record of a killed helm process, and reverts a manual helm upgrade',
+  async (t) => {
+    const { deploy, record, get, helm, clock } = start(t);
+    await record(7, { status: 'pending-install', [digestLabel]: 'abc-7' });
+    const { calls, digest } = await deploy();
+    t.match(calls[1], /^install web .*DIGEST-1 /);
+    t.equal(await get(secrets, { namespace: 'shop', name: 'sh.helm.release.v1.web.v7' }), undefined);
+    await record(2, { [digestLabel]: `${digest}-1` });
+    await clock.advance(15_000);
+    t.match(await until(() => helm.calls().find((call) => call.startsWith('upgrade'))), `${digest}-3`);
+    t.test('the agent upgrades a Helm release whose last revision failed, even if the spec is unchanged', async (t) => {
+      const other = start(t);
+      await other.record(1, { status: 'failed', [digestLabel]: `${digest}-1` });
+      t.match((await other.deploy()).calls[1], /^upgrade web /);
+    });
+  },
+);
+
+t.test(
+  "the agent passes a chart's pull secret to Helm on standard input, and applies the chart's CRDs if replaceCRDs is set",
   async (t) => {
     const { deploy, parent, helm, get } = start(t);
     await parent.resource(secrets).create({
@@ -281,62 +308,68 @@ t.test(
   },
 );
 
-t.test("the drift of a chart's objects is corrected in Helm's name, but an empty value may be filled in", async (t) => {
-  const settings = {
-    apiVersion: 'v1',
-    kind: 'ConfigMap',
-    metadata: { name: 'web', labels: null },
-    data: { size: '1', caBundle: '', empty: '' },
-  };
-  const role = { apiVersion: clusterRoles.apiVersion, kind: 'ClusterRole', metadata: web };
-  const elsewhere = { ...settings, metadata: { namespace: 'depot', name: 'web' } };
-  const job = { apiVersion: 'batch/v1', kind: 'Job', metadata: web };
-  const { deploy, get, child, clock, childServer } = start(
-    t,
-    null,
-    { kind: 'Nameless', metadata: {} },
-    { kind: 'Bare' },
-    { kind: 'List', items: [settings, role] },
-    elsewhere,
-    job,
-  );
-  t.equal((await deploy()).status.state, 'ready');
-  t.hasStrict((await get(configMaps))?.metadata, {
-    labels: { 'app.kubernetes.io/managed-by': 'Helm' },
-    annotations: { 'meta.helm.sh/release-name': 'web', 'meta.helm.sh/release-namespace': 'shop' },
-    managedFields: [{ manager: 'helm' }],
-  });
-  t.ok((await get(clusterRoles, { name: 'web' })) && (await get(configMaps, elsewhere.metadata)));
-  t.equal(await get(jobs), undefined, 'a Job that is gone is not run again');
-  await merge(child, configMaps, web, { data: { size: '2', caBundle: 'PEM', empty: null } });
-  const patched: unknown[] = [];
-  childServer.intercept = ({ verb, ref }) => void (verb === 'patch' && patched.push(ref.resource));
-  await clock.advance(31_000);
-  t.strictSame([(await get(configMaps))?.data, patched], [{ size: '1', caBundle: 'PEM', empty: '' }, ['configmaps']]);
-});
+t.test(
+  "the agent reverts drift in a chart's objects as the field manager helm, but lets controllers fill in empty values",
+  async (t) => {
+    const settings = {
+      apiVersion: 'v1',
+      kind: 'ConfigMap',
+      metadata: { name: 'web', labels: null },
+      data: { size: '1', caBundle: '', empty: '' },
+    };
+    const role = { apiVersion: clusterRoles.apiVersion, kind: 'ClusterRole', metadata: web };
+    const elsewhere = { ...settings, metadata: { namespace: 'depot', name: 'web' } };
+    const job = { apiVersion: 'batch/v1', kind: 'Job', metadata: web };
+    const { deploy, get, child, clock, childServer } = start(
+      t,
+      null,
+      { kind: 'Nameless', metadata: {} },
+      { kind: 'Bare' },
+      { kind: 'List', items: [settings, role] },
+      elsewhere,
+      job,
+    );
+    t.equal((await deploy()).status.state, 'ready');
+    t.hasStrict((await get(configMaps))?.metadata, {
+      labels: { 'app.kubernetes.io/managed-by': 'Helm' },
+      annotations: { 'meta.helm.sh/release-name': 'web', 'meta.helm.sh/release-namespace': 'shop' },
+      managedFields: [{ manager: 'helm' }],
+    });
+    t.ok((await get(clusterRoles, { name: 'web' })) && (await get(configMaps, elsewhere.metadata)));
+    t.equal(await get(jobs), undefined, 'a Job that is gone is not run again');
+    await merge(child, configMaps, web, { data: { size: '2', caBundle: 'PEM', empty: null } });
+    const patched: unknown[] = [];
+    childServer.intercept = ({ verb, ref }) => void (verb === 'patch' && patched.push(ref.resource));
+    await clock.advance(31_000);
+    t.strictSame([(await get(configMaps))?.data, patched], [{ size: '1', caBundle: 'PEM', empty: '' }, ['configmaps']]);
+  },
+);
 
-t.test('a chart is as healthy as its worst object, and is polled every 2 s while it waits', async (t) => {
-  const container = { name: 'main', image: 'v1', env: [{ name: 'TOKEN', value: '' }] };
-  const { deploy, child, clock, status, get } = start(
-    t,
-    { apiVersion: 'example.org/v1', kind: 'Gadget', metadata: web },
-    workload({ pod: { containers: [container] } }),
-  );
-  t.hasStrict((await deploy()).status, {
-    state: 'waiting',
-    phase: 'deployed',
-    reason: 'Gadget shop/web: its kind is not served',
-  });
-  const filled = { ...container, env: [{ name: 'TOKEN', value: 'filled' }] };
-  await merge(child, deployments, web, { spec: { template: { spec: { containers: [filled] } } } });
-  const conditions = [{ type: 'Progressing', status: 'False', message: 'the deadline has passed' }];
-  await merge(child, deployments, web, { status: { observedGeneration: 99, conditions } }, { subresource: 'status' });
-  await clock.advance(2500);
-  t.hasStrict(await status(), { state: 'failed', reason: 'Deployment shop/web: the deadline has passed' });
-  t.strictSame((await get(deployments))?.spec.template.spec?.containers[0]?.env, filled.env);
-});
+t.test(
+  "a HelmRelease reports the worst health among its chart's objects, and is polled every 2 s while it is waiting",
+  async (t) => {
+    const container = { name: 'main', image: 'v1', env: [{ name: 'TOKEN', value: '' }] };
+    const { deploy, child, clock, status, get } = start(
+      t,
+      { apiVersion: 'example.org/v1', kind: 'Gadget', metadata: web },
+      workload({ pod: { containers: [container] } }),
+    );
+    t.hasStrict((await deploy()).status, {
+      state: 'waiting',
+      phase: 'deployed',
+      reason: 'Gadget shop/web: its kind is not served',
+    });
+    const filled = { ...container, env: [{ name: 'TOKEN', value: 'filled' }] };
+    await merge(child, deployments, web, { spec: { template: { spec: { containers: [filled] } } } });
+    const conditions = [{ type: 'Progressing', status: 'False', message: 'the deadline has passed' }];
+    await merge(child, deployments, web, { status: { observedGeneration: 99, conditions } }, { subresource: 'status' });
+    await clock.advance(2500);
+    t.hasStrict(await status(), { state: 'failed', reason: 'Deployment shop/web: the deadline has passed' });
+    t.strictSame((await get(deployments))?.spec.template.spec?.containers[0]?.env, filled.env);
+  },
+);
 
-t.test('removing the work of a former parent uninstalls its charts, and no others', async (t) => {
+t.test('removeDeployedWork uninstalls the Helm releases that the agent installed, and no others', async (t) => {
   const { record, access, helm } = start(t);
   for (const version of [1, 2]) await record(version, { [digestLabel]: `abc-${version}` });
   await record(3, { name: 'foreign' });
@@ -346,7 +379,7 @@ t.test('removing the work of a former parent uninstalls its charts, and no other
   );
 });
 
-t.test('a Job of a chart counts towards its health while it exists', async (t) => {
+t.test("a Job in a chart affects the HelmRelease's health as long as the Job exists", async (t) => {
   const template = { spec: { restartPolicy: 'Never', containers: [{ name: 'main', image: 'v1' }] } } as const;
   const job = { apiVersion: 'batch/v1', kind: 'Job', metadata: web, spec: { template } } as const;
   const { deploy, child } = start(t, job);
@@ -354,7 +387,7 @@ t.test('a Job of a chart counts towards its health while it exists', async (t) =
   t.hasStrict((await deploy()).status, { state: 'waiting', reason: 'Job shop/web: 0 of 1 completions' });
 });
 
-t.test('a failed attempt is repeated after seconds, not at once', async (t) => {
+t.test('the agent retries a failed HelmRelease with a backoff of several seconds', async (t) => {
   const { deploy, record, childServer, clock } = start(t);
   await record(1, {});
   await deploy();

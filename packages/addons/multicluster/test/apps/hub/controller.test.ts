@@ -1,4 +1,7 @@
-/** These tests check what the parent's controller writes into the children's namespaces. No agent runs: the test reports for them. */
+/**
+ * These tests check what the parent's controller writes to the child clusters' namespaces. No agent runs, so the tests
+ * write the agents' status reports themselves.
+ */
 import { type KubeObject, applyPatchType, events, leaderFenced, secrets, serviceUnavailable } from '@flotilla/api';
 import {
   type ObjectName,
@@ -62,7 +65,7 @@ async function startHub(t: Test, ...clusters: readonly string[]) {
     server,
     parent,
     term,
-    /** Returns caches like the controller's own. */
+    /** Returns informer caches that are configured like the controller's own. */
     caches: () => caches as Caches,
     settle,
     apply,
@@ -93,110 +96,119 @@ async function startHub(t: Test, ...clusters: readonly string[]) {
   };
 }
 
-t.test('a Subscription gives each cluster a Base and a Description, which go once the work is removed', async (t) => {
-  const { subscribe, store, list, condition, reportReady, unsubscribe } = await startHub(t, 'a');
-  const feed = apps.toFeed(workload());
-  await subscribe([feed], evenly);
-  t.equal(
-    await condition(),
-    'FeedNotFound: there is no template of Deployment shop/web: write it with "flotilla clusters apply"',
-  );
-  await store(workload());
-  const [[base], [description]] = [await list(apps.bases), await list(apps.descriptions)];
-  t.match(base?.metadata, {
-    namespace: 'clusternet-a',
-    name: /^web-[0-9a-f]{16}$/,
-    annotations: { [`${prefix}/subscription`]: 'shop/web' },
-  });
-  t.match(description?.metadata, {
-    namespace: 'clusternet-a',
-    name: /^deployment-web-[0-9a-f]{16}$/,
-    annotations: {
-      [`${prefix}/subscription`]: 'shop/web',
-      [`${prefix}/feed`]: 'apps/Deployment/shop/web',
-      [`${prefix}/step`]: /^1$/,
-      [`${prefix}/bytes`]: /^23\d\d$/,
-    },
-  });
-  t.strictSame(
-    { ...description?.spec, raw: description?.spec.raw.map(decode) },
-    { deployer: 'Generic', feed, raw: [workload()], replicas: 6 },
-  );
-  t.equal(await reportReady(apps.descriptions).then(condition), 'Ready: all releases are ready');
-  await store(workload({ image: 'v2' }));
-  const [updated] = await list(apps.descriptions);
-  t.strictSame([updated?.metadata.annotations?.[`${prefix}/step`], updated?.metadata.managedFields], ['2', undefined]);
-
-  await reportReady(apps.descriptions).then(unsubscribe);
-  t.hasStrict((await list(apps.descriptions))[0]?.spec, { withdrawn: true, replicas: 6 });
-  t.strictSame((await list(apps.bases))[0]?.spec, { feeds: [] });
-  await subscribe([feed]);
-  t.strictSame(
-    Object.keys((await list(apps.descriptions))[0]?.spec ?? {}).sort(),
-    ['deployer', 'feed', 'raw'],
-    'a withdrawal can be called off',
-  );
-  await unsubscribe().then(() => reportReady(apps.descriptions));
-  t.strictSame([await list(apps.descriptions), await list(apps.bases)], [[], []]);
-});
-
-t.test('a HelmRelease has the chart, its values and a copy of its pull secret', async (t) => {
-  const { subscribe, apply, list, condition, clock, parent, unsubscribe, reportReady } = await startHub(t, 'a');
-  const copies = async () =>
-    (await parent.resource(secrets).list({ namespace: 'clusternet-a' })).items.map(({ metadata, data }) => [
-      metadata.name,
-      data,
-    ]);
-  const writeChart = (more: object) =>
-    apply(apps.helmCharts, { ...web, labels: { team: 'shop' }, annotations: { note: 'kept' } } as ObjectName, {
-      spec: { ...chartSpec, ...more },
-    });
-  const writeSecret = (data: object) =>
-    apply(secrets, { ...web, name: 'login' }, { data }).then(() => clock.advance(60_000));
-  await apply(
-    apps.globalizations,
-    { name: 'values' },
-    { spec: { feed: chartFeed, overrides: [{ type: 'Helm', value: 'size: 1' }] } },
-  );
-  await writeChart({ chartPullSecret: { name: 'login' } });
-  await subscribe([chartFeed]);
-  for (const data of [{ username: 'bWU=' }, { password: 'cHc=' }])
+t.test(
+  'the hub creates a Base and a Description for each subscribed cluster, and deletes them once the agent confirms the withdrawal',
+  async (t) => {
+    const { subscribe, store, list, condition, reportReady, unsubscribe } = await startHub(t, 'a');
+    const feed = apps.toFeed(workload());
+    await subscribe([feed], evenly);
     t.equal(
-      await writeSecret(data).then(condition),
-      'FeedNotFound: HelmChart shop/web needs the Secret shop/login, with the keys username and password',
+      await condition(),
+      'FeedNotFound: there is no template of Deployment shop/web: write it with "flotilla clusters apply"',
     );
-  await writeSecret({ username: 'bWU=', password: 'cHc=', other: 'eA==' });
-  const [release] = await list(apps.helmReleases);
-  const name = release?.metadata.name;
-  t.hasStrict(release?.metadata, {
-    labels: { team: 'shop' },
-    annotations: { note: 'kept', [`${prefix}/feed`]: 'apps.clusternet.io/HelmChart/shop/web' },
-  });
-  t.strictSame(release?.spec, {
-    ...chartSpec,
-    createNamespace: true,
-    timeoutSeconds: 300,
-    releaseName: 'web',
-    overrides: btoa('{"size":1}'),
-    chartPullSecret: { namespace: 'clusternet-a', name },
-  });
-  t.strictSame(await copies(), [[name, { username: 'bWU=', password: 'cHc=' }]]);
-  await writeSecret({ username: 'bWU=', password: 'bmV3' });
-  t.strictSame(
-    await copies(),
-    [[name, { username: 'bWU=', password: 'bmV3' }]],
-    'a new password arrives within a minute',
-  );
-  t.equal(await reportReady(apps.helmReleases).then(condition), 'Ready: all releases are ready');
+    await store(workload());
+    const [[base], [description]] = [await list(apps.bases), await list(apps.descriptions)];
+    t.match(base?.metadata, {
+      namespace: 'clusternet-a',
+      name: /^web-[0-9a-f]{16}$/,
+      annotations: { [`${prefix}/subscription`]: 'shop/web' },
+    });
+    t.match(description?.metadata, {
+      namespace: 'clusternet-a',
+      name: /^deployment-web-[0-9a-f]{16}$/,
+      annotations: {
+        [`${prefix}/subscription`]: 'shop/web',
+        [`${prefix}/feed`]: 'apps/Deployment/shop/web',
+        [`${prefix}/step`]: /^1$/,
+        [`${prefix}/bytes`]: /^23\d\d$/,
+      },
+    });
+    t.strictSame(
+      { ...description?.spec, raw: description?.spec.raw.map(decode) },
+      { deployer: 'Generic', feed, raw: [workload()], replicas: 6 },
+    );
+    t.equal(await reportReady(apps.descriptions).then(condition), 'Ready: all releases are ready');
+    await store(workload({ image: 'v2' }));
+    const [updated] = await list(apps.descriptions);
+    t.strictSame(
+      [updated?.metadata.annotations?.[`${prefix}/step`], updated?.metadata.managedFields],
+      ['2', undefined],
+    );
 
-  await writeChart({});
-  t.strictSame([await copies(), (await list(apps.helmReleases))[0]?.spec.chartPullSecret], [[], undefined]);
-  await writeChart({ chartPullSecret: { name: 'login' } });
-  await unsubscribe().then(() => reportReady(apps.helmReleases));
-  t.strictSame([await copies(), await list(apps.helmReleases)], [[], []]);
-});
+    await reportReady(apps.descriptions).then(unsubscribe);
+    t.hasStrict((await list(apps.descriptions))[0]?.spec, { withdrawn: true, replicas: 6 });
+    t.strictSame((await list(apps.bases))[0]?.spec, { feeds: [] });
+    await subscribe([feed]);
+    t.strictSame(
+      Object.keys((await list(apps.descriptions))[0]?.spec ?? {}).sort(),
+      ['deployer', 'feed', 'raw'],
+      'a withdrawal can be called off',
+    );
+    await unsubscribe().then(() => reportReady(apps.descriptions));
+    t.strictSame([await list(apps.descriptions), await list(apps.bases)], [[], []]);
+  },
+);
 
-t.test('a change of a cluster or of an ApplyNow override reaches the releases', async (t) => {
+t.test(
+  "the hub creates a HelmRelease with the chart's spec and values, and copies the chart's pull secret to the cluster's namespace",
+  async (t) => {
+    const { subscribe, apply, list, condition, clock, parent, unsubscribe, reportReady } = await startHub(t, 'a');
+    const copies = async () =>
+      (await parent.resource(secrets).list({ namespace: 'clusternet-a' })).items.map(({ metadata, data }) => [
+        metadata.name,
+        data,
+      ]);
+    const writeChart = (more: object) =>
+      apply(apps.helmCharts, { ...web, labels: { team: 'shop' }, annotations: { note: 'kept' } } as ObjectName, {
+        spec: { ...chartSpec, ...more },
+      });
+    const writeSecret = (data: object) =>
+      apply(secrets, { ...web, name: 'login' }, { data }).then(() => clock.advance(60_000));
+    await apply(
+      apps.globalizations,
+      { name: 'values' },
+      { spec: { feed: chartFeed, overrides: [{ type: 'Helm', value: 'size: 1' }] } },
+    );
+    await writeChart({ chartPullSecret: { name: 'login' } });
+    await subscribe([chartFeed]);
+    for (const data of [{ username: 'bWU=' }, { password: 'cHc=' }])
+      t.equal(
+        await writeSecret(data).then(condition),
+        'FeedNotFound: HelmChart shop/web needs the Secret shop/login, with the keys username and password',
+      );
+    await writeSecret({ username: 'bWU=', password: 'cHc=', other: 'eA==' });
+    const [release] = await list(apps.helmReleases);
+    const name = release?.metadata.name;
+    t.hasStrict(release?.metadata, {
+      labels: { team: 'shop' },
+      annotations: { note: 'kept', [`${prefix}/feed`]: 'apps.clusternet.io/HelmChart/shop/web' },
+    });
+    t.strictSame(release?.spec, {
+      ...chartSpec,
+      createNamespace: true,
+      timeoutSeconds: 300,
+      releaseName: 'web',
+      overrides: btoa('{"size":1}'),
+      chartPullSecret: { namespace: 'clusternet-a', name },
+    });
+    t.strictSame(await copies(), [[name, { username: 'bWU=', password: 'cHc=' }]]);
+    await writeSecret({ username: 'bWU=', password: 'bmV3' });
+    t.strictSame(
+      await copies(),
+      [[name, { username: 'bWU=', password: 'bmV3' }]],
+      'a new password arrives within a minute',
+    );
+    t.equal(await reportReady(apps.helmReleases).then(condition), 'Ready: all releases are ready');
+
+    await writeChart({});
+    t.strictSame([await copies(), (await list(apps.helmReleases))[0]?.spec.chartPullSecret], [[], undefined]);
+    await writeChart({ chartPullSecret: { name: 'login' } });
+    await unsubscribe().then(() => reportReady(apps.helmReleases));
+    t.strictSame([await copies(), await list(apps.helmReleases)], [[], []]);
+  },
+);
+
+t.test('the hub updates Descriptions when a ManagedCluster or an ApplyNow override changes', async (t) => {
   const { subscribe, store, list, addCluster, apply, parent, settle } = await startHub(t);
   const feed = apps.toFeed(configMap({}));
   const contents = async () =>
@@ -235,31 +247,34 @@ t.test('a change of a cluster or of an ApplyNow override reaches the releases', 
   );
 });
 
-t.test('a template without replicas has one, and one with an invalid count is not divided', async (t) => {
-  for (const [replicas, expected] of [
-    [undefined, [1, 0]],
-    [0, [0, 0]],
-    [-1, []],
-    [1.5, []],
-  ] as const) {
-    const { subscribe, store, list } = await startHub(t, 'b', 'a');
-    await store({
-      ...workload(),
-      ...(replicas === undefined ? { spec: undefined } : { spec: { replicas } }),
-    } as KubeObject);
-    await subscribe([apps.toFeed(workload())], evenly);
-    const inOrder = (await list(apps.descriptions)).toSorted((a, b) =>
-      `${a.metadata.namespace}`.localeCompare(`${b.metadata.namespace}`),
-    );
-    t.strictSame(
-      [inOrder.length, inOrder.flatMap(({ spec }) => spec.replicas ?? [])],
-      [2, expected],
-      `replicas: ${replicas}`,
-    );
-  }
-});
+t.test(
+  'the hub assumes one replica for a template without a replica count, and does not divide a template with an invalid count',
+  async (t) => {
+    for (const [replicas, expected] of [
+      [undefined, [1, 0]],
+      [0, [0, 0]],
+      [-1, []],
+      [1.5, []],
+    ] as const) {
+      const { subscribe, store, list } = await startHub(t, 'b', 'a');
+      await store({
+        ...workload(),
+        ...(replicas === undefined ? { spec: undefined } : { spec: { replicas } }),
+      } as KubeObject);
+      await subscribe([apps.toFeed(workload())], evenly);
+      const inOrder = (await list(apps.descriptions)).toSorted((a, b) =>
+        `${a.metadata.namespace}`.localeCompare(`${b.metadata.namespace}`),
+      );
+      t.strictSame(
+        [inOrder.length, inOrder.flatMap(({ spec }) => spec.replicas ?? [])],
+        [2, expected],
+        `replicas: ${replicas}`,
+      );
+    }
+  },
+);
 
-t.test('a cluster whose writes fail is named in the status, and is tried again', async (t) => {
+t.test("the hub names a cluster whose writes fail in the Subscription's status, and retries the writes", async (t) => {
   const { subscribe, store, server, condition, list, clock, unsubscribe } = await startHub(t, 'a', 'b');
   const failFor = (namespace: string): void => {
     server.intercept = ({ ref }) =>
@@ -283,7 +298,7 @@ t.test('a cluster whose writes fail is named in the status, and is tried again',
 });
 
 t.test(
-  'preserveResourcesOnDeletion holds for a deletion that the controller did not see, and not for the next Subscription',
+  'preserveResourcesOnDeletion applies even if the hub missed the deletion, but not to a later Subscription of the same name',
   async (t) => {
     const { subscribe, store, list, unsubscribe, parent, settle } = await startHub(t, 'a');
     const feeds = [apps.toFeed(workload())];
@@ -298,7 +313,7 @@ t.test(
   },
 );
 
-t.test('a fenced write ends the term', async (t) => {
+t.test("the hub's leadership term ends when one of its writes is rejected as fenced", async (t) => {
   const { subscribe, server, term } = await startHub(t, 'a');
   const fenced = leaderFenced({ group: '', resource: 'bases' }, 'web', 'hub');
   server.intercept = ({ ref }) => (ref.resource === 'bases' ? Promise.reject(fenced) : undefined);
@@ -306,52 +321,58 @@ t.test('a fenced write ends the term', async (t) => {
   await t.rejects(term, fenced);
 });
 
-t.test('the Subscriptions of a namespace may deploy 256 MiB, and may always shrink', async (t) => {
-  const ofBytes = (bytes: number) => ({ metadata: { annotations: { [`${prefix}/bytes`]: `${bytes}` } } });
-  // With the allowance of 2 KiB, this template counts as 2,050 bytes.
-  const update = { template: {} };
-  const problem = (usedBytes: number, ...deliveries: object[]) => {
-    const caches = {
-      descriptions: {
-        byIndex: (index: string, key: string) => (`${index} ${key}` === 'tenant shop' ? [ofBytes(usedBytes)] : []),
-      },
+t.test(
+  "overBudget limits a namespace's releases to 256 MiB, but always allows updates that do not increase their size",
+  async (t) => {
+    const ofBytes = (bytes: number) => ({ metadata: { annotations: { [`${prefix}/bytes`]: `${bytes}` } } });
+    // This template counts as 2,050 bytes: 2 bytes of JSON plus the 2 KiB that `storedBytes` adds.
+    const update = { template: {} };
+    const problem = (usedBytes: number, ...deliveries: object[]) => {
+      const caches = {
+        descriptions: {
+          byIndex: (index: string, key: string) => (`${index} ${key}` === 'tenant shop' ? [ofBytes(usedBytes)] : []),
+        },
+      };
+      const plans = deliveries.map((delivery) => ({ deliveries: new Map([['feed', delivery]]) }));
+      return overBudget(
+        caches as unknown as Caches,
+        { metadata: web } as apps.Subscription,
+        plans as unknown as SitePlan[],
+      );
     };
-    const plans = deliveries.map((delivery) => ({ deliveries: new Map([['feed', delivery]]) }));
-    return overBudget(
-      caches as unknown as Caches,
-      { metadata: web } as apps.Subscription,
-      plans as unknown as SitePlan[],
+    const [limit, tooLarge] = [
+      256 * 2 ** 20,
+      { reason: 'TooLarge', message: 'the Subscriptions of a namespace may deploy 256 MiB, summed over all clusters' },
+    ];
+    t.equal(problem(limit - 4100, { update }, { update }, {}), undefined);
+    t.strictSame(problem(limit - 4099, { update }, { update }), tooLarge);
+    t.equal(problem(2 * limit, { update, release: ofBytes(2050) }), undefined);
+    t.strictSame(problem(2 * limit, { update, release: ofBytes(2049) }), tooLarge);
+  },
+);
+
+t.test(
+  'when a namespace is over its size limit, the hub may change or remove the feeds of a Base, but not add feeds',
+  async (t) => {
+    const writer = siteWriter({ client: createMemoryServer().client(), recorder: undefined as never }, 'shop/web');
+    const writesFor = (before: readonly (typeof service)[] | undefined, mayGrow: boolean): number => {
+      const plan = {
+        site: site('a', { base: before && { feeds: before } }),
+        base: { feeds: [service], role: 'Away' },
+        deliveries: new Map(),
+        surplus: [],
+      } as const;
+      return writer.steer(plan, { mayGrow }).length;
+    };
+    t.strictSame(
+      [undefined, [], [deployment], [deployment, service]].map((before) => writesFor(before, false)),
+      [0, 0, 1, 1],
     );
-  };
-  const [limit, tooLarge] = [
-    256 * 2 ** 20,
-    { reason: 'TooLarge', message: 'the Subscriptions of a namespace may deploy 256 MiB, summed over all clusters' },
-  ];
-  t.equal(problem(limit - 4100, { update }, { update }, {}), undefined);
-  t.strictSame(problem(limit - 4099, { update }, { update }), tooLarge);
-  t.equal(problem(2 * limit, { update, release: ofBytes(2050) }), undefined);
-  t.strictSame(problem(2 * limit, { update, release: ofBytes(2049) }), tooLarge);
-});
+    t.equal(writesFor([], true), 1);
+  },
+);
 
-t.test('a namespace that is over its budget may still change or drop the feeds of a Base, but add none', async (t) => {
-  const writer = siteWriter({ client: createMemoryServer().client(), recorder: undefined as never }, 'shop/web');
-  const writesFor = (before: readonly (typeof service)[] | undefined, mayGrow: boolean): number => {
-    const plan = {
-      site: site('a', { base: before && { feeds: before } }),
-      base: { feeds: [service], role: 'Away' },
-      deliveries: new Map(),
-      surplus: [],
-    } as const;
-    return writer.steer(plan, { mayGrow }).length;
-  };
-  t.strictSame(
-    [undefined, [], [deployment], [deployment, service]].map((before) => writesFor(before, false)),
-    [0, 0, 1, 1],
-  );
-  t.equal(writesFor([], true), 1);
-});
-
-t.test("a namespace's stored releases count towards its budget, until they are gone", async (t) => {
+t.test("a namespace's existing releases count toward its size limit until they are deleted", async (t) => {
   const { subscribe, store, apply, condition, list, parent, clock, caches } = await startHub(t, 'a');
   const feed = apps.toFeed(workload());
   const annotations = { [`${prefix}/subscription`]: 'shop/other', [`${prefix}/bytes`]: `${256 * 2 ** 20}` };
@@ -372,30 +393,33 @@ t.test("a namespace's stored releases count towards its budget, until they are g
   t.match(await condition(), /^Progressing: /);
 });
 
-t.test('the Subscriptions of one namespace take turns, and hold up no other namespace', async (t) => {
-  const { apply, server, settle } = await startHub(t);
-  const [started, finishers] = [[] as (string | undefined)[], [] as (() => void)[]];
-  server.intercept = ({ ref }) => {
-    if (ref.subresource !== 'status') return undefined;
-    started.push(ref.name);
-    return new Promise((resolve) => void finishers.push(resolve));
-  };
-  const subscribe = (name: string, namespace = 'shop') =>
-    apply(apps.subscriptions, { namespace, name }, { spec: { feeds: [], subscribers: [] } });
-  const finishOldest = async (): Promise<void> => settle().then(finishers.shift()).then(settle);
-  await subscribe('first');
-  await subscribe('second');
-  t.strictSame(started, ['first']);
-  await finishOldest();
-  await subscribe('third');
-  await subscribe('foreign', 'depot');
-  t.strictSame(started, ['first', 'second', 'foreign']);
-  await finishOldest();
-  t.strictSame(started, ['first', 'second', 'foreign', 'third']);
-  for (const finish of finishers) finish();
-});
+t.test(
+  'the hub reconciles the Subscriptions of one namespace one at a time, without blocking other namespaces',
+  async (t) => {
+    const { apply, server, settle } = await startHub(t);
+    const [started, finishers] = [[] as (string | undefined)[], [] as (() => void)[]];
+    server.intercept = ({ ref }) => {
+      if (ref.subresource !== 'status') return undefined;
+      started.push(ref.name);
+      return new Promise((resolve) => void finishers.push(resolve));
+    };
+    const subscribe = (name: string, namespace = 'shop') =>
+      apply(apps.subscriptions, { namespace, name }, { spec: { feeds: [], subscribers: [] } });
+    const finishOldest = async (): Promise<void> => settle().then(finishers.shift()).then(settle);
+    await subscribe('first');
+    await subscribe('second');
+    t.strictSame(started, ['first']);
+    await finishOldest();
+    await subscribe('third');
+    await subscribe('foreign', 'depot');
+    t.strictSame(started, ['first', 'second', 'foreign']);
+    await finishOldest();
+    t.strictSame(started, ['first', 'second', 'foreign', 'third']);
+    for (const finish of finishers) finish();
+  },
+);
 
-t.test("a report reaches the Subscription's status after a quarter of a second", async (t) => {
+t.test("the hub copies an agent's report into the Subscription's status after a delay of 250 ms", async (t) => {
   const { subscribe, store, list, parent, clock, condition } = await startHub(t, 'a');
   await store(workload()).then(() => subscribe([apps.toFeed(workload())]));
   for (const { metadata } of await list(apps.descriptions))
@@ -410,50 +434,53 @@ t.test("a report reaches the Subscription's status after a quarter of a second",
   t.match(await clock.advance(0.3).then(condition), /^Ready: /);
 });
 
-t.test('a pass waits until its caches show its last writes', async (t) => {
-  const clock = createManualClock();
-  const { transport } = createMemoryServer({ clock, customKinds: parentKinds }).client();
-  const [stop, lagging, writes] = [new AbortController(), new AbortController(), [] as string[]];
-  const slow: Transport = {
-    ...transport,
-    async *watch(ref, options) {
-      for await (const event of transport.watch(ref, options)) {
-        if (ref.resource === 'descriptions') await sleep(clock, 60_000, lagging.signal);
-        yield event;
-      }
-    },
-    create: (ref, body, options) => (writes.push(ref.resource), transport.create(ref, body, options)),
-  };
-  const client = clientOver(slow, { fieldManager: 'test', fence: undefined });
-  const setup = (term: ControllerTerm): void => apps.setUpAppsHub(term, term.informer(managedClusters));
-  const term = runTerm({ client, signal: stop.signal }, { setup, eventSource: 'hub', clock, logger });
-  t.teardown(() => (stop.abort(), lagging.abort(), term));
-  const { apiVersion, kind } = managedClusters;
-  await client.resource(managedClusters).create({
-    apiVersion,
-    kind,
-    metadata: { namespace: 'clusternet-a', name: 'a' },
-    spec: { clusterId: '0a1b2c3d-0000-4000-8000-123456789abc' },
-  });
-  await client.resource(apps.manifests).create(apps.buildManifest('deployments', workload()));
-  const subscriptions = client.resource(apps.subscriptions);
-  await subscriptions.create({
-    apiVersion: chartFeed.apiVersion,
-    kind: 'Subscription',
-    metadata: web,
-    spec: { feeds: [deployment], subscribers: [{ clusterAffinity: {} }] },
-  });
-  await clock.advance(1000);
-  t.strictSame(
-    [writes.filter((resource) => resource === 'descriptions').length, (await subscriptions.get(web)).status],
-    [1, undefined],
-  );
-  lagging.abort();
-  await clock.advance(100);
-  t.equal((await subscriptions.get(web)).status?.desiredReleases, 1);
-});
+t.test(
+  "the hub delays a Subscription's next reconcile pass until its caches contain the writes of the previous pass",
+  async (t) => {
+    const clock = createManualClock();
+    const { transport } = createMemoryServer({ clock, customKinds: parentKinds }).client();
+    const [stop, lagging, writes] = [new AbortController(), new AbortController(), [] as string[]];
+    const slow: Transport = {
+      ...transport,
+      async *watch(ref, options) {
+        for await (const event of transport.watch(ref, options)) {
+          if (ref.resource === 'descriptions') await sleep(clock, 60_000, lagging.signal);
+          yield event;
+        }
+      },
+      create: (ref, body, options) => (writes.push(ref.resource), transport.create(ref, body, options)),
+    };
+    const client = clientOver(slow, { fieldManager: 'test', fence: undefined });
+    const setup = (term: ControllerTerm): void => apps.setUpAppsHub(term, term.informer(managedClusters));
+    const term = runTerm({ client, signal: stop.signal }, { setup, eventSource: 'hub', clock, logger });
+    t.teardown(() => (stop.abort(), lagging.abort(), term));
+    const { apiVersion, kind } = managedClusters;
+    await client.resource(managedClusters).create({
+      apiVersion,
+      kind,
+      metadata: { namespace: 'clusternet-a', name: 'a' },
+      spec: { clusterId: '0a1b2c3d-0000-4000-8000-123456789abc' },
+    });
+    await client.resource(apps.manifests).create(apps.buildManifest('deployments', workload()));
+    const subscriptions = client.resource(apps.subscriptions);
+    await subscriptions.create({
+      apiVersion: chartFeed.apiVersion,
+      kind: 'Subscription',
+      metadata: web,
+      spec: { feeds: [deployment], subscribers: [{ clusterAffinity: {} }] },
+    });
+    await clock.advance(1000);
+    t.strictSame(
+      [writes.filter((resource) => resource === 'descriptions').length, (await subscriptions.get(web)).status],
+      [1, undefined],
+    );
+    lagging.abort();
+    await clock.advance(100);
+    t.equal((await subscriptions.get(web)).status?.desiredReleases, 1);
+  },
+);
 
-t.test("after a cluster's first failed write, its later feeds wait", async (t) => {
+t.test('after a write for one feed fails, the hub does not write the later feeds for that cluster', async (t) => {
   const { subscribe, store, apply, list, condition } = await startHub(t, 'a');
   const templates = ['first', 'second', 'third'].map((name) => configMap({}, name));
   for (const template of templates) await store(template);

@@ -1,4 +1,7 @@
-/** These tests check what each cluster is sent, which clusters wait for their turn, and the status that sums it up. */
+/**
+ * These tests check which releases are planned for each cluster, which clusters a rollout holds back, and how the
+ * Subscription's status is aggregated.
+ */
 import t from 'tap';
 import type { BaseSpec, Subscription, SubscriptionSpec } from '../../../dist/apps/kinds/objects.js';
 import { type SitePlan, heldBack, lastRolloutStep, planSite } from '../../../dist/apps/plan/rollout.js';
@@ -27,43 +30,55 @@ type ReleaseFields = Parameters<typeof release>[0];
 const withRelease = (name: string, fields: ReleaseFields, isLost = false) =>
   plan(site(name, { isLost, releases: { [deploymentId]: release(fields) } }));
 
-t.test('a cluster is sent the content that it lacks, and loses the feeds that it should not have', async (t) => {
-  const [old, surplus] = [release({ revision: 'old' }), release()];
-  const planned = plan(site('a', { releases: { [deploymentId]: old, [serviceId]: surplus } }));
-  t.strictSame(
-    [...planned.deliveries],
-    [[deploymentId, { feed: deployment, release: old, update: content, directives: {} }]],
-  );
-  t.strictSame(planned.surplus, [surplus]);
-  t.equal(withRelease('a', {}).deliveries.get(deploymentId)?.update, undefined);
-  t.strictSame(plan(site('a')).base, { feeds: [deployment] });
-});
+t.test(
+  "planSite plans an update for a cluster's outdated releases, and marks releases of unsubscribed feeds as surplus",
+  async (t) => {
+    const [old, surplus] = [release({ revision: 'old' }), release()];
+    const planned = plan(site('a', { releases: { [deploymentId]: old, [serviceId]: surplus } }));
+    t.strictSame(
+      [...planned.deliveries],
+      [[deploymentId, { feed: deployment, release: old, update: content, directives: {} }]],
+    );
+    t.strictSame(planned.surplus, [surplus]);
+    t.equal(withRelease('a', {}).deliveries.get(deploymentId)?.update, undefined);
+    t.strictSame(plan(site('a')).base, { feeds: [deployment] });
+  },
+);
 
-t.test('a feed without a template keeps its release, and is not stored in a Base that has none', async (t) => {
-  const one = site('a', { releases: { [deploymentId]: release() } });
-  const { base, surplus, deliveries } = planSite(
-    spec,
-    one,
-    { feeds: [deployment, service], role: 'Member' },
-    () => undefined,
-  );
-  t.strictSame([base, surplus, deliveries.size], [{ feeds: [deployment], role: 'Member' }, [], 2]);
-});
+t.test(
+  "if a feed's template is missing, planSite keeps an existing release, and otherwise leaves the feed out of the Base",
+  async (t) => {
+    const one = site('a', { releases: { [deploymentId]: release() } });
+    const { base, surplus, deliveries } = planSite(
+      spec,
+      one,
+      { feeds: [deployment, service], role: 'Member' },
+      () => undefined,
+    );
+    t.strictSame([base, surplus, deliveries.size], [{ feeds: [deployment], role: 'Member' }, [], 2]);
+  },
+);
 
-t.test('the directives carry the share, and ask for a prediction or a fresh report', async (t) => {
-  const share = { replicas: 2, failover: 1 };
-  const base = { feeds: [deployment, statefulSet, service], shares: { [deploymentId]: share, [statefulSetId]: share } };
-  const directives = (...inputs: Parameters<typeof plan>) =>
-    [...plan(...inputs).deliveries.values()].map((one) => one.directives);
-  const away = { ...base, role: 'Away' } as const;
-  t.strictSame(directives(site('a'), base), [{ replicas: 3 }, { replicas: 3 }, {}]);
-  t.strictSame(directives(site('a'), away), [{ replicas: 3, recheck: true }, { replicas: 3 }, {}]);
-  t.strictSame(directives(site('a', { isLost: true }), away), [{ replicas: 3 }, { replicas: 3 }, {}]);
-  const pending = { ...base, shares: { ...base.shares, [deploymentId]: { ...share, isPending: true } } };
-  t.strictSame(directives(site('a'), pending, dynamic), [{ predict: true }, { replicas: 3, predict: true }, {}]);
-});
+t.test(
+  "planSite sets a release's directives to the cluster's replica share, and requests a prediction or a recheck when needed",
+  async (t) => {
+    const share = { replicas: 2, failover: 1 };
+    const base = {
+      feeds: [deployment, statefulSet, service],
+      shares: { [deploymentId]: share, [statefulSetId]: share },
+    };
+    const directives = (...inputs: Parameters<typeof plan>) =>
+      [...plan(...inputs).deliveries.values()].map((one) => one.directives);
+    const away = { ...base, role: 'Away' } as const;
+    t.strictSame(directives(site('a'), base), [{ replicas: 3 }, { replicas: 3 }, {}]);
+    t.strictSame(directives(site('a'), away), [{ replicas: 3, recheck: true }, { replicas: 3 }, {}]);
+    t.strictSame(directives(site('a', { isLost: true }), away), [{ replicas: 3 }, { replicas: 3 }, {}]);
+    const pending = { ...base, shares: { ...base.shares, [deploymentId]: { ...share, isPending: true } } };
+    t.strictSame(directives(site('a'), pending, dynamic), [{ predict: true }, { replicas: 3, predict: true }, {}]);
+  },
+);
 
-t.test("a cluster's step is the latest one of its releases", async (t) => {
+t.test("lastRolloutStep returns the highest step among a cluster's releases", async (t) => {
   const unmarked = { ...release(), metadata: { name: 'web' } };
   t.equal(
     lastRolloutStep(site('a', { releases: { a: release({ step: 3 }), b: release({ step: 12 }), unmarked } })),
@@ -72,55 +87,70 @@ t.test("a cluster's step is the latest one of its releases", async (t) => {
   t.equal(lastRolloutStep(site('a')), 0);
 });
 
-t.test('a rollout updates a few clusters at a time, and stops at an unhealthy one', async (t) => {
-  const old = (name: string, fields: ReleaseFields = {}, isLost = false) =>
-    withRelease(name, { revision: 'old', state: 'ready', ...fields }, isLost);
-  const updated = (name: string, state: 'ready' | 'waiting' | 'failed', isLost = false) =>
-    withRelease(name, { step: 2, state }, isLost);
-  const withSurplus = (name: string, withdrawn: boolean) =>
-    plan(
-      site(name, {
-        releases: { [deploymentId]: release({ state: 'ready' }), [serviceId]: release({ spec: { withdrawn } }) },
-      }),
-    );
-  const ofTwoFeeds = (name: string, releases: Record<string, ReturnType<typeof release>>) =>
-    plan(site(name, { releases }), { feeds: [deployment, service] });
-  const half = (state: 'waiting' | 'failed', revision = 'new') => ({
-    [deploymentId]: release({ step: 2, state: 'ready' }),
-    [serviceId]: release({ step: 2, state, revision }),
-  });
-  const cases: Record<string, [maxConcurrentClusters: number | undefined, SitePlan[], held: string]> = {
-    'one cluster at a time is the default': [undefined, [old('a'), old('b'), old('c')], 'b c'],
-    'maxConcurrentClusters allows more': [2, [old('a'), old('b'), old('c')], 'c'],
-    'a healthy cluster frees its slot': [1, [updated('a', 'ready'), old('b'), old('c')], 'c'],
-    'an unready cluster keeps it': [2, [updated('a', 'waiting'), old('b'), old('c')], 'c'],
-    'even if it is lost': [1, [updated('a', 'waiting', true), old('b')], 'b'],
-    'or if only one of its feeds is unready': [1, [ofTwoFeeds('a', half('waiting')), old('b')], 'b'],
-    'a failure takes all slots': [9, [updated('a', 'failed'), old('b')], 'b'],
-    'also the failure of one feed': [9, [ofTwoFeeds('a', half('failed')), old('b')], 'b'],
-    'a failure holds up a cluster of the same step': [9, [updated('a', 'failed'), old('b', { step: 2 })], 'b'],
-    'but none that was updated later': [1, [updated('a', 'failed'), old('b', { step: 3 })], ''],
-    'a broken cluster goes first': [1, [old('a'), old('b', { state: 'failed' })], 'a'],
-    'also if only one of its feeds is broken': [1, [old('a'), ofTwoFeeds('b', half('waiting', 'old'))], 'a'],
-    'a new feed does not make a cluster broken': [
-      1,
-      [old('a'), ofTwoFeeds('b', { [deploymentId]: release({ state: 'ready' }) })],
-      'b',
-    ],
-    'a lost cluster waits, and takes no slot': [1, [old('a', {}, true), old('b')], 'a'],
-    'a cluster that has nothing never waits': [1, [updated('a', 'failed'), plan(site('b'))], ''],
-    'dropping a feed is rolled out too': [
-      1,
-      [withSurplus('a', true), withSurplus('b', false), withSurplus('c', false)],
-      'c',
-    ],
-  };
-  for (const [title, [maxConcurrentClusters, plans, expected]] of Object.entries(cases)) {
-    const held = heldBack({ ...spec, rollout: { ...(maxConcurrentClusters && { maxConcurrentClusters }) } }, plans);
-    t.equal([...held].map((one) => one.site.name).join(' '), expected, title);
-  }
-  t.equal(heldBack(spec, [updated('a', 'failed'), old('b')]).size, 0, 'without spec.rollout nothing waits');
-});
+t.test(
+  'heldBack lets a rollout update only maxConcurrentClusters clusters at a time, and stops it at an unhealthy cluster',
+  async (t) => {
+    const old = (name: string, fields: ReleaseFields = {}, isLost = false) =>
+      withRelease(name, { revision: 'old', state: 'ready', ...fields }, isLost);
+    const updated = (name: string, state: 'ready' | 'waiting' | 'failed', isLost = false) =>
+      withRelease(name, { step: 2, state }, isLost);
+    const withSurplus = (name: string, withdrawn: boolean) =>
+      plan(
+        site(name, {
+          releases: { [deploymentId]: release({ state: 'ready' }), [serviceId]: release({ spec: { withdrawn } }) },
+        }),
+      );
+    const ofTwoFeeds = (name: string, releases: Record<string, ReturnType<typeof release>>) =>
+      plan(site(name, { releases }), { feeds: [deployment, service] });
+    const half = (state: 'waiting' | 'failed', revision = 'new') => ({
+      [deploymentId]: release({ step: 2, state: 'ready' }),
+      [serviceId]: release({ step: 2, state, revision }),
+    });
+    const cases: Record<string, [maxConcurrentClusters: number | undefined, SitePlan[], held: string]> = {
+      'one cluster at a time is the default': [undefined, [old('a'), old('b'), old('c')], 'b c'],
+      'maxConcurrentClusters allows more': [2, [old('a'), old('b'), old('c')], 'c'],
+      'a healthy cluster frees its slot': [1, [updated('a', 'ready'), old('b'), old('c')], 'c'],
+      'an unready cluster keeps its slot': [2, [updated('a', 'waiting'), old('b'), old('c')], 'c'],
+      'an unready cluster keeps its slot even if it is lost': [1, [updated('a', 'waiting', true), old('b')], 'b'],
+      'a cluster keeps its slot if only one of its feeds is unready': [
+        1,
+        [ofTwoFeeds('a', half('waiting')), old('b')],
+        'b',
+      ],
+      'a failure takes all slots': [9, [updated('a', 'failed'), old('b')], 'b'],
+      'the failure of one feed takes all slots': [9, [ofTwoFeeds('a', half('failed')), old('b')], 'b'],
+      'a failure holds up a cluster of the same step': [9, [updated('a', 'failed'), old('b', { step: 2 })], 'b'],
+      'a failure does not hold up a cluster that was updated later': [
+        1,
+        [updated('a', 'failed'), old('b', { step: 3 })],
+        '',
+      ],
+      'a broken cluster goes first': [1, [old('a'), old('b', { state: 'failed' })], 'a'],
+      'a cluster goes first if only one of its feeds is broken': [
+        1,
+        [old('a'), ofTwoFeeds('b', half('waiting', 'old'))],
+        'a',
+      ],
+      'a new feed does not make a cluster broken': [
+        1,
+        [old('a'), ofTwoFeeds('b', { [deploymentId]: release({ state: 'ready' }) })],
+        'b',
+      ],
+      'a lost cluster waits, and takes no slot': [1, [old('a', {}, true), old('b')], 'a'],
+      'a cluster that has nothing never waits': [1, [updated('a', 'failed'), plan(site('b'))], ''],
+      'dropping a feed is rolled out too': [
+        1,
+        [withSurplus('a', true), withSurplus('b', false), withSurplus('c', false)],
+        'c',
+      ],
+    };
+    for (const [title, [maxConcurrentClusters, plans, expected]] of Object.entries(cases)) {
+      const held = heldBack({ ...spec, rollout: { ...(maxConcurrentClusters && { maxConcurrentClusters }) } }, plans);
+      t.equal([...held].map((one) => one.site.name).join(' '), expected, title);
+    }
+    t.equal(heldBack(spec, [updated('a', 'failed'), old('b')]).size, 0, 'without spec.rollout nothing waits');
+  },
+);
 
 function statusFor(
   plans: readonly SitePlan[],
@@ -131,56 +161,59 @@ function statusFor(
   return subscriptionStatus({ subscription, plans, problems, nowMs });
 }
 
-t.test("the status sums the clusters' reports, without that of a lost cluster", async (t) => {
-  const reporting = (observedStatus: object) =>
-    ({ state: 'ready', manifestStatuses: [{ ...deployment, observedStatus }] }) as const;
-  const counts = {
-    replicas: 1,
-    readyReplicas: 2,
-    updatedReplicas: 3,
-    currentReplicas: 4,
-    availableReplicas: 5,
-    unavailableReplicas: 6,
-    active: 7,
-    succeeded: 8,
-    failed: 9,
-  };
-  const plans = [
-    withRelease('a', reporting(counts)),
-    withRelease('b', reporting({ replicas: 10 })),
-    withRelease('c', reporting({ replicas: 100 }), true),
-  ];
-  t.strictSame(asJson(statusFor(plans, { feeds: [deployment, service] })), {
-    desiredReleases: 3,
-    completedReleases: 2,
-    bindingClusters: ['clusternet-a/a', 'clusternet-b/b', 'clusternet-c/c'],
-    conditions: [
-      {
-        type: 'Ready',
-        status: 'False',
-        reason: 'ClusterLost',
-        message: 'cluster c: Deployment shop/web: the cluster does not report',
-        observedGeneration: 7,
-        lastTransitionTime: '2026-01-01T00:00:00Z',
-      },
-    ],
-    aggregatedStatuses: [
-      {
-        ...deployment,
-        feedStatusSummary: { available: false, replicaStatus: { ...counts, replicas: 11 } },
-        feedStatusDetails: [
-          { clusterId: 'id-a', clusterName: 'a', available: true, replicaStatus: counts },
-          { clusterId: 'id-b', clusterName: 'b', available: true, replicaStatus: { replicas: 10 } },
-          { clusterId: 'id-c', clusterName: 'c', available: false, replicaStatus: {} },
-        ],
-      },
-      { ...service, feedStatusSummary: { available: false, replicaStatus: {} }, feedStatusDetails: [] },
-    ],
-  });
-  t.equal(statusFor(plans.slice(0, 2)).aggregatedStatuses[0]?.feedStatusSummary.available, true);
-});
+t.test(
+  "subscriptionStatus sums the clusters' replica counters, and ignores the report of a lost cluster",
+  async (t) => {
+    const reporting = (observedStatus: object) =>
+      ({ state: 'ready', manifestStatuses: [{ ...deployment, observedStatus }] }) as const;
+    const counts = {
+      replicas: 1,
+      readyReplicas: 2,
+      updatedReplicas: 3,
+      currentReplicas: 4,
+      availableReplicas: 5,
+      unavailableReplicas: 6,
+      active: 7,
+      succeeded: 8,
+      failed: 9,
+    };
+    const plans = [
+      withRelease('a', reporting(counts)),
+      withRelease('b', reporting({ replicas: 10 })),
+      withRelease('c', reporting({ replicas: 100 }), true),
+    ];
+    t.strictSame(asJson(statusFor(plans, { feeds: [deployment, service] })), {
+      desiredReleases: 3,
+      completedReleases: 2,
+      bindingClusters: ['clusternet-a/a', 'clusternet-b/b', 'clusternet-c/c'],
+      conditions: [
+        {
+          type: 'Ready',
+          status: 'False',
+          reason: 'ClusterLost',
+          message: 'cluster c: Deployment shop/web: the cluster does not report',
+          observedGeneration: 7,
+          lastTransitionTime: '2026-01-01T00:00:00Z',
+        },
+      ],
+      aggregatedStatuses: [
+        {
+          ...deployment,
+          feedStatusSummary: { available: false, replicaStatus: { ...counts, replicas: 11 } },
+          feedStatusDetails: [
+            { clusterId: 'id-a', clusterName: 'a', available: true, replicaStatus: counts },
+            { clusterId: 'id-b', clusterName: 'b', available: true, replicaStatus: { replicas: 10 } },
+            { clusterId: 'id-c', clusterName: 'c', available: false, replicaStatus: {} },
+          ],
+        },
+        { ...service, feedStatusSummary: { available: false, replicaStatus: {} }, feedStatusDetails: [] },
+      ],
+    });
+    t.equal(statusFor(plans.slice(0, 2)).aggregatedStatuses[0]?.feedStatusSummary.available, true);
+  },
+);
 
-t.test('a divided Subscription lists the replicas of each cluster', async (t) => {
+t.test('the status of a Subscription with divided replicas lists the replica count of each cluster', async (t) => {
   const plans = [0, 1].map((failover) =>
     plan(site('a'), { feeds: [], shares: { [deploymentId]: { replicas: 2, failover } } }),
   );
@@ -190,7 +223,7 @@ t.test('a divided Subscription lists the replicas of each cluster', async (t) =>
   });
 });
 
-t.test('the condition Ready names the most urgent problem', async (t) => {
+t.test("a Subscription's Ready condition reports the most urgent problem among its clusters", async (t) => {
   const ready = (...inputs: Parameters<typeof statusFor>) => {
     const [condition] = statusFor(...inputs).conditions;
     return `${condition?.status} ${condition?.reason}: ${condition?.message}`;
@@ -218,7 +251,7 @@ t.test('the condition Ready names the most urgent problem', async (t) => {
   );
 });
 
-t.test('a condition keeps its time until its status changes', async (t) => {
+t.test("a Subscription's condition keeps its lastTransitionTime until the condition's status changes", async (t) => {
   const timeAfter = (conditions: unknown) =>
     statusFor([], { status: { conditions } }).conditions[0]?.lastTransitionTime;
   const old = { type: 'Ready', status: 'True', lastTransitionTime: '2020-01-01T00:00:00Z' };
@@ -227,7 +260,7 @@ t.test('a condition keeps its time until its status changes', async (t) => {
     t.equal(timeAfter(conditions), '2026-01-01T00:00:00Z');
 });
 
-t.test('fields without an effect are named in the condition FieldsIgnored', async (t) => {
+t.test("a Subscription's FieldsIgnored condition lists the spec fields that have no effect", async (t) => {
   const subscribers = (fields: object) => ({
     subscribers: [{ clusterAffinity: {} }, { clusterAffinity: {}, ...fields }],
   });
@@ -256,24 +289,31 @@ t.test('fields without an effect are named in the condition FieldsIgnored', asyn
   }
 });
 
-t.test('the fields that grow with the fleet are left out of a large status', async (t) => {
-  const feeds = Array.from({ length: 10 }, (_, i) => ({ ...service, name: `s${i}` }));
-  const [small, large] = [plan(site('a')), plan(site('a'), { feeds })];
-  const cases: [SitePlan, number, string[] | undefined][] = [
-    [small, 500, undefined],
-    [small, 501, ['feedStatusDetails']],
-    [small, 2000, ['feedStatusDetails']],
-    [small, 2001, ['feedStatusDetails', 'bindingClusters']],
-    [large, 1000, ['feedStatusDetails']],
-    [large, 1001, ['feedStatusDetails', 'replicas']],
-  ];
-  for (const [one, count, expected] of cases) {
-    const { omitted, replicas, bindingClusters, aggregatedStatuses } = statusFor(
-      Array<SitePlan>(count).fill(one),
-      dynamic,
-    );
-    const fields = { feedStatusDetails: aggregatedStatuses[0]?.feedStatusDetails, replicas, bindingClusters };
-    const absent = Object.entries(fields).flatMap(([name, value]) => (value ? [] : [name]));
-    t.strictSame([omitted, absent], [expected, expected ?? []], `${count} clusters with ${one.deliveries.size} feeds`);
-  }
-});
+t.test(
+  'subscriptionStatus omits the per-cluster fields when a Subscription has too many clusters or releases',
+  async (t) => {
+    const feeds = Array.from({ length: 10 }, (_, i) => ({ ...service, name: `s${i}` }));
+    const [small, large] = [plan(site('a')), plan(site('a'), { feeds })];
+    const cases: [SitePlan, number, string[] | undefined][] = [
+      [small, 500, undefined],
+      [small, 501, ['feedStatusDetails']],
+      [small, 2000, ['feedStatusDetails']],
+      [small, 2001, ['feedStatusDetails', 'bindingClusters']],
+      [large, 1000, ['feedStatusDetails']],
+      [large, 1001, ['feedStatusDetails', 'replicas']],
+    ];
+    for (const [one, count, expected] of cases) {
+      const { omitted, replicas, bindingClusters, aggregatedStatuses } = statusFor(
+        Array<SitePlan>(count).fill(one),
+        dynamic,
+      );
+      const fields = { feedStatusDetails: aggregatedStatuses[0]?.feedStatusDetails, replicas, bindingClusters };
+      const absent = Object.entries(fields).flatMap(([name, value]) => (value ? [] : [name]));
+      t.strictSame(
+        [omitted, absent],
+        [expected, expected ?? []],
+        `${count} clusters with ${one.deliveries.size} feeds`,
+      );
+    }
+  },
+);

@@ -1,4 +1,6 @@
-/** Which clusters a Subscription is bound to, and how its replicas are divided among them. */
+/**
+ * These tests check which clusters a Subscription is bound to, and how its replicas are divided among those clusters.
+ */
 import { seededRandomness } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -47,7 +49,10 @@ const run = (spec: SubscriptionSpec, sites: readonly Site[], total: number | 'un
     replicasOf: () => (total === 'unknown' ? undefined : total),
   });
 
-/** Describes each binding as `NAME[:ROLE][=REPLICAS[+FAILOVER][?]]`, where `?` marks a pending share. */
+/**
+ * Runs the scheduler, and formats each binding as `NAME[:ROLE][=REPLICAS[+FAILOVER][?]]`, where `?` marks a pending
+ * share.
+ */
 function outline(...inputs: Parameters<typeof run>): string {
   const id = feedId(inputs[0].feeds[0] as Feed);
   const words = [...run(...inputs).bindings].map(([{ name }, { role, shares }]) => {
@@ -80,7 +85,7 @@ function running(
 
 const inOrder = { present: [], rankOf: (cluster: number) => cluster };
 
-t.test('weights divide in proportion, to the nearest replica', async (t) => {
+t.test('byWeight divides replicas in proportion to the weights, rounded to the nearest replica', async (t) => {
   const cases: [total: number, weights: number[], shares: number[]][] = [
     [7, [1, 2], [2, 5]],
     [8, [2, 1], [5, 3]],
@@ -94,13 +99,16 @@ t.test('weights divide in proportion, to the nearest replica', async (t) => {
   for (const [total, weights, shares] of cases) t.strictSame(byWeight(total, weights, inOrder), shares);
 });
 
-t.test('a tie leaves a replica where it runs, and otherwise goes by rank', async (t) => {
-  t.strictSame(byWeight(5, [1, 1, 1], inOrder), [2, 2, 1]);
-  t.strictSame(byWeight(5, [1, 1, 1], { ...inOrder, rankOf: (cluster) => -cluster }), [1, 2, 2]);
-  t.strictSame(byWeight(5, [1, 1, 1], { ...inOrder, present: [1, 1, 2] }), [2, 1, 2]);
-});
+t.test(
+  'in a tie, byWeight leaves a replica in the cluster that runs it, and otherwise gives it to the cluster with the lowest rank',
+  async (t) => {
+    t.strictSame(byWeight(5, [1, 1, 1], inOrder), [2, 2, 1]);
+    t.strictSame(byWeight(5, [1, 1, 1], { ...inOrder, rankOf: (cluster) => -cluster }), [1, 2, 2]);
+    t.strictSame(byWeight(5, [1, 1, 1], { ...inOrder, present: [1, 1, 2] }), [2, 1, 2]);
+  },
+);
 
-t.test('scaling up never shrinks a cluster, whatever the weights and ranks', async (t) => {
+t.test("byWeight never reduces a cluster's share when the total grows, for any weights and ranks", async (t) => {
   const [random, wrong] = [seededRandomness(seed), [] as unknown[]];
   const draw = (below: number): number => Math.floor(random.next() * below);
   for (let round = 0; round < 200; round++) {
@@ -116,7 +124,7 @@ t.test('scaling up never shrinks a cluster, whatever the weights and ranks', asy
   t.strictSame(wrong, []);
 });
 
-t.test('capacity divides only the change, and never beyond what is free', async (t) => {
+t.test("byCapacity divides only the change in replicas, and never exceeds a cluster's free capacity", async (t) => {
   t.strictSame(byCapacity(6, [0, 0], [10, 20]), [2, 4]);
   t.strictSame(byCapacity(8, [0, 0], [10, 20]), [3, 5], 'the largest remainder is rounded up');
   t.strictSame(byCapacity(9, [5, 0], [6, 7]), [6, 3]);
@@ -125,15 +133,18 @@ t.test('capacity divides only the change, and never beyond what is free', async 
   t.strictSame(byCapacity(4, [1, 1], []), [1, 1]);
 });
 
-t.test('a stateful feed approaches its ideal division without moving a replica', async (t) => {
-  t.strictSame(moveTowardsIdeal([2, 2, 2], [3, 3, 0]), [3, 3, 0]);
-  t.strictSame(moveTowardsIdeal([3, 3, 2], [3, 3, 0]), [3, 3, 2]);
-  t.strictSame(moveTowardsIdeal([2, 1, 1], [3, 3, 0]), [2, 2, 0]);
-  t.strictSame(moveTowardsIdeal([1, 5, 2], [0, 0, 6]), [0, 2, 6]);
-  t.strictSame(moveTowardsIdeal([2, 6, 0], [0, 0, 5]), [1, 2, 5]);
-});
+t.test(
+  'moveTowardsIdeal approaches the ideal division by only adding or only removing replicas, never by moving one',
+  async (t) => {
+    t.strictSame(moveTowardsIdeal([2, 2, 2], [3, 3, 0]), [3, 3, 0]);
+    t.strictSame(moveTowardsIdeal([3, 3, 2], [3, 3, 0]), [3, 3, 2]);
+    t.strictSame(moveTowardsIdeal([2, 1, 1], [3, 3, 0]), [2, 2, 0]);
+    t.strictSame(moveTowardsIdeal([1, 5, 2], [0, 0, 6]), [0, 2, 6]);
+    t.strictSame(moveTowardsIdeal([2, 6, 0], [0, 0, 5]), [1, 2, 5]);
+  },
+);
 
-t.test('selectors, taints and subgroups choose the clusters', async (t) => {
+t.test('scheduleSubscription chooses clusters by label selectors, taints and subgroups', async (t) => {
   const tolerant = {
     ...everyCluster,
     clusterTolerations: [{ key: 'maintenance', operator: 'Exists' }],
@@ -174,192 +185,227 @@ t.test('selectors, taints and subgroups choose the clusters', async (t) => {
   for (const [title, [spec, sites, expected]] of Object.entries(cases)) t.equal(outline(spec, sites), expected, title);
 });
 
-t.test('a Base records only what the Subscription asks for', async (t) => {
-  const baseFor = (spec: SubscriptionSpec) => [...run(spec, [site('a')]).bindings.values()][0];
-  t.strictSame(baseFor(everyCluster), { feeds: [deployment], role: 'Member' });
-  t.strictSame(baseFor({ ...everyCluster, preserveResourcesOnDeletion: true }), {
-    feeds: [deployment],
-    role: 'Member',
-    preserveResourcesOnDeletion: true,
-  });
-  t.equal(baseFor(subgroupOf(1))?.subgroups?.length, 1);
-  const feeds = [
-    service,
-    deployment,
-    feed('apps/v1', 'ReplicaSet'),
-    statefulSet,
-    feed('apps/v1', 'DaemonSet'),
-    feed('example.com/v1', 'Deployment'),
-  ];
-  t.strictSame(
-    Object.keys(baseFor({ ...evenly, feeds })?.shares ?? {}),
-    [deploymentId, 'apps/ReplicaSet/shop/web', statefulSetId],
-    'three kinds are divided',
-  );
-});
+t.test(
+  "scheduleSubscription sets a Base's optional fields only if the Subscription uses the corresponding feature",
+  async (t) => {
+    const baseFor = (spec: SubscriptionSpec) => [...run(spec, [site('a')]).bindings.values()][0];
+    t.strictSame(baseFor(everyCluster), { feeds: [deployment], role: 'Member' });
+    t.strictSame(baseFor({ ...everyCluster, preserveResourcesOnDeletion: true }), {
+      feeds: [deployment],
+      role: 'Member',
+      preserveResourcesOnDeletion: true,
+    });
+    t.equal(baseFor(subgroupOf(1))?.subgroups?.length, 1);
+    const feeds = [
+      service,
+      deployment,
+      feed('apps/v1', 'ReplicaSet'),
+      statefulSet,
+      feed('apps/v1', 'DaemonSet'),
+      feed('example.com/v1', 'Deployment'),
+    ];
+    t.strictSame(
+      Object.keys(baseFor({ ...evenly, feeds })?.shares ?? {}),
+      [deploymentId, 'apps/ReplicaSet/shop/web', statefulSetId],
+      'three kinds are divided',
+    );
+  },
+);
 
-t.test('a subgroup keeps the cluster that it had, although an earlier one is bound too', async (t) => {
-  const [base] = run(subgroupOf(1), [site('b')]).bindings.values();
-  t.equal(outline(subgroupOf(1), [site('a', { base: member }), site('b', { base })]), 'b');
-});
+t.test(
+  "a Subscription's subgroup keeps its current cluster, even if another bound cluster sorts before it",
+  async (t) => {
+    const [base] = run(subgroupOf(1), [site('b')]).bindings.values();
+    t.equal(outline(subgroupOf(1), [site('a', { base: member }), site('b', { base })]), 'b');
+  },
+);
 
-t.test('static dividing follows the weights, and adds the replicas of a lost cluster elsewhere', async (t) => {
-  const [a, b] = [running('a', 2), running('b', 2)];
-  const back = (fields: Parameters<typeof release>[0]) =>
-    running('c', 2, { base: { role: 'Away' }, releases: { [deploymentId]: release(fields) } });
-  const weighted = (...subscribers: SubscriptionSpec['subscribers']) => ({ ...evenly, subscribers });
-  const cases: Record<string, [SubscriptionSpec, Site[], string]> = {
-    'the weights of several subscribers add up': [
-      weighted({ clusterAffinity: {}, weight: 1 }, named('b', 1)),
-      [a, b],
-      'a=2 b=4',
-    ],
-    'a subscriber without a weight gets nothing': [weighted(named('a'), named('b', 1)), [a, b], 'a=0 b=6'],
-    'without any weight nothing is divided': [weighted(named('a')), [a], 'a'],
-    'Replication ignores weights': [{ ...evenly, schedulingStrategy: 'Replication' }, [a], 'a'],
-    'Replication ignores the type Dynamic': [{ ...dynamic, schedulingStrategy: 'Replication' }, [a], 'a'],
-    'the type Static is the default': [{ ...evenly, dividingScheduling: { type: 'Static' } }, [a, b], 'a=3 b=3'],
-    'a new cluster takes replicas from the others': [evenly, [running('a', 6), site('b')], 'a=3 b=3'],
-    'a lost cluster keeps its share': [evenly, [a, b, running('c', 2, { isLost: true })], 'a=2+1 b=2+1 c:Away=2'],
-    'failover follows the weights': [
-      weighted(named('a', 1), named('b', 2), named('c', 3)),
-      [a, b, running('c', 3, { isLost: true })],
-      'a=1+1 b=2+2 c:Away=3',
-    ],
-    'clusters without a weight take over evenly': [
-      weighted(named('a'), named('b'), named('c', 1)),
-      [a, b, running('c', 6, { isLost: true })],
-      'a=0+3 b=0+3 c:Away=6',
-    ],
-    'a report from before the loss does not end the failover': [
-      evenly,
-      [a, back({ state: 'ready' })],
-      'a=3+3 c:Away=3',
-    ],
-    'nor does a new report that is not ready': [
-      evenly,
-      [a, back({ spec: { recheck: true }, state: 'waiting' })],
-      'a=3+3 c:Away=3',
-    ],
-    'a new report that is ready ends it': [evenly, [a, back({ spec: { recheck: true }, state: 'ready' })], 'a=3 c=3'],
-    'a cluster that is back without a release is a member at once': [
-      evenly,
-      [a, site('c', { base: { feeds: [], role: 'Away' } })],
-      'a=3 c=3',
-    ],
-  };
-  for (const [title, [spec, sites, expected]] of Object.entries(cases)) t.equal(outline(spec, sites), expected, title);
-  t.equal(outline(evenly, [running('a', 5), site('b')], 'unknown'), 'a=5 b=0', 'without a template the shares stay');
-  t.equal(outline(evenly, [site('a')], 'unknown'), 'a', 'without a template nothing new is divided');
-});
-
-t.test('a stand-in runs the stateless workloads and what they need, while all members are away', async (t) => {
-  const passive = [
-    ...['Namespace', 'Service', 'ServiceAccount', 'ConfigMap', 'Secret'].map((kind) => feed('v1', kind)),
-    feed('rbac.authorization.k8s.io/v1', 'Role'),
-    feed('networking.k8s.io/v1', 'Ingress'),
-    feed('scheduling.k8s.io/v1', 'PriorityClass'),
-  ];
-  const active = [
-    statefulSet,
-    feed('batch/v1', 'Job'),
-    feed('v1', 'Pod'),
-    feed('v1', 'SecretAgent'),
-    feed('serving.knative.dev/v1', 'Service'),
-  ];
-  const spec = {
-    ...subgroupOf(1, { weight: 1 }),
-    schedulingStrategy: 'Dividing',
-    feeds: [deployment, ...passive, ...active],
-  } as const;
-  const sites = [running('a', 6, { isLost: true }), site('b', { isLost: true }), site('c'), site('d')];
-  t.equal(outline(spec, sites), 'a:Away=6 c:StandIn=0+6');
-  const standIn = [...run(spec, sites).bindings.values()][1];
-  t.strictSame(standIn?.feeds, [deployment, ...passive]);
-  t.strictSame(standIn?.shares?.[statefulSetId], { replicas: 0, failover: 0 });
-  const ofTwo = { ...spec, subscribers: subgroupOf(2, { weight: 1 }).subscribers };
-  t.equal(
-    outline(ofTwo, [running('a', 3, { isLost: true }), running('b', 3), site('c')]),
-    'a:Away=3 b=3+3',
-    'one member is enough',
-  );
-});
-
-t.test('a stateful replica never runs twice', async (t) => {
-  const spec = { ...evenly, feeds: [statefulSet] };
-  const has = (name: string, replicas: number, fields = {}) =>
-    running(name, replicas, { id: statefulSetId, ...fields });
-  const onlyA = { ...spec, subscribers: [named('a', 1)] };
-  const replicated = (name: string, isLost = false) =>
-    site(name, { isLost, base: member, releases: { [statefulSetId]: release() } });
-  const cases: Record<string, [SubscriptionSpec, Site[], string]> = {
-    'a new cluster takes none': [spec, [has('a', 6), site('b')], 'a=6 b=0'],
-    'a change of the subscribers divides anew': [
-      spec,
-      [has('a', 6, { base: { dividedFor: 'others' } }), site('b')],
-      'a=3 b=3',
-    ],
-    'a lost cluster keeps its own': [spec, [has('a', 1), has('b', 4, { isLost: true })], 'a=2 b=4'],
-    'even more than are wanted': [spec, [has('a', 1), has('b', 9, { isLost: true })], 'a=0 b=9'],
-    'also when it no longer matches': [onlyA, [has('a', 2), has('b', 4, { isLost: true })], 'a=2'],
-    'a reachable cluster that no longer matches gives them up': [onlyA, [has('a', 2), has('b', 4)], 'a=6'],
-    'so does a lost cluster that is declared off': [
-      spec,
-      [has('a', 2), has('b', 4, { isLost: true, ...tainted('NoExecute') })],
-      'a=6',
-    ],
-    'another taint declares nothing': [
-      onlyA,
-      [has('a', 2), has('b', 4, { isLost: true, ...tainted('NoSchedule') })],
-      'a=2',
-    ],
-    'a feed that was replicated shrinks to its shares': [
-      spec,
-      [replicated('a'), replicated('b'), site('c')],
-      'a=3 b=3 c=0',
-    ],
-    'but not while one of its clusters is lost': [spec, [replicated('a'), replicated('b', true)], 'a b'],
-  };
-  for (const [title, [one, sites, expected]] of Object.entries(cases)) t.equal(outline(one, sites), expected, title);
-});
-
-t.test('dynamic dividing waits 5 s for predictions, and then follows the free capacity', async (t) => {
-  const pending = { ...member, shares: { [deploymentId]: { replicas: 0, failover: 0, isPending: true } } };
-  const asked = (name: string, fields: Parameters<typeof release>[0]) =>
-    site(name, { base: pending, releases: { [deploymentId]: release(fields) } });
-  const answered = asked('a', { capacity: 10, ageMs: 0 });
-  const cases: Record<string, [Site[], string]> = {
-    'new clusters are asked first': [[site('a'), site('b')], 'a=0? b=0?'],
-    'an answer waits for the others': [[answered, asked('b', { ageMs: 4999 })], 'a=0? b=0?'],
-    'but not for ever': [[answered, asked('b', { ageMs: 5000 })], 'a=6 b=0'],
-    'and not for a release that could not be created': [[answered, site('b', { base: pending })], 'a=6 b=0'],
-    'or for a lost cluster': [[answered, site('b', { isLost: true })], 'a=6 b:Away=0'],
-    'all answers divide': [[answered, asked('b', { capacity: 20, ageMs: 0 })], 'a=2 b=4'],
-    'running replicas stay while a new cluster is asked': [
-      [running('a', 4, { capacity: 9 }), running('b', 0), site('c')],
-      'a=4 b=0 c=0?',
-    ],
-    'a lost cluster does not grow': [
-      [running('a', 1, { capacity: 9 }), running('b', 1, { capacity: 99, isLost: true })],
-      'a=5+1 b:Away=1',
-    ],
-    'failover takes only what is free': [
-      [running('a', 2, { capacity: 3 }), running('b', 4, { isLost: true })],
-      'a=2+1 b:Away=4',
-    ],
-    'replicas that have failed over stay': [
-      [
-        running('a', 2, { capacity: 4, failover: 2 }),
-        running('b', 2, { capacity: 99 }),
-        running('c', 2, { isLost: true }),
+t.test(
+  "static dividing assigns replicas by weight, and additionally runs a lost cluster's replicas in the other clusters",
+  async (t) => {
+    const [a, b] = [running('a', 2), running('b', 2)];
+    const back = (fields: Parameters<typeof release>[0]) =>
+      running('c', 2, { base: { role: 'Away' }, releases: { [deploymentId]: release(fields) } });
+    const weighted = (...subscribers: SubscriptionSpec['subscribers']) => ({ ...evenly, subscribers });
+    const cases: Record<string, [SubscriptionSpec, Site[], string]> = {
+      'the weights of several subscribers add up': [
+        weighted({ clusterAffinity: {}, weight: 1 }, named('b', 1)),
+        [a, b],
+        'a=2 b=4',
       ],
-      'a=2+2 b=2 c:Away=2',
-    ],
-  };
-  for (const [title, [sites, expected]] of Object.entries(cases)) t.equal(outline(dynamic, sites), expected, title);
-});
+      'a subscriber without a weight gets nothing': [weighted(named('a'), named('b', 1)), [a, b], 'a=0 b=6'],
+      'without any weight nothing is divided': [weighted(named('a')), [a], 'a'],
+      'Replication ignores weights': [{ ...evenly, schedulingStrategy: 'Replication' }, [a], 'a'],
+      'Replication ignores the type Dynamic': [{ ...dynamic, schedulingStrategy: 'Replication' }, [a], 'a'],
+      'the type Static is the default': [{ ...evenly, dividingScheduling: { type: 'Static' } }, [a, b], 'a=3 b=3'],
+      'a new cluster takes replicas from the others': [evenly, [running('a', 6), site('b')], 'a=3 b=3'],
+      'a lost cluster keeps its share': [evenly, [a, b, running('c', 2, { isLost: true })], 'a=2+1 b=2+1 c:Away=2'],
+      'failover follows the weights': [
+        weighted(named('a', 1), named('b', 2), named('c', 3)),
+        [a, b, running('c', 3, { isLost: true })],
+        'a=1+1 b=2+2 c:Away=3',
+      ],
+      'clusters without a weight take over evenly': [
+        weighted(named('a'), named('b'), named('c', 1)),
+        [a, b, running('c', 6, { isLost: true })],
+        'a=0+3 b=0+3 c:Away=6',
+      ],
+      'a report from before the loss does not end the failover': [
+        evenly,
+        [a, back({ state: 'ready' })],
+        'a=3+3 c:Away=3',
+      ],
+      'a new report that is not ready does not end the failover': [
+        evenly,
+        [a, back({ spec: { recheck: true }, state: 'waiting' })],
+        'a=3+3 c:Away=3',
+      ],
+      'a new report that is ready ends the failover': [
+        evenly,
+        [a, back({ spec: { recheck: true }, state: 'ready' })],
+        'a=3 c=3',
+      ],
+      'a cluster that is back without a release is a member at once': [
+        evenly,
+        [a, site('c', { base: { feeds: [], role: 'Away' } })],
+        'a=3 c=3',
+      ],
+    };
+    for (const [title, [spec, sites, expected]] of Object.entries(cases))
+      t.equal(outline(spec, sites), expected, title);
+    t.equal(outline(evenly, [running('a', 5), site('b')], 'unknown'), 'a=5 b=0', 'without a template the shares stay');
+    t.equal(outline(evenly, [site('a')], 'unknown'), 'a', 'without a template nothing new is divided');
+  },
+);
 
-t.test('the schedule says why replicas have no cluster', async (t) => {
+t.test(
+  'while all member clusters are away, a stand-in cluster gets the stateless workloads and their supporting objects',
+  async (t) => {
+    const passive = [
+      ...['Namespace', 'Service', 'ServiceAccount', 'ConfigMap', 'Secret'].map((kind) => feed('v1', kind)),
+      feed('rbac.authorization.k8s.io/v1', 'Role'),
+      feed('networking.k8s.io/v1', 'Ingress'),
+      feed('scheduling.k8s.io/v1', 'PriorityClass'),
+    ];
+    const active = [
+      statefulSet,
+      feed('batch/v1', 'Job'),
+      feed('v1', 'Pod'),
+      feed('v1', 'SecretAgent'),
+      feed('serving.knative.dev/v1', 'Service'),
+    ];
+    const spec = {
+      ...subgroupOf(1, { weight: 1 }),
+      schedulingStrategy: 'Dividing',
+      feeds: [deployment, ...passive, ...active],
+    } as const;
+    const sites = [running('a', 6, { isLost: true }), site('b', { isLost: true }), site('c'), site('d')];
+    t.equal(outline(spec, sites), 'a:Away=6 c:StandIn=0+6');
+    const standIn = [...run(spec, sites).bindings.values()][1];
+    t.strictSame(standIn?.feeds, [deployment, ...passive]);
+    t.strictSame(standIn?.shares?.[statefulSetId], { replicas: 0, failover: 0 });
+    const ofTwo = { ...spec, subscribers: subgroupOf(2, { weight: 1 }).subscribers };
+    t.equal(
+      outline(ofTwo, [running('a', 3, { isLost: true }), running('b', 3), site('c')]),
+      'a:Away=3 b=3+3',
+      'one member is enough',
+    );
+  },
+);
+
+t.test(
+  'scheduleSubscription never assigns a StatefulSet replica to a second cluster while the first cluster may still run it',
+  async (t) => {
+    const spec = { ...evenly, feeds: [statefulSet] };
+    const has = (name: string, replicas: number, fields = {}) =>
+      running(name, replicas, { id: statefulSetId, ...fields });
+    const onlyA = { ...spec, subscribers: [named('a', 1)] };
+    const replicated = (name: string, isLost = false) =>
+      site(name, { isLost, base: member, releases: { [statefulSetId]: release() } });
+    const cases: Record<string, [SubscriptionSpec, Site[], string]> = {
+      'a new cluster takes none': [spec, [has('a', 6), site('b')], 'a=6 b=0'],
+      'a change of the subscribers divides anew': [
+        spec,
+        [has('a', 6, { base: { dividedFor: 'others' } }), site('b')],
+        'a=3 b=3',
+      ],
+      'a lost cluster keeps its own': [spec, [has('a', 1), has('b', 4, { isLost: true })], 'a=2 b=4'],
+      'a lost cluster keeps its replicas even if they exceed the total': [
+        spec,
+        [has('a', 1), has('b', 9, { isLost: true })],
+        'a=0 b=9',
+      ],
+      'a lost cluster keeps its replicas even if it no longer matches': [
+        onlyA,
+        [has('a', 2), has('b', 4, { isLost: true })],
+        'a=2',
+      ],
+      'a reachable cluster that no longer matches gives them up': [onlyA, [has('a', 2), has('b', 4)], 'a=6'],
+      'a lost cluster with a NoExecute taint gives its replicas up': [
+        spec,
+        [has('a', 2), has('b', 4, { isLost: true, ...tainted('NoExecute') })],
+        'a=6',
+      ],
+      'a lost cluster with another taint keeps its replicas': [
+        onlyA,
+        [has('a', 2), has('b', 4, { isLost: true, ...tainted('NoSchedule') })],
+        'a=2',
+      ],
+      'a feed that was replicated shrinks to its shares': [
+        spec,
+        [replicated('a'), replicated('b'), site('c')],
+        'a=3 b=3 c=0',
+      ],
+      'a replicated feed is not divided while one of its clusters is lost': [
+        spec,
+        [replicated('a'), replicated('b', true)],
+        'a b',
+      ],
+    };
+    for (const [title, [one, sites, expected]] of Object.entries(cases)) t.equal(outline(one, sites), expected, title);
+  },
+);
+
+t.test(
+  'dynamic dividing waits up to 5 s for capacity predictions, and then assigns replicas by free capacity',
+  async (t) => {
+    const pending = { ...member, shares: { [deploymentId]: { replicas: 0, failover: 0, isPending: true } } };
+    const asked = (name: string, fields: Parameters<typeof release>[0]) =>
+      site(name, { base: pending, releases: { [deploymentId]: release(fields) } });
+    const answered = asked('a', { capacity: 10, ageMs: 0 });
+    const cases: Record<string, [Site[], string]> = {
+      'new clusters are asked first': [[site('a'), site('b')], 'a=0? b=0?'],
+      'an answer waits for the others': [[answered, asked('b', { ageMs: 4999 })], 'a=0? b=0?'],
+      'the wait for a prediction ends after 5 s': [[answered, asked('b', { ageMs: 5000 })], 'a=6 b=0'],
+      'a release that could not be created is not awaited': [[answered, site('b', { base: pending })], 'a=6 b=0'],
+      'a lost cluster is not awaited': [[answered, site('b', { isLost: true })], 'a=6 b:Away=0'],
+      'all answers divide': [[answered, asked('b', { capacity: 20, ageMs: 0 })], 'a=2 b=4'],
+      'running replicas stay while a new cluster is asked': [
+        [running('a', 4, { capacity: 9 }), running('b', 0), site('c')],
+        'a=4 b=0 c=0?',
+      ],
+      'a lost cluster does not grow': [
+        [running('a', 1, { capacity: 9 }), running('b', 1, { capacity: 99, isLost: true })],
+        'a=5+1 b:Away=1',
+      ],
+      'failover takes only what is free': [
+        [running('a', 2, { capacity: 3 }), running('b', 4, { isLost: true })],
+        'a=2+1 b:Away=4',
+      ],
+      'replicas that have failed over stay': [
+        [
+          running('a', 2, { capacity: 4, failover: 2 }),
+          running('b', 2, { capacity: 99 }),
+          running('c', 2, { isLost: true }),
+        ],
+        'a=2+2 b=2 c:Away=2',
+      ],
+    };
+    for (const [title, [sites, expected]] of Object.entries(cases)) t.equal(outline(dynamic, sites), expected, title);
+  },
+);
+
+t.test('scheduleSubscription reports why replicas could not be assigned to any cluster', async (t) => {
   const unschedulable = (detail: string) => [{ reason: 'Unschedulable', message: `Deployment shop/web: ${detail}` }];
   t.strictSame(run(everyCluster, []).problems, [
     { reason: 'NoClusters', message: 'no schedulable cluster matches the subscribers' },

@@ -1,4 +1,7 @@
-/** `flotilla clusters apply` and `delete`, which write to the shadow API. */
+/**
+ * These tests check `flotilla clusters apply` and `flotilla clusters delete`, which write templates through the shadow
+ * API.
+ */
 import { type Transport, clientOver, createMemoryServer } from '@flotilla/api-client';
 import type { JsonObject } from '@flotilla/base';
 import { applyToClusters, deleteFromClusters } from '@flotilla/multicluster/apps';
@@ -6,7 +9,10 @@ import t from 'tap';
 import { web } from '../../support/fleet.ts';
 import { parentKinds } from '../../support/parent-kinds.ts';
 
-/** Returns a parent that only records the writes, each as `VERB GROUP/VERSION/RESOURCE NAMESPACE/NAME`. */
+/**
+ * Returns a fake parent cluster that records each write as `VERB GROUP/VERSION/RESOURCE NAMESPACE/NAME` instead of
+ * storing it.
+ */
 function recordingParent() {
   const { transport } = createMemoryServer({ customKinds: parentKinds }).client();
   const [writes, lines, settings] = [[] as string[], [] as string[], new Set<string>()];

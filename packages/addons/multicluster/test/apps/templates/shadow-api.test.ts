@@ -1,4 +1,4 @@
-/** The shadow API over HTTP, on an in-memory parent. */
+/** These tests call the shadow API over HTTP, with an in-memory API server as the parent cluster. */
 import { createServer } from 'node:http';
 import { createInterface } from 'node:readline';
 import {
@@ -42,7 +42,7 @@ async function startShadowApi(t: Test) {
   const server = createMemoryServer({ clock, customKinds: parentKinds, keepsManagers: false });
   const { transport } = server.client();
   const reviews: unknown[] = [];
-  // The in-memory server has no authorizer and no dry runs.
+  // SubjectAccessReviews and dry runs are faked here, because the in-memory server supports neither.
   const create: Transport['create'] = async (ref, body, options) => {
     if (ref.resource !== 'subjectaccessreviews') return options.dryRun ? body : transport.create(ref, body, options);
     const review = body as { spec: { user: string } };
@@ -116,127 +116,140 @@ function widgets(group: string, plural = 'widgets') {
   };
 }
 
-t.test('a template is stored in a Manifest without defaults, and can be read, changed and deleted', async (t) => {
-  const { call, outcome, stored } = await startShadowApi(t);
-  const created = await call(
-    'POST',
-    deployments,
-    { ...workload(), status: { replicas: 1 } },
-    { 'user-agent': 'kubectl/v1.34' },
-  );
-  const [manifest] = await stored();
-  // As in Kubernetes, a struct that is no pointer is always present.
-  const spec = { ...workload().spec, strategy: {} };
-  const { uid, resourceVersion, creationTimestamp, generation } = manifest?.metadata ?? {};
-  t.strictSame([created.code, created.json.spec, 'status' in created.json], [201, spec, false]);
-  t.hasStrict(created.json.metadata, {
-    ...web,
-    uid,
-    resourceVersion,
-    creationTimestamp,
-    generation,
-    managedFields: [{ manager: 'kubectl' }],
-  });
-  t.hasStrict(manifest?.metadata, { namespace: 'clusternet-reserved', name: 'deployments.shop.web' });
-  t.strictSame((await call('GET', `${deployments}/web`)).json, created.json);
-  t.match(await outcome('POST', deployments, workload()), /^409 .*already exists/);
+t.test(
+  'the shadow API stores a template in a Manifest without defaults, and supports reading, updating and deleting the template',
+  async (t) => {
+    const { call, outcome, stored } = await startShadowApi(t);
+    const created = await call(
+      'POST',
+      deployments,
+      { ...workload(), status: { replicas: 1 } },
+      { 'user-agent': 'kubectl/v1.34' },
+    );
+    const [manifest] = await stored();
+    // An empty `strategy` is expected because, as in Kubernetes, a field whose Go type is a non-pointer struct is always
+    // serialized.
+    const spec = { ...workload().spec, strategy: {} };
+    const { uid, resourceVersion, creationTimestamp, generation } = manifest?.metadata ?? {};
+    t.strictSame([created.code, created.json.spec, 'status' in created.json], [201, spec, false]);
+    t.hasStrict(created.json.metadata, {
+      ...web,
+      uid,
+      resourceVersion,
+      creationTimestamp,
+      generation,
+      managedFields: [{ manager: 'kubectl' }],
+    });
+    t.hasStrict(manifest?.metadata, { namespace: 'clusternet-reserved', name: 'deployments.shop.web' });
+    t.strictSame((await call('GET', `${deployments}/web`)).json, created.json);
+    t.match(await outcome('POST', deployments, workload()), /^409 .*already exists/);
 
-  t.equal(
-    (await call('PUT', `${deployments}/web`, created.json)).json.metadata.resourceVersion,
-    resourceVersion,
-    'an update without a change writes nothing',
-  );
-  const selector = { matchLabels: { app: 'web' }, matchExpressions: [{ key: 'app', operator: 'Exists' }] };
-  const patched = await call('PATCH', `${deployments}/web`, { spec: { selector } }, asMergePatch);
-  t.strictSame(
-    [patched.code, patched.json.spec],
-    [200, { ...spec, selector }],
-    'a field that is immutable in a cluster may change',
-  );
-  t.match(await outcome('PUT', `${deployments}/web`, created.json), /^409 .*has been modified/);
-  t.match(
-    await outcome('PATCH', `${deployments}/web`, { spec: { replicas: -1 } }, asMergePatch),
-    /^422 .*spec.replicas/,
-  );
+    t.equal(
+      (await call('PUT', `${deployments}/web`, created.json)).json.metadata.resourceVersion,
+      resourceVersion,
+      'an update without a change writes nothing',
+    );
+    const selector = { matchLabels: { app: 'web' }, matchExpressions: [{ key: 'app', operator: 'Exists' }] };
+    const patched = await call('PATCH', `${deployments}/web`, { spec: { selector } }, asMergePatch);
+    t.strictSame(
+      [patched.code, patched.json.spec],
+      [200, { ...spec, selector }],
+      'a field that is immutable in a cluster may change',
+    );
+    t.match(await outcome('PUT', `${deployments}/web`, created.json), /^409 .*has been modified/);
+    t.match(
+      await outcome('PATCH', `${deployments}/web`, { spec: { replicas: -1 } }, asMergePatch),
+      /^422 .*spec.replicas/,
+    );
 
-  t.match(await outcome('DELETE', `${deployments}/web`, { preconditions: { uid: 'other' } }), /^409 /);
-  t.hasStrict((await call('DELETE', `${deployments}/web`)).json, { status: 'Success', details: { name: 'web', uid } });
-  t.equal(await outcome('GET', `${deployments}/web`), '404 deployments.apps "web" not found');
-  t.match(
-    await outcome('PUT', '/namespaces/shop/services/web', {
-      apiVersion: 'v1',
-      kind: 'Service',
-      metadata: web,
-      spec: { ports: [{ port: 80 }] },
-    }),
-    /^404 /,
-    'an update creates nothing',
-  );
-});
+    t.match(await outcome('DELETE', `${deployments}/web`, { preconditions: { uid: 'other' } }), /^409 /);
+    t.hasStrict((await call('DELETE', `${deployments}/web`)).json, {
+      status: 'Success',
+      details: { name: 'web', uid },
+    });
+    t.equal(await outcome('GET', `${deployments}/web`), '404 deployments.apps "web" not found');
+    t.match(
+      await outcome('PUT', '/namespaces/shop/services/web', {
+        apiVersion: 'v1',
+        kind: 'Service',
+        metadata: web,
+        spec: { ports: [{ port: 80 }] },
+      }),
+      /^404 /,
+      'an update creates nothing',
+    );
+  },
+);
 
-t.test('apply, scale, dry runs and protobuf work as on an API server', async (t) => {
-  const { call, outcome, stored } = await startShadowApi(t);
-  const apply = (query: string, replicas: number) =>
-    outcome('PATCH', `${deployments}/web?${query}`, workload({ replicas }), asApply);
-  t.strictSame([await apply('fieldManager=one&dryRun=All', 1), await stored()], ['200', []]);
-  t.equal(await apply('fieldManager=one', 1), '200');
-  t.match(await apply('fieldManager=two', 2), /^409 .*conflict with "one"/);
-  t.equal(await apply('fieldManager=two&force=true', 2), '200');
-  t.hasStrict((await call('GET', `${deployments}/web/scale`)).json, { kind: 'Scale', spec: { replicas: 2 } });
-  t.hasStrict((await call('PATCH', `${deployments}/web/scale`, { spec: { replicas: 9 } }, asMergePatch)).json, {
-    kind: 'Scale',
-    spec: { replicas: 9 },
-  });
-  t.strictSame(
-    [
-      await outcome('DELETE', `${deployments}/web?dryRun=All`),
-      await outcome('DELETE', `${deployments}/web`, { dryRun: ['All'] }),
-    ],
-    ['200', '200'],
-  );
-  t.equal((await call('GET', `${deployments}/web`)).json.spec?.['replicas'], 9);
-  const protobuf = await call('POST', configMaps, encodeProtobuf(configMap({ a: '1' })), {
-    'content-type': 'application/vnd.kubernetes.protobuf',
-  });
-  t.strictSame(protobuf.json.data, { a: '1' });
-});
+t.test(
+  'the shadow API supports server-side apply, the scale subresource, dry runs and protobuf like a regular API server',
+  async (t) => {
+    const { call, outcome, stored } = await startShadowApi(t);
+    const apply = (query: string, replicas: number) =>
+      outcome('PATCH', `${deployments}/web?${query}`, workload({ replicas }), asApply);
+    t.strictSame([await apply('fieldManager=one&dryRun=All', 1), await stored()], ['200', []]);
+    t.equal(await apply('fieldManager=one', 1), '200');
+    t.match(await apply('fieldManager=two', 2), /^409 .*conflict with "one"/);
+    t.equal(await apply('fieldManager=two&force=true', 2), '200');
+    t.hasStrict((await call('GET', `${deployments}/web/scale`)).json, { kind: 'Scale', spec: { replicas: 2 } });
+    t.hasStrict((await call('PATCH', `${deployments}/web/scale`, { spec: { replicas: 9 } }, asMergePatch)).json, {
+      kind: 'Scale',
+      spec: { replicas: 9 },
+    });
+    t.strictSame(
+      [
+        await outcome('DELETE', `${deployments}/web?dryRun=All`),
+        await outcome('DELETE', `${deployments}/web`, { dryRun: ['All'] }),
+      ],
+      ['200', '200'],
+    );
+    t.equal((await call('GET', `${deployments}/web`)).json.spec?.['replicas'], 9);
+    const protobuf = await call('POST', configMaps, encodeProtobuf(configMap({ a: '1' })), {
+      'content-type': 'application/vnd.kubernetes.protobuf',
+    });
+    t.strictSame(protobuf.json.data, { a: '1' });
+  },
+);
 
-t.test('a template is validated as a new object, unless an annotation skips that', async (t) => {
-  const { call, outcome } = await startShadowApi(t);
-  const create = (object: KubeObject, query = '') => call('POST', `${deployments}?dryRun=All${query}`, object);
-  const [invalid, deprecated] = [
-    workload({ replicas: -1 }),
-    workload({ pod: { nodeSelector: { 'beta.kubernetes.io/os': 'linux' } } }),
-  ];
-  t.match((await create(invalid)).outcome, /^422 .*spec.replicas/);
-  t.equal(
-    (await create(withMetadata(invalid, { annotations: { 'apps.clusternet.io/skip-validating': 'false' } }))).code,
-    422,
-  );
-  t.equal((await create(withMetadata(invalid, { annotations: skipValidation }))).code, 201);
-  t.match((await create(deprecated)).headers.warning, /^299 - ".*deprecated/);
-  t.equal((await create(withMetadata(deprecated, { annotations: skipValidation }))).headers.warning, undefined);
-  const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name: 'web', uid: '1' }];
-  t.match(
-    (await create(withMetadata(workload(), { ownerReferences }))).outcome,
-    'metadata.ownerReferences: Forbidden: a uid means nothing in another cluster',
-  );
+t.test(
+  'the shadow API validates a template like a new object, unless the template has the skip-validating annotation',
+  async (t) => {
+    const { call, outcome } = await startShadowApi(t);
+    const create = (object: KubeObject, query = '') => call('POST', `${deployments}?dryRun=All${query}`, object);
+    const [invalid, deprecated] = [
+      workload({ replicas: -1 }),
+      workload({ pod: { nodeSelector: { 'beta.kubernetes.io/os': 'linux' } } }),
+    ];
+    t.match((await create(invalid)).outcome, /^422 .*spec.replicas/);
+    t.equal(
+      (await create(withMetadata(invalid, { annotations: { 'apps.clusternet.io/skip-validating': 'false' } }))).code,
+      422,
+    );
+    t.equal((await create(withMetadata(invalid, { annotations: skipValidation }))).code, 201);
+    t.match((await create(deprecated)).headers.warning, /^299 - ".*deprecated/);
+    t.equal((await create(withMetadata(deprecated, { annotations: skipValidation }))).headers.warning, undefined);
+    const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name: 'web', uid: '1' }];
+    t.match(
+      (await create(withMetadata(workload(), { ownerReferences }))).outcome,
+      'metadata.ownerReferences: Forbidden: owner references are not allowed in a template, because UIDs differ between clusters',
+    );
 
-  const misspelled = { ...workload(), spéc: 1 };
-  t.equal((await create(misspelled)).headers.warning, String.raw`299 - "unknown field \"sp?c\""`);
-  t.hasStrict(await create(misspelled, '&fieldValidation=Ignore'), { code: 201, headers: { warning: undefined } });
-  t.match((await create(misspelled, '&fieldValidation=Strict')).outcome, /^400 .*unknown field/);
-  const fields = Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`${i}${'x'.repeat(300)}`, 1]));
-  const warnings = (await create({ ...workload(), ...fields })).headers.warning?.split(', ') ?? [];
-  t.strictSame(
-    warnings.map(({ length }) => length < 270),
-    Array<boolean>(10).fill(true),
-    'warnings are few and short',
-  );
-  t.match(await outcome('POST', deployments, '{'), /^400 the body must be JSON or protobuf: ./);
-});
+    const misspelled = { ...workload(), spéc: 1 };
+    t.equal((await create(misspelled)).headers.warning, String.raw`299 - "unknown field \"sp?c\""`);
+    t.hasStrict(await create(misspelled, '&fieldValidation=Ignore'), { code: 201, headers: { warning: undefined } });
+    t.match((await create(misspelled, '&fieldValidation=Strict')).outcome, /^400 .*unknown field/);
+    const fields = Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`${i}${'x'.repeat(300)}`, 1]));
+    const warnings = (await create({ ...workload(), ...fields })).headers.warning?.split(', ') ?? [];
+    t.strictSame(
+      warnings.map(({ length }) => length < 270),
+      Array<boolean>(10).fill(true),
+      'warnings are few and short',
+    );
+    t.match(await outcome('POST', deployments, '{'), /^400 the body must be JSON or protobuf: ./);
+  },
+);
 
-t.test('a path that could be read in two ways, or a verb that it lacks, is refused', async (t) => {
+t.test('the shadow API rejects ambiguous paths and unsupported verbs', async (t) => {
   const { outcome, send } = await startShadowApi(t);
   const paths = [
     '/configmaps/web',
@@ -268,7 +281,7 @@ t.test('a path that could be read in two ways, or a verb that it lacks, is refus
   );
 });
 
-t.test('only a fleet administrator may write the template of a privileged kind', async (t) => {
+t.test('the shadow API lets only a fleet administrator write a template of a privileged kind', async (t) => {
   const { outcome, reviews } = await startShadowApi(t);
   const [path, role] = [
     '/namespaces/shop/roles',
@@ -294,42 +307,45 @@ t.test('only a fleet administrator may write the template of a privileged kind',
   t.equal(await outcome('GET', `${path}/web`), '200');
 });
 
-t.test('a list or a watch shows the selected templates of one kind and namespace', async (t) => {
-  const { call, watch, client, server } = await startShadowApi(t);
-  const labeled = (name: string, namespace = 'shop') =>
-    withMetadata(configMap({}, name), { namespace, labels: { tier: name } });
-  for (const object of [labeled('a'), labeled('b'), labeled('c', 'depot')])
-    await call('POST', `/namespaces/${object.metadata.namespace}/configmaps`, object);
-  await call('POST', deployments, workload());
-  const forged = buildManifest('configmaps', labeled('forged'));
-  await client.resource(manifests).create({ ...forged, template: labeled('forged', 'depot') });
-  const names = async (path: string) =>
-    (await call('GET', path)).json.items
-      .map(({ metadata }) => metadata.name)
-      .sort()
-      .join();
-  t.equal(await names(configMaps), 'a,b');
-  t.equal(await names('/configmaps'), 'a,b,c,forged');
-  t.equal(await names(`${configMaps}?labelSelector=tier=b`), 'b');
-  t.equal(await names(`${configMaps}?fieldSelector=metadata.name=a`), 'a');
-  t.match((await call('GET', `${configMaps}/forged`)).outcome, /^409 .*its Manifest holds another template/);
+t.test(
+  'a shadow API list or watch returns only the templates of the requested kind and namespace that match the selectors',
+  async (t) => {
+    const { call, watch, client, server } = await startShadowApi(t);
+    const labeled = (name: string, namespace = 'shop') =>
+      withMetadata(configMap({}, name), { namespace, labels: { tier: name } });
+    for (const object of [labeled('a'), labeled('b'), labeled('c', 'depot')])
+      await call('POST', `/namespaces/${object.metadata.namespace}/configmaps`, object);
+    await call('POST', deployments, workload());
+    const forged = buildManifest('configmaps', labeled('forged'));
+    await client.resource(manifests).create({ ...forged, template: labeled('forged', 'depot') });
+    const names = async (path: string) =>
+      (await call('GET', path)).json.items
+        .map(({ metadata }) => metadata.name)
+        .sort()
+        .join();
+    t.equal(await names(configMaps), 'a,b');
+    t.equal(await names('/configmaps'), 'a,b,c,forged');
+    t.equal(await names(`${configMaps}?labelSelector=tier=b`), 'b');
+    t.equal(await names(`${configMaps}?fieldSelector=metadata.name=a`), 'a');
+    t.match((await call('GET', `${configMaps}/forged`)).outcome, /^409 .*its Manifest holds another template/);
 
-  const { apiVersion, kind, metadata } = (await call('GET', configMaps)).json;
-  t.strictSame([apiVersion, kind], ['v1', 'ConfigMapList']);
-  await call('POST', configMaps, labeled('d'));
-  await call('PATCH', `${configMaps}/b`, { data: { a: '1' } }, asMergePatch);
-  await call('PATCH', `${configMaps}/a`, { data: { a: '1' } }, asMergePatch);
-  const next = await watch(
-    `${configMaps}?watch=true&labelSelector=tier=a&fieldSelector=metadata.name!=b&resourceVersion=${metadata.resourceVersion}`,
-  );
-  await call('PATCH', `${configMaps}/a`, { metadata: { labels: { tier: 'other' } } }, asMergePatch);
-  t.strictSame([await next(), await next()], ['MODIFIED a', 'DELETED a']);
-  server.intercept = () => Promise.reject(expired('too old'));
-  t.equal(await (await watch(`${configMaps}?watch=1`))(), 'ERROR too old');
-});
+    const { apiVersion, kind, metadata } = (await call('GET', configMaps)).json;
+    t.strictSame([apiVersion, kind], ['v1', 'ConfigMapList']);
+    await call('POST', configMaps, labeled('d'));
+    await call('PATCH', `${configMaps}/b`, { data: { a: '1' } }, asMergePatch);
+    await call('PATCH', `${configMaps}/a`, { data: { a: '1' } }, asMergePatch);
+    const next = await watch(
+      `${configMaps}?watch=true&labelSelector=tier=a&fieldSelector=metadata.name!=b&resourceVersion=${metadata.resourceVersion}`,
+    );
+    await call('PATCH', `${configMaps}/a`, { metadata: { labels: { tier: 'other' } } }, asMergePatch);
+    t.strictSame([await next(), await next()], ['MODIFIED a', 'DELETED a']);
+    server.intercept = () => Promise.reject(expired('too old'));
+    t.equal(await (await watch(`${configMaps}?watch=1`))(), 'ERROR too old');
+  },
+);
 
 t.test(
-  "discovery has the built-in kinds and the parent's established definitions, without delete and watch",
+  "shadow API discovery lists the built-in kinds and the parent's established CRDs, without the verbs delete and watch",
   async (t) => {
     const { call, define } = await startShadowApi(t);
     await define(widgets('z.example.com'));
@@ -373,7 +389,7 @@ t.test(
   },
 );
 
-t.test('a template stays in its version, unless a write names another', async (t) => {
+t.test('the shadow API keeps a template in its API version, unless a write specifies another version', async (t) => {
   const { call } = await startShadowApi(t);
   const path = '/namespaces/shop/horizontalpodautoscalers';
   const autoscaler = (apiVersion: string) => ({
@@ -389,7 +405,7 @@ t.test('a template stays in its version, unless a write names another', async (t
   t.hasStrict((await call('GET', `${path}/web`)).json, { apiVersion: 'autoscaling/v2', spec: { maxReplicas: 3 } });
 });
 
-t.test('a write that loses a race is tried five times', async (t) => {
+t.test('the shadow API makes up to five attempts when the update of a Manifest conflicts', async (t) => {
   const { outcome, server } = await startShadowApi(t);
   await outcome('POST', configMaps, configMap({}));
   for (const [races, expected] of [
@@ -405,23 +421,26 @@ t.test('a write that loses a race is tried five times', async (t) => {
   }
 });
 
-t.test('only a lost race is tried again, and never for a create', async (t) => {
-  const { outcome, server } = await startShadowApi(t);
-  const taken = alreadyExists({ group: '', resource: 'manifests' }, 'web');
-  const cases = [
-    ['PATCH', '/web?fieldManager=one', taken, 5],
-    ['PATCH', '/web?fieldManager=one', serviceUnavailable('down'), 1],
-    ['POST', '', taken, 1],
-  ] as const;
-  for (const [method, path, error, expected] of cases) {
-    let attempts = 0;
-    server.intercept = ({ verb }) => (verb === 'create' && ++attempts ? Promise.reject(error) : undefined);
-    await outcome(method, configMaps + path, configMap({}), method === 'PATCH' ? asApply : {});
-    t.equal(attempts, expected, `${method} after ${error.message}`);
-  }
-});
+t.test(
+  'the shadow API retries a write only after a conflict with a concurrent write, and never retries a create request',
+  async (t) => {
+    const { outcome, server } = await startShadowApi(t);
+    const taken = alreadyExists({ group: '', resource: 'manifests' }, 'web');
+    const cases = [
+      ['PATCH', '/web?fieldManager=one', taken, 5],
+      ['PATCH', '/web?fieldManager=one', serviceUnavailable('down'), 1],
+      ['POST', '', taken, 1],
+    ] as const;
+    for (const [method, path, error, expected] of cases) {
+      let attempts = 0;
+      server.intercept = ({ verb }) => (verb === 'create' && ++attempts ? Promise.reject(error) : undefined);
+      await outcome(method, configMaps + path, configMap({}), method === 'PATCH' ? asApply : {});
+      t.equal(attempts, expected, `${method} after ${error.message}`);
+    }
+  },
+);
 
-t.test('a request, a template and the templates of a namespace have a maximum size', async (t) => {
+t.test('the shadow API limits the size of a request, of a template, and of all templates in a namespace', async (t) => {
   const { outcome, client, clock } = await startShadowApi(t);
   const sized = (name: string, bytes: number) =>
     withMetadata(configMap({ text: 'x'.repeat(bytes) }, name), { annotations: skipValidation });
@@ -445,36 +464,39 @@ t.test('a request, a template and the templates of a namespace have a maximum si
   t.equal(await outcome('POST', configMaps, sized('b', 4000)), '201');
 });
 
-t.test("a Manifest has Clusternet's name and labels, where the template's name allows it", async (t) => {
-  const metadataFor = (name: string) =>
-    buildManifest('clusterroles', {
-      apiVersion: 'rbac.authorization.k8s.io/v1',
-      kind: 'ClusterRole',
-      metadata: { name },
-    }).metadata;
-  const config = 'apps.clusternet.io/config';
-  const labels = {
-    [`${config}.group`]: 'rbac.authorization.k8s.io',
-    [`${config}.version`]: 'v1',
-    [`${config}.kind`]: 'ClusterRole',
-    [`${config}.namespace`]: '',
-  };
-  for (const name of ['a', 'view-2.all', 'a'.repeat(63)])
-    t.strictSame(metadataFor(name), {
-      namespace: 'clusternet-reserved',
-      name: `clusterroles.${name}`,
-      labels: { ...labels, [`${config}.name`]: name },
-    });
-  for (const name of ['system:viewer', '-a', 'a-', 'a'.repeat(64)]) t.strictSame(metadataFor(name).labels, labels);
-  t.equal(metadataFor('a'.repeat(240)).name.length, 253);
-  const derived = {
-    'System:Viewer': 'system-viewer-',
-    'a.-b': 'a-b-',
-    'a-': 'a-',
-    ':': '',
-    ['a'.repeat(241)]: `${'a'.repeat(60)}-`,
-  };
-  for (const [name, start] of Object.entries(derived))
-    t.match(metadataFor(name).name, new RegExp(`^clusterroles\\.${start}[0-9a-f]{16}$`));
-  t.not(metadataFor('a:b').name, metadataFor('a;b').name);
-});
+t.test(
+  "buildManifest gives a Manifest the same name and labels as Clusternet, unless the template's name is not valid in them",
+  async (t) => {
+    const metadataFor = (name: string) =>
+      buildManifest('clusterroles', {
+        apiVersion: 'rbac.authorization.k8s.io/v1',
+        kind: 'ClusterRole',
+        metadata: { name },
+      }).metadata;
+    const config = 'apps.clusternet.io/config';
+    const labels = {
+      [`${config}.group`]: 'rbac.authorization.k8s.io',
+      [`${config}.version`]: 'v1',
+      [`${config}.kind`]: 'ClusterRole',
+      [`${config}.namespace`]: '',
+    };
+    for (const name of ['a', 'view-2.all', 'a'.repeat(63)])
+      t.strictSame(metadataFor(name), {
+        namespace: 'clusternet-reserved',
+        name: `clusterroles.${name}`,
+        labels: { ...labels, [`${config}.name`]: name },
+      });
+    for (const name of ['system:viewer', '-a', 'a-', 'a'.repeat(64)]) t.strictSame(metadataFor(name).labels, labels);
+    t.equal(metadataFor('a'.repeat(240)).name.length, 253);
+    const derived = {
+      'System:Viewer': 'system-viewer-',
+      'a.-b': 'a-b-',
+      'a-': 'a-',
+      ':': '',
+      ['a'.repeat(241)]: `${'a'.repeat(60)}-`,
+    };
+    for (const [name, start] of Object.entries(derived))
+      t.match(metadataFor(name).name, new RegExp(`^clusterroles\\.${start}[0-9a-f]{16}$`));
+    t.not(metadataFor('a:b').name, metadataFor('a;b').name);
+  },
+);
