@@ -1,10 +1,11 @@
 /**
- * V8's code cache, kept between runs. V8 compiles a function at its first call, which takes a third of a member's
- * start time. V8 can export the compiled code of a script, and import it in another process. Node's own cache of
- * modules (`module.enableCompileCache`) is made before a module has run, and holds none of the functions inside.
+ * Saves V8's compiled code on disk so that later processes start faster. V8 compiles each function at its first call,
+ * which accounts for a third of a store member's start time. V8 can export the compiled code of a script and import it
+ * in another process. Node's own module cache (`module.enableCompileCache`) does not help, because it is created before
+ * a module has run and so contains none of the module's functions.
  *
- * Cached code runs with this user's rights, so it is kept only in a directory that belongs to this user and that nobody
- * else can enter. V8 does not check the code, so each file ends with a checksum.
+ * Cached code runs with the current user's privileges, so it is stored only in a directory that this user owns and that
+ * nobody else can access. V8 does not validate the code, so each file ends with a checksum.
  */
 import { existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -15,23 +16,34 @@ import { Script } from 'node:vm';
 import * as zlib from 'node:zlib';
 import { writeFileAtomically } from '@flotilla/base/atomic-file';
 
-/** The function of a script. It gets the variables of a module, and calls `keepCode` once all code that a start needs has run. */
+/**
+ * The single function that a bundled script evaluates to. It receives the usual module variables, and calls `keepCode`
+ * once all of its startup code has run.
+ */
 type ScriptFunction = (require: NodeJS.Require, filename: string, keepCode: () => void) => void;
 
-/** A script's first line is a comment with a digest, which identifies that version of the script. */
+/** Matches the first line of a bundled script: a comment with a digest that identifies the script's version. */
 const digestPattern = /^[/][/](\w{32,})\n/;
 
-/** The third parameter of the script in which this module runs. Outside of the bundle there is none. */
+/**
+ * The callback that saves the code cache. It is the third parameter of the bundled script's function, and is undefined
+ * when this module runs unbundled.
+ */
 declare const keepCode: (() => void) | undefined;
 
-/** Saves what V8 has compiled of the running script. A program calls this once all code that its start needs has run. */
+/**
+ * Saves the code that V8 has compiled so far for the running script. A program calls this once all of its startup code
+ * has run.
+ */
 export function saveCodeCache(): void {
   if (typeof keepCode === 'function') keepCode();
 }
 
 /**
- * Runs a script of the bundle, which is one function, and imports nothing dynamically.
- * @param use a word for what the script is run for. Each use has a cache of its own, because it calls other functions.
+ * Runs a bundled script, using its cached code if available. The script must consist of one function and must not use
+ * dynamic imports.
+ * @param use names the purpose of this run. Each purpose has a separate cache file, because it calls different
+ *   functions.
  */
 export function runScript(path: string, use = basename(path)): void {
   const source = readFileSync(path, 'latin1');
@@ -49,8 +61,9 @@ export function runScript(path: string, use = basename(path)): void {
 }
 
 /**
- * Returns a key that identifies this build of V8 and its settings: V8's own tag has its version, its flags and the processor's features, but
- * not what Node patched in it. Code of another build crashes the process that takes it. Undefined where the binary can't be found.
+ * Returns a key that identifies this build of V8 and its settings, or undefined if the Node binary cannot be found.
+ * Loading code from another build crashes the process. V8's version tag is not enough: it covers V8's version, its
+ * flags and the CPU features, but not Node's patches to V8.
  */
 function engineKey(): string | undefined {
   const binary = statSync(process.execPath, { throwIfNoEntry: false });
@@ -59,8 +72,8 @@ function engineKey(): string | undefined {
 }
 
 /**
- * A directory that only this user can enter. Undefined when there is none, or when Node's own compile cache is turned
- * off.
+ * Creates and returns the cache directory, which only the current user can access. Returns undefined if no such
+ * directory is available, or if Node's own compile cache is disabled.
  */
 function privateDirectory(): string | undefined {
   const uid = process.getuid?.();
@@ -75,7 +88,10 @@ function privateDirectory(): string | undefined {
   }
 }
 
-/** In a user namespace every user is 0, and would take the name of root's directory. */
+/**
+ * Returns the user's uid outside the current user namespace. Inside a user namespace every user has uid 0, so the cache
+ * directory would otherwise get the same name as root's.
+ */
 function outerUid(uid: number): number {
   const map = '/proc/self/uid_map';
   const [, outer] = (uid === 0 && existsSync(map) && /^ *0 +(\d+)/m.exec(readFileSync(map, 'utf8'))) || [];
@@ -84,7 +100,7 @@ function outerUid(uid: number): number {
 
 const sumBytes = 4;
 
-/** From Node 20.15 on; before that nothing is kept. */
+/** Computes a CRC-32 checksum. It exists only in Node 20.15 and later; on older versions no code is cached. */
 const { crc32 } = zlib as { readonly crc32?: (data: Uint8Array) => number };
 
 /** Returns the cached code, or undefined when it is missing or damaged. */
@@ -98,7 +114,7 @@ function readKept(path: string): Buffer | undefined {
   }
 }
 
-/** Writes the whole file or nothing. A failure is harmless, and is ignored. */
+/** Writes the code and its checksum to a cache file atomically. A failure is harmless and is ignored. */
 function keep(path: string, code: Buffer): void {
   if (!crc32) return;
   const sum = Buffer.alloc(sumBytes);
@@ -107,11 +123,14 @@ function keep(path: string, code: Buffer): void {
     writeFileAtomically(path, Buffer.concat([code, sum]));
     removeOldest(dirname(path));
   } catch {
-    // The disk is full, or the write is not permitted.
+    // The cache is optional, so errors such as a full disk or a denied write are ignored.
   }
 }
 
-/** Each version of Flotilla and of Node adds some 30 files, of 1 to 4 MB. */
+/**
+ * Maximum number of files in the cache directory. Each version of Flotilla or Node adds about 30 files of 1 to 4 MB
+ * each.
+ */
 const maxFiles = 100;
 
 function removeOldest(directory: string): void {

@@ -1,4 +1,7 @@
-/** The IPv4 routes of this machine, which the ranges of a cluster must not hide. */
+/**
+ * Reads this machine's IPv4 routes, so that a cluster's CIDRs can be checked for overlap with networks that the machine
+ * already reaches.
+ */
 import { parseIpv4Range } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
@@ -12,15 +15,22 @@ export interface IpRoute {
   readonly prefsrc?: string;
 }
 
-/** @returns nothing if the command fails, as `route get` does without a route */
+/**
+ * Runs `ip -json -4` with the given arguments and parses its output.
+ * @returns an empty list if the command fails, as `ip route get` does when there is no route
+ */
 export async function queryIp<T>(...args: readonly string[]): Promise<readonly T[]> {
   const { code, stdout } = await runProgram(['ip', '-json', '-4', ...args], { env: toolEnvironment() });
   return code === 0 && stdout.trim() !== '' ? (JSON.parse(stdout) as readonly T[]) : [];
 }
 
-/** The CIDRs to which this machine has routes, in any table: VPNs use their own. Default routes, also split ones, are left out. */
+/**
+ * Returns the CIDRs to which this machine has routes. All routing tables are included, because VPNs use separate
+ * tables. Default routes are excluded, including split ones such as 0.0.0.0/1.
+ */
 export async function routedNetworks(): Promise<readonly string[]> {
-  // Without `ip` there is no sandbox either, and so no range that could hide a network.
+  // A missing `ip` command is harmless: the sandbox runtime cannot run without it, so no cluster CIDR could shadow a
+  // network.
   const routes = await queryIp<IpRoute>('route', 'show', 'table', 'all').catch(() => []);
   return routes
     .filter(({ type }) => type === undefined || type === 'local')
@@ -28,7 +38,7 @@ export async function routedNetworks(): Promise<readonly string[]> {
     .filter((cidr) => (parseIpv4Range(cidr)?.prefixLength ?? 0) >= 8);
 }
 
-/** False if one of them is not an IPv4 CIDR. */
+/** Returns true if two IPv4 CIDRs overlap. Returns false if either argument is not an IPv4 CIDR. */
 export function cidrsOverlap(a: string, b: string): boolean {
   const [first, second] = [parseIpv4Range(a), parseIpv4Range(b)];
   if (!first || !second) return false;

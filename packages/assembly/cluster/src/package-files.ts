@@ -2,7 +2,10 @@
 import { existsSync, statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-/** This module runs from `packages/assembly/cluster/dist/`, or bundled from `packages/cli/dist/bundle/`. */
+/**
+ * The root directory of the npm package. This module runs either from `packages/assembly/cluster/dist/` or, when
+ * bundled, from `packages/cli/dist/bundle/`.
+ */
 const root = new URL(import.meta.url.replace(/packages\/(assembly\/cluster\/dist|cli\/dist\/bundle)\/[^/]+$/, ''));
 const packageFile = (path: string): string => fileURLToPath(new URL(path, root));
 
@@ -10,24 +13,33 @@ export const packageFiles = {
   manifest: packageFile('package.json'),
   command: packageFile('packages/cli/bin/flotilla.js'),
   dashboard: packageFile('packages/cli/dist/bundle/dashboard'),
-  /** The `kube-apiserver`, `etcd` and `kubectl` that envtest runs. */
+  /** The directory with the `kube-apiserver`, `etcd` and `kubectl` executables that envtest runs. */
   envtest: packageFile('packages/cli/envtest/'),
   example: packageFile('examples/web.yaml'),
   /** The include directory of the .proto files. */
   proto: packageFile('proto'),
 } as const;
 
-/** The config of a plain `flotilla up`. docs/decisions/the-default-cluster-is-small.md explains why. */
+/**
+ * The name of the config that `flotilla up` uses without `--config`. docs/decisions/the-default-cluster-is-small.md
+ * explains the choice.
+ */
 export const defaultConfigName = 'single';
 
 export function shippedConfig(name: string): string {
   return packageFile(`cluster-configs/${name}.yaml`);
 }
 
-/** Resolves `--config`: a path, or the name of a shipped config such as `local`. A file of that name takes precedence. */
+/**
+ * Resolves the value of `--config`, which is a path or the name of a config shipped with Flotilla, such as `local`. An
+ * existing file with that name takes precedence.
+ */
 export const resolveConfigFile = (given: string): string => fileOrShipped(given, shippedConfig(given));
 
-/** Resolves `--scheduler-config` in the same way: `packing` is shipped. */
+/**
+ * Resolves the value of `--scheduler-config`, which is a path or the name of a scheduler config shipped with Flotilla,
+ * such as `packing`.
+ */
 export const resolveSchedulerConfigFile = (given: string): string =>
   fileOrShipped(given, shippedConfig(`schedulers/${given}`));
 

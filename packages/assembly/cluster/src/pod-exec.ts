@@ -1,4 +1,7 @@
-/** Runs a command in a container, over the WebSocket protocol `v5.channel.k8s.io`: the first byte of a message names its channel. */
+/**
+ * Runs a command in a container over the WebSocket protocol `v5.channel.k8s.io`, in which the first byte of each
+ * message identifies its channel.
+ */
 import { once } from 'node:events';
 import { type Readable, Writable } from 'node:stream';
 import type { WriteStream } from 'node:tty';
@@ -11,36 +14,43 @@ import { errorStreamMaxBytes } from '@flotilla/cri';
 export interface PodExecution {
   readonly namespace: string;
   readonly pod: string;
-  /** Default: the pod's only container. */
+  /** The container in which to run the command. Default: the pod's only container. */
   readonly container?: string;
   readonly command: readonly string[];
-  /** Runs the command as another user. It needs Flotilla's kubelet, and the right to create `nodes/proxy`. */
+  /** Runs the command as another user. This requires Flotilla's kubelet, and permission to create `nodes/proxy`. */
   readonly as?: OtherUser | undefined;
   readonly stdin?: Readable | undefined;
-  /** Gives the command a terminal whose size follows this one. */
+  /** If set, the command gets a TTY that is resized along with this local terminal. */
   readonly terminal?: WriteStream | undefined;
   /** Called when the node has accepted the command. */
   readonly onStart?: () => void;
-  /** If it returns a promise, no more output is read from the connection until that has settled. */
+  /**
+   * Called with each chunk of output. If it returns a promise, reading from the connection pauses until the promise
+   * settles.
+   */
   readonly onOutput: (bytes: Buffer, stream: 'stdout' | 'stderr') => unknown;
   readonly signal: AbortSignal;
 }
 
 interface OtherUser {
-  /** `USER[:GROUP]` */
+  /** The user to run as, in the form `USER[:GROUP]`. */
   readonly user: string;
   readonly node: string;
   readonly container: string;
-  /** In the sandbox, root gets the capabilities to read and change all files, even if the container has dropped them. */
+  /**
+   * If true, the sandbox runtime gives root the capabilities to read and change all files, even if the container has
+   * dropped them.
+   */
   readonly hasFileRights?: boolean | undefined;
 }
 
 const channels = { stdin: 0, stdout: 1, stderr: 2, status: 3, size: 4, close: 255 } as const;
 
 /**
+ * Runs a command in a pod's container and waits for it to exit.
  * @returns the command's exit code
  * @throws OperatingError `EXEC_FAILED` if the runtime could not run the command, `EXEC_FORBIDDEN` if `as` is not
- * allowed, and `EXEC_UNREACHABLE` if the container was not reached, the connection was lost or the signal was aborted
+ *   allowed, and `EXEC_UNREACHABLE` if the container was not reached, the connection was lost or the signal was aborted
  */
 export async function execInPod(
   access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>,
@@ -119,7 +129,8 @@ function connect(
 }
 
 function execPath({ namespace, pod, container, as, command, stdin, terminal }: PodExecution): string {
-  // A kubelet has other names for the streams than the API server.
+  // With `as`, the request is proxied directly to the kubelet, which uses different parameter names for the streams
+  // than the API server does.
   const [input, output, error] = as
     ? (['input', 'output', 'error'] as const)
     : (['stdin', 'stdout', 'stderr'] as const);

@@ -1,18 +1,23 @@
 /**
- * How every command waits: for as long as there is progress. docs/decisions/commands-wait-for-progress.md has the reasons.
+ * Implements the waiting used by all commands: a wait continues as long as there is progress.
+ * docs/decisions/commands-wait-for-progress.md explains why.
  *
- * A wait gives up after two minutes in which what it waits for has not changed. Time in which this machine is busy with the cluster,
- * or the API server answers slowly, counts only a fifteenth. With `--timeout` a wait never gives up: the context's signal ends it.
+ * A wait gives up after two minutes without any change in the awaited state. Time during which this machine is busy
+ * with the cluster, or the API server responds slowly, counts at only one fifteenth of its length. With `--timeout`, a
+ * wait never gives up by itself; it ends when the context's signal is aborted.
  */
 import { type Clock, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
 
-/** Connects a command's waits to its terminal, its `--timeout` and its machine. */
+/** Lets a command's waits show progress in the terminal, honor `--timeout`, and detect whether this machine is busy. */
 export interface WaitMonitor {
-  /** True while the time of a `--timeout` is running. */
+  /** True while a `--timeout` is in effect. */
   readonly hasTimeout: boolean;
-  /** True if this process, or one of these, is computing, or is waiting for a core or a disk. */
+  /** Returns true if the current process or one of `pids` is running, or is waiting for a CPU or for disk I/O. */
   isBusy(pids: readonly number[]): boolean;
-  /** Begins a wait. If it lasts, the user is told what `describe` returns at that time. Call the result when the wait ends. */
+  /**
+   * Registers a wait. If the wait takes long, the current result of `describe` is shown to the user. Call the returned
+   * function when the wait ends.
+   */
   show(describe: () => string): () => void;
 }
 
@@ -20,49 +25,72 @@ export interface WaitContext {
   readonly clock: Clock;
   /** Aborted when the user interrupts the command, or its `--timeout` has passed. */
   readonly signal: AbortSignal;
-  /** Absent where no person waits, as in a daemon. */
+  /** Shows the user what is being waited for. Absent if there is no interactive user, as in a daemon. */
   readonly waits?: WaitMonitor | undefined;
 }
 
 export interface CommandContext extends WaitContext {
-  /** Shows progress: a sentence without a full stop. */
+  /** Shows a progress message, which is a sentence without a final period. */
   readonly report: (text: string) => void;
 }
 
-/** One round of polling, in which a check can report what its clause does not show. */
+/**
+ * One polling round. A check uses it to report slowness or progress that is not visible in the text that it returns.
+ */
 export interface Round {
-  /** Awaits a call to a server. If that succeeds but takes long, the server is slow and not stuck. */
+  /**
+   * Awaits a request to a server and times it. A slow but successful response marks the server as slow rather than
+   * stuck, which extends the wait.
+   */
   measure<T>(call: Promise<T>): Promise<T>;
-  /** Declares that there is progress, although the clause is the same as before. */
+  /** Reports progress even though the check returns the same text as before. */
   noteProgress(): void;
 }
 
-/** Returns a clause for the user, or undefined if nothing is missing. A clause that the wait has not seen before is progress. */
+/**
+ * A check that a wait polls. It returns a clause that tells the user what is still missing, or undefined when the wait
+ * is over. A clause that has not been returned before counts as progress.
+ */
 export type Check = (round: Round) => Promise<string | undefined>;
 
 export interface WaitOptions {
-  /** How long the wait lasts without progress. Default: 120 s. */
+  /** How long the wait may go without progress before it gives up. Default: 120 s. */
   readonly stallMs?: number;
-  /** The first pause between checks. It grows to a second, so that polling takes little from a slow machine. Default: 200 ms. */
+  /**
+   * The initial interval between checks. It grows to one second, so that polling puts little load on a slow machine.
+   * Default: 200 ms.
+   */
   readonly pollMs?: number;
-  /** Returns the processes of this machine that do the awaited work. Default: none but this one. */
+  /**
+   * Returns the PIDs of the local processes that do the awaited work. The wait is extended while they are busy.
+   * Default: only the current process is considered.
+   */
   readonly pids?: () => readonly number[];
-  /** Decides whether the wait goes on after a check has thrown. Such an error is never progress. Default: it goes on. */
+  /**
+   * Decides whether to keep waiting after a check has thrown an error. An error never counts as progress. Default: all
+   * errors are retried.
+   */
   readonly retries?: (error: unknown) => boolean;
 }
 
 const defaultStallMs = 120_000;
 const longestPollMs = 1_000;
 const slowAnswerMs = 500;
-/** A process that hangs in a loop is busy too, so slow time must count for something. */
+/**
+ * Time during which the machine is busy or the server is slow is divided by this factor. It is not ignored completely,
+ * because a process stuck in a loop also looks busy.
+ */
 const slowTimeFactor = 15;
-/** A clause with a port or a time in it may be new for ever. */
+/**
+ * Maximum number of distinct check results that count as progress. Without a limit, a text that contains a port or a
+ * time could look like progress forever.
+ */
 const maxClauses = 1_000;
 
 /**
- * Polls until nothing is missing, or until there has been no progress for too long.
- * @returns the last clause, or undefined if nothing is missing
- * @throws the signal's reason; an error that `retries` refuses
+ * Polls `check` until it returns undefined, or until there has been no progress for too long.
+ * @returns the check's last description of what is missing, or undefined if the wait succeeded
+ * @throws the abort reason if the signal is aborted, or a check's error if `retries` returns false for it
  */
 export async function findLastingProblem(
   { clock, signal, waits }: WaitContext,
@@ -118,7 +146,10 @@ async function runCheck(
   return { ...outcome, clause };
 }
 
-/** Polls until nothing is missing. @throws OperatingError `NOT_READY` with the last clause, and what `findLastingProblem` throws */
+/**
+ * Polls `check` until it returns undefined. Errors from `findLastingProblem` are rethrown.
+ * @throws OperatingError `NOT_READY`, with the check's last result, if there is no progress for too long
+ */
 export async function waitUntil(context: WaitContext, check: Check, options: WaitOptions = {}): Promise<void> {
   const problem = await findLastingProblem(context, check, options);
   if (problem === undefined) return;
@@ -127,8 +158,8 @@ export async function waitUntil(context: WaitContext, check: Check, options: Wai
 }
 
 /**
- * Waits for work that can't be polled, and aborts it when `describe` shows no progress.
- * @throws what the work throws, and what `waitUntil` throws
+ * Waits for `work`, which cannot be polled itself. `describe` is polled instead, and the work is aborted if that shows
+ * no progress for too long. Errors from `work` and from `waitUntil` are rethrown.
  */
 export async function waitFor<T>(
   context: WaitContext,
@@ -147,7 +178,10 @@ export async function waitFor<T>(
   }
 }
 
-/** Returns a context for a step that must not be cut short, such as a cleanup. Only a lack of progress ends its waits. */
+/**
+ * Returns a context that ignores interrupts and `--timeout`, for a step that must not be cut short, such as a cleanup.
+ * Its waits give up only if there is no progress.
+ */
 export function withoutInterruption<Context extends Omit<WaitContext, 'signal'>>(
   context: Context,
 ): Context & WaitContext {
@@ -155,7 +189,10 @@ export function withoutInterruption<Context extends Omit<WaitContext, 'signal'>>
   return { ...context, signal: new AbortController().signal, waits: waits && { ...waits, hasTimeout: false } };
 }
 
-/** Tells the user what is missing while work that has limits of its own takes long. */
+/**
+ * Awaits `work`, and shows the message `missing` to the user if it takes long. It adds no timeout, so use it for work
+ * that has its own.
+ */
 export function showWhile<T>({ waits }: Pick<WaitContext, 'waits'>, missing: string, work: Promise<T>): Promise<T> {
   return work.finally(waits?.show(() => missing));
 }

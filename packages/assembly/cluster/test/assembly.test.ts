@@ -1,4 +1,7 @@
-/** An assembly of components that the test makes up, the options of daemons, and a daemon in a process of its own. */
+/**
+ * Tests `assembleCluster` with fake components, the merging of daemon options, and the lifecycle of a daemon in a
+ * separate process.
+ */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -50,74 +53,77 @@ function deferred() {
   return { promise, ...settle };
 }
 
-void t.test('outputs, shared objects, renewals and a new spec reach the components', async (t) => {
-  const [ready, renewed, stopped, steps, admin] = [deferred(), deferred(), deferred(), [] as unknown[], {} as never];
-  const directory = createDirectory(t, { 'logs/': '' });
-  let acceptorFor: ((name: string) => unknown) | undefined;
-  const { assembly, clock, events, spec } = assemble(
-    [
-      part(
-        'server',
-        (_, { logger, acceptorOf }) => {
-          acceptorFor = acceptorOf;
-          logger().info('hello');
-          return {
-            ready: ready.promise,
-            renewed: renewed.promise,
-            stopped: stopped.promise,
-            outputs: { apiServerAddress: 'a:1' },
-            shared: { admin },
-          };
-        },
-        { summary: 'a daemon' },
-      ),
-      part(
-        'client',
-        (options, { shared }) => {
-          steps.push([options, shared]);
-          return { close: () => Promise.resolve(void steps.push('closed')) };
-        },
-        {
-          restartsOnRenewal: true,
-          plan: ({ outputs, spec: { name } }) => [{ options: { name, ...outputs }, waitsFor: ['server'] }],
-        },
-      ),
-    ],
-    directory,
-  );
-  await clock.advance(0);
-  t.strictSame([assembly.starting, steps, acceptorFor?.('server')], [['server'], [], undefined]);
-  ready.resolve();
-  await assembly.ready();
-  t.strictSame(
-    [assembly.starting, assembly.shared, events],
-    [[], { admin }, [[{ type: 'ready', name: 'server', restarts: 0 }, 'here']]],
-  );
-  t.strictSame(assembly.processes, [
-    { name: 'server', component: 'server', pid: process.pid, state: 'ready', restarts: 0 },
-  ]);
-  t.strictSame([Boolean(acceptorFor?.('server')), acceptorFor?.('none')], [true, undefined]);
-  t.match(JSON.parse(readFileSync(`${directory}/logs/server.log`, 'utf8')), { component: 'server' });
-  t.equal(
-    await describeFailure(() => assembly.control('server')),
-    'NO_SUCH_PROCESS: the cluster has no process named server; it has ',
-  );
-  renewed.resolve();
-  await clock.advance(0);
-  assembly.apply({ ...spec, name: 'other' });
-  await clock.advance(0);
-  stopped.reject(new Error('disk full'));
-  t.equal(await describeFailure(assembly.failed), 'COMPONENT_FAILED: server stopped: disk full');
-  await assembly.close();
-  t.strictSame(
-    steps,
-    ['flotilla', 'flotilla', 'other'].flatMap((name) => [[{ name, apiServerAddress: 'a:1' }, { admin }], 'closed']),
-  );
-  t.equal(assembly.processes[0]?.state, 'stopped');
-});
+void t.test(
+  'assembleCluster passes outputs and shared objects to dependents, and restarts them after a certificate renewal or spec change',
+  async (t) => {
+    const [ready, renewed, stopped, steps, admin] = [deferred(), deferred(), deferred(), [] as unknown[], {} as never];
+    const directory = createDirectory(t, { 'logs/': '' });
+    let acceptorFor: ((name: string) => unknown) | undefined;
+    const { assembly, clock, events, spec } = assemble(
+      [
+        part(
+          'server',
+          (_, { logger, acceptorOf }) => {
+            acceptorFor = acceptorOf;
+            logger().info('hello');
+            return {
+              ready: ready.promise,
+              renewed: renewed.promise,
+              stopped: stopped.promise,
+              outputs: { apiServerAddress: 'a:1' },
+              shared: { admin },
+            };
+          },
+          { summary: 'a daemon' },
+        ),
+        part(
+          'client',
+          (options, { shared }) => {
+            steps.push([options, shared]);
+            return { close: () => Promise.resolve(void steps.push('closed')) };
+          },
+          {
+            restartsOnRenewal: true,
+            plan: ({ outputs, spec: { name } }) => [{ options: { name, ...outputs }, waitsFor: ['server'] }],
+          },
+        ),
+      ],
+      directory,
+    );
+    await clock.advance(0);
+    t.strictSame([assembly.starting, steps, acceptorFor?.('server')], [['server'], [], undefined]);
+    ready.resolve();
+    await assembly.ready();
+    t.strictSame(
+      [assembly.starting, assembly.shared, events],
+      [[], { admin }, [[{ type: 'ready', name: 'server', restarts: 0 }, 'here']]],
+    );
+    t.strictSame(assembly.processes, [
+      { name: 'server', component: 'server', pid: process.pid, state: 'ready', restarts: 0 },
+    ]);
+    t.strictSame([Boolean(acceptorFor?.('server')), acceptorFor?.('none')], [true, undefined]);
+    t.match(JSON.parse(readFileSync(`${directory}/logs/server.log`, 'utf8')), { component: 'server' });
+    t.equal(
+      await describeFailure(() => assembly.control('server')),
+      'NO_SUCH_PROCESS: the cluster has no process named server; it has ',
+    );
+    renewed.resolve();
+    await clock.advance(0);
+    assembly.apply({ ...spec, name: 'other' });
+    await clock.advance(0);
+    stopped.reject(new Error('disk full'));
+    t.equal(await describeFailure(assembly.failed), 'COMPONENT_FAILED: server stopped: disk full');
+    await assembly.close();
+    t.strictSame(
+      steps,
+      ['flotilla', 'flotilla', 'other'].flatMap((name) => [[{ name, apiServerAddress: 'a:1' }, { admin }], 'closed']),
+    );
+    t.equal(assembly.processes[0]?.state, 'stopped');
+  },
+);
 
 void t.test(
-  "a daemon's failed start has its name, and a start that hangs is given up after its grace period",
+  "assembleCluster adds a daemon's name to its start error, and stops waiting for a hung start after the grace period",
   async (t) => {
     const refuse = () => Promise.reject(new OperatingError('PORT', 'in use'));
     t.equal(
@@ -141,27 +147,32 @@ void t.test(
   },
 );
 
-void t.test('an add-on runs only while it is enabled, is retried, and is not waited for', async (t) => {
-  let tell: Parameters<NonNullable<Started['followAddons']>>[0] | undefined;
-  let attempts = 0;
-  const { assembly, clock, events, logger } = assemble([
-    part('watch', () => ({ followAddons: (listener) => void (tell = listener) })),
-    part('extra', () => (++attempts === 2 ? {} : Promise.reject(new Error('denied'))), { addon: { name: 'x' } }),
-  ]);
-  await assembly.ready();
-  t.equal(attempts, 0);
-  tell?.(({ name }) => name === 'x');
-  await assembly.ready();
-  await clock.advance(1_000);
-  t.strictSame(events, ["extra: extra can't start: denied", 'extra: undefined']);
-  t.strictSame(logger.lines, [['warn', 'a component failed to start; retrying', { name: 'extra', reason: 'denied' }]]);
-  for (const isEnabled of [false, true, false]) {
-    tell?.(() => isEnabled);
-    await clock.advance(0);
-  }
-  await clock.advance(10_000);
-  t.equal(attempts, 3);
-});
+void t.test(
+  'assembleCluster runs an add-on only while it is enabled, retries its failed start, and does not wait for it to be ready',
+  async (t) => {
+    let tell: Parameters<NonNullable<Started['followAddons']>>[0] | undefined;
+    let attempts = 0;
+    const { assembly, clock, events, logger } = assemble([
+      part('watch', () => ({ followAddons: (listener) => void (tell = listener) })),
+      part('extra', () => (++attempts === 2 ? {} : Promise.reject(new Error('denied'))), { addon: { name: 'x' } }),
+    ]);
+    await assembly.ready();
+    t.equal(attempts, 0);
+    tell?.(({ name }) => name === 'x');
+    await assembly.ready();
+    await clock.advance(1_000);
+    t.strictSame(events, ["extra: extra can't start: denied", 'extra: undefined']);
+    t.strictSame(logger.lines, [
+      ['warn', 'a component failed to start; retrying', { name: 'extra', reason: 'denied' }],
+    ]);
+    for (const isEnabled of [false, true, false]) {
+      tell?.(() => isEnabled);
+      await clock.advance(0);
+    }
+    await clock.advance(10_000);
+    t.equal(attempts, 3);
+  },
+);
 
 void t.test('a component that runs on demand runs only while it is demanded, and is not waited for', async (t) => {
   let setDemand: Parameters<Component<object>['start']>[1]['setDemand'];
@@ -187,39 +198,44 @@ void t.test('a component that runs on demand runs only while it is demanded, and
   t.strictSame(steps, ['start', 'close', 'start']);
 });
 
-void t.test('flags override planned options, except that some lists add to them', async (t) => {
-  const option = { placeholder: '', help: '' };
-  const flags = {
-    text: { kind: 'string', default: 'usual', ...option },
-    count: { kind: 'integer', ...option },
-    last: { kind: 'list', ...option },
-    all: { kind: 'list', addsToPlan: true, ...option },
-  };
-  const parse = (options: object | undefined, ...argv: string[]) =>
-    daemonOptions<OptionTable>({ flags: flags as never, envPrefix: 'X_' }, { options, argv }, { X_TEXT: 'env' });
-  t.has(parse(undefined), { text: 'env' });
-  t.has(parse({ text: undefined, count: 1 }), { text: 'usual', count: 1 });
-  t.strictSame(
-    { ...parse({ text: 'a', count: 1, last: ['a'], all: ['a'] }, '--text=b=c', '--count', '2', '--last=b', '--all=b') },
-    { text: 'b=c', count: 2, last: ['b'], all: ['a', 'b'] },
-  );
-  for (const [options, problem] of [
-    [{ toString: 1 }, 'unknown option "toString"'],
-    [{ text: 1 }, '"text" must be a string'],
-    [{ count: 0.5 }, '"count" must be an integer'],
-    [{ last: ['a', 1] }, '"last" must be a list'],
-    [{ last: 'a' }, '"last" must be a list'],
-  ] as const)
-    t.equal(await describeFailure(() => parse(options)), `INVALID_OPTIONS: ${problem}`);
-  t.equal(
-    await describeFailure(() => parseLogLevel('loud')),
-    'INVALID_OPTIONS: --log-level: "loud" is not a log level',
-  );
-  t.throws(() => adminApi(componentContext()), {
-    message: "the administrator's client is missing: the component must wait for its provider",
-  });
-  t.equal(daemons.length, 9);
-});
+void t.test(
+  'daemonOptions lets flags override planned options, except that list flags with addsToPlan are appended',
+  async (t) => {
+    const option = { placeholder: '', help: '' };
+    const flags = {
+      text: { kind: 'string', default: 'usual', ...option },
+      count: { kind: 'integer', ...option },
+      last: { kind: 'list', ...option },
+      all: { kind: 'list', addsToPlan: true, ...option },
+    };
+    const parse = (options: object | undefined, ...argv: string[]) =>
+      daemonOptions<OptionTable>({ flags: flags as never, envPrefix: 'X_' }, { options, argv }, { X_TEXT: 'env' });
+    t.has(parse(undefined), { text: 'env' });
+    t.has(parse({ text: undefined, count: 1 }), { text: 'usual', count: 1 });
+    t.strictSame(
+      {
+        ...parse({ text: 'a', count: 1, last: ['a'], all: ['a'] }, '--text=b=c', '--count', '2', '--last=b', '--all=b'),
+      },
+      { text: 'b=c', count: 2, last: ['b'], all: ['a', 'b'] },
+    );
+    for (const [options, problem] of [
+      [{ toString: 1 }, 'unknown option "toString"'],
+      [{ text: 1 }, '"text" must be a string'],
+      [{ count: 0.5 }, '"count" must be an integer'],
+      [{ last: ['a', 1] }, '"last" must be a list'],
+      [{ last: 'a' }, '"last" must be a list'],
+    ] as const)
+      t.equal(await describeFailure(() => parse(options)), `INVALID_OPTIONS: ${problem}`);
+    t.equal(
+      await describeFailure(() => parseLogLevel('loud')),
+      'INVALID_OPTIONS: --log-level: "loud" is not a log level',
+    );
+    t.throws(() => adminApi(componentContext()), {
+      message: "the administrator's client is missing: the component must wait for its provider",
+    });
+    t.equal(daemons.length, 9);
+  },
+);
 
 const supportFile = (name: string): string => fileURLToPath(new URL(`./support/${name}.js`, import.meta.url));
 const ready = { type: 'ready' };
@@ -230,21 +246,26 @@ const lives: readonly (readonly [
   stop: (child: ChildProcess) => unknown,
   outcome: unknown[],
 ])[] = [
-  ['prepares and closes on SIGTERM', [], (child) => child.kill('SIGTERM'), [0, ready, 'tuned prepared closed ', '']],
   [
-    'does not finish preparing once its supervisor dismisses it',
+    'calls prepareToClose and then close on SIGTERM',
+    [],
+    (child) => child.kill('SIGTERM'),
+    [0, ready, 'tuned prepared closed ', ''],
+  ],
+  [
+    'stops waiting for prepareToClose when its supervisor sends the close message',
     ['--planned-options={"mode":"slow"}'],
     (child) => child.send({ type: 'close' }),
     [0, ready, 'tuned prepared closed ', ''],
   ],
   [
-    'reports why it failed to start',
+    'reports the reason to its supervisor when it fails to start',
     ['--planned-options={}', '--mode=refuses'],
     () => undefined,
     [1, failed('the port is in use'), '', 'flotilla toy: the port is in use\n'],
   ],
   [
-    'closes at once after a failure',
+    'that fails while running closes without calling prepareToClose',
     ['--mode=fails'],
     () => undefined,
     [1, failed('the disk is full'), 'closed ', 'flotilla toy: stopped by a failure: the disk is full\n'],
@@ -269,7 +290,7 @@ for (const [title, argv, stop, outcome] of lives) {
   });
 }
 
-void t.test('a process that a test has killed stays down until it is restarted', async (t) => {
+void t.test('a supervised process killed with control.kill stays down until control.restart is called', async (t) => {
   const events: unknown[] = [];
   const spec = {
     name: 'p',

@@ -1,4 +1,4 @@
-/** A member's configuration in etcd's YAML form. */
+/** Tests how a store member's config file in etcd's YAML format is converted to flags. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brainOptionTable } from '@flotilla/brain';
@@ -11,10 +11,12 @@ const read = (directory: string, text: string): readonly string[] => {
   return flagsOfConfigFile(file, brainOptionTable);
 };
 
-t.test('keys are flags, also those of sections; what is empty or of an older release is passed over', async (t) => {
-  const flags = read(
-    t.testdir(),
-    `
+t.test(
+  'flagsOfConfigFile converts top-level and section keys to flags, and skips empty values and keys of older etcd releases',
+  async (t) => {
+    const flags = read(
+      t.testdir(),
+      `
 name: m1
 data-dir:
 listen-client-urls: https://127.0.0.1:2379,https://127.0.0.2:2379
@@ -35,25 +37,26 @@ discovery-config:
     endpoints: ['127.0.0.1:1']
     secure: { cacert: ca.pem }
 `,
-  );
-  t.strictSame(flags, [
-    '--name=m1',
-    '--listen-client-urls=https://127.0.0.1:2379,https://127.0.0.2:2379',
-    '--heartbeat-interval=50',
-    '--watch-progress-notify-interval=5000000000ns',
-    '--strict-reconfig-check=false',
-    '--cipher-suites=TLS_A,TLS_B',
-    '--cert-file=a.pem',
-    '--client-cert-auth=true',
-    '--peer-cert-file=b.pem',
-    '--peer-cert-allowed-cn=m1,m2',
-    '--discovery-token=T',
-    '--discovery-endpoints=127.0.0.1:1',
-    '--discovery-cacert=ca.pem',
-  ]);
-});
+    );
+    t.strictSame(flags, [
+      '--name=m1',
+      '--listen-client-urls=https://127.0.0.1:2379,https://127.0.0.2:2379',
+      '--heartbeat-interval=50',
+      '--watch-progress-notify-interval=5000000000ns',
+      '--strict-reconfig-check=false',
+      '--cipher-suites=TLS_A,TLS_B',
+      '--cert-file=a.pem',
+      '--client-cert-auth=true',
+      '--peer-cert-file=b.pem',
+      '--peer-cert-allowed-cn=m1,m2',
+      '--discovery-token=T',
+      '--discovery-endpoints=127.0.0.1:1',
+      '--discovery-cacert=ca.pem',
+    ]);
+  },
+);
 
-t.test('all that is wrong with a file is told at once', async (t) => {
+t.test('flagsOfConfigFile reports all problems of an invalid config file in one error', async (t) => {
   const directory = t.testdir();
   const told = {
     code: 'CONFIG_INVALID',

@@ -1,3 +1,4 @@
+/** Tests how a cluster's CA and certificates are issued, reused and repaired, and how its kubeconfig is written. */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -39,7 +40,7 @@ function ensure(
   return ensureClusterCertificates({ directory, clusterName: 'test', specs, nowMs: Date.now(), ...options });
 }
 
-void t.test('they make a TLS connection on which each side knows the other', async (t) => {
+void t.test('ensureClusterCertificates issues server and client certificates that work for mutual TLS', async (t) => {
   const directory = freshDirectory(t);
   await ensure(directory);
   t.match(
@@ -67,92 +68,111 @@ void t.test('they make a TLS connection on which each side knows the other', asy
   t.equal(statSync(certificateFiles(directory, 'admin').key).mode & 0o777, 0o600);
 });
 
-void t.test('they are used again, and made anew only for a reason', async (t) => {
-  const directory = freshDirectory(t);
-  t.same(await ensure(directory), ['ca', 'server', 'admin']);
-  t.same(await ensure(directory), []);
+void t.test(
+  'ensureClusterCertificates reuses certificates unless a host is added, the subject changes, or they are old or not yet valid',
+  async (t) => {
+    const directory = freshDirectory(t);
+    t.same(await ensure(directory), ['ca', 'server', 'admin']);
+    t.same(await ensure(directory), []);
 
-  const moreHosts = specs.map((spec) =>
-    spec.purpose.type === 'server'
-      ? { ...spec, purpose: { ...spec.purpose, hosts: ['10.0.0.1', ...spec.purpose.hosts] } }
-      : spec,
-  );
-  t.same(await ensure(directory, { specs: moreHosts }), ['server'], 'another host');
-  t.same(await ensure(directory), [], 'a host less is no reason');
+    const moreHosts = specs.map((spec) =>
+      spec.purpose.type === 'server'
+        ? { ...spec, purpose: { ...spec.purpose, hosts: ['10.0.0.1', ...spec.purpose.hosts] } }
+        : spec,
+    );
+    t.same(await ensure(directory, { specs: moreHosts }), ['server'], 'another host');
+    t.same(await ensure(directory), [], 'a host less is no reason');
 
-  const otherName = specs.map((spec) => (spec.id === 'admin' ? { ...spec, subject: { commonName: 'other' } } : spec));
-  t.same(await ensure(directory, { specs: otherName }), ['admin'], 'another name');
+    const otherName = specs.map((spec) => (spec.id === 'admin' ? { ...spec, subject: { commonName: 'other' } } : spec));
+    t.same(await ensure(directory, { specs: otherName }), ['admin'], 'another name');
 
-  t.same(await ensure(directory, { specs: otherName, nowMs: Date.now() + 240 * dayMs }), []);
-  t.same(
-    await ensure(directory, { specs: otherName, nowMs: Date.now() + 245 * dayMs }),
-    ['server', 'admin'],
-    'after two thirds of their life',
-  );
-  t.same(await ensure(directory, { specs: otherName }), ['server', 'admin'], 'when the clock has gone back');
-});
+    t.same(await ensure(directory, { specs: otherName, nowMs: Date.now() + 240 * dayMs }), []);
+    t.same(
+      await ensure(directory, { specs: otherName, nowMs: Date.now() + 245 * dayMs }),
+      ['server', 'admin'],
+      'after two thirds of their life',
+    );
+    t.same(await ensure(directory, { specs: otherName }), ['server', 'admin'], 'when the clock has gone back');
+  },
+);
 
-void t.test('the CA and a permanent certificate are valid whatever the clock says', async (t) => {
-  const directory = freshDirectory(t);
-  await ensure(directory);
-  const permanent = specs.map((spec) => ({ ...spec, isPermanent: spec.id === 'admin' }));
-  t.same(await ensure(directory, { specs: permanent }), ['admin']);
-  for (const nowMs of [Date.now() + 36_500 * dayMs, 0])
-    t.same(await ensure(directory, { specs: permanent, nowMs }), ['server']);
-});
+void t.test(
+  'ensureClusterCertificates keeps the CA and a permanent certificate even if the clock is far in the future or past',
+  async (t) => {
+    const directory = freshDirectory(t);
+    await ensure(directory);
+    const permanent = specs.map((spec) => ({ ...spec, isPermanent: spec.id === 'admin' }));
+    t.same(await ensure(directory, { specs: permanent }), ['admin']);
+    for (const nowMs of [Date.now() + 36_500 * dayMs, 0])
+      t.same(await ensure(directory, { specs: permanent, nowMs }), ['server']);
+  },
+);
 
-void t.test('a CA that expires is replaced, unless other machines trust it', async (t) => {
-  const directory = freshDirectory(t);
-  const authority = await makeCertificate({
-    subject: { commonName: 'flotilla-ca test' },
-    purpose: { type: 'authority' },
-    notBefore: new Date(0),
-    notAfter: new Date(Date.now() + 3_650 * dayMs),
-  });
-  for (const part of ['certificate', 'key'] as const)
-    writeFileSync(certificateFiles(directory, 'ca')[part], authority[part]);
-  t.same(await ensure(directory), ['server', 'admin']);
-  const nowMs = Date.now() + 3_600 * dayMs;
-  t.same(await ensure(directory, { nowMs, keepsAuthorities: true }), ['server', 'admin']);
-  t.same(await ensure(directory, { nowMs }), ['ca', 'server', 'admin']);
-});
+void t.test(
+  'ensureClusterCertificates replaces a CA that is about to expire, unless keepsAuthorities is set',
+  async (t) => {
+    const directory = freshDirectory(t);
+    const authority = await makeCertificate({
+      subject: { commonName: 'flotilla-ca test' },
+      purpose: { type: 'authority' },
+      notBefore: new Date(0),
+      notAfter: new Date(Date.now() + 3_650 * dayMs),
+    });
+    for (const part of ['certificate', 'key'] as const)
+      writeFileSync(certificateFiles(directory, 'ca')[part], authority[part]);
+    t.same(await ensure(directory), ['server', 'admin']);
+    const nowMs = Date.now() + 3_600 * dayMs;
+    t.same(await ensure(directory, { nowMs, keepsAuthorities: true }), ['server', 'admin']);
+    t.same(await ensure(directory, { nowMs }), ['ca', 'server', 'admin']);
+  },
+);
 
-void t.test('a damaged file, a key that does not fit and a lost CA are repaired', async (t) => {
-  const directory = freshDirectory(t);
-  await ensure(directory);
-  writeFileSync(certificateFiles(directory, 'server').certificate, 'garbage');
-  t.same(await ensure(directory), ['server']);
-  writeFileSync(certificateFiles(directory, 'admin').key, readFileSync(certificateFiles(directory, 'server').key));
-  t.same(await ensure(directory), ['admin']);
-  rmSync(certificateFiles(directory, 'ca').certificate);
-  t.same(await ensure(directory), ['ca', 'server', 'admin']);
-  const authority = new X509Certificate(readFileSync(certificateFiles(directory, 'ca').certificate));
-  t.equal(authority.ca, true);
-  t.ok(new X509Certificate(readFileSync(certificateFiles(directory, 'admin').certificate)).verify(authority.publicKey));
-});
+void t.test(
+  'ensureClusterCertificates reissues certificates after a damaged file, a mismatched key or a missing CA',
+  async (t) => {
+    const directory = freshDirectory(t);
+    await ensure(directory);
+    writeFileSync(certificateFiles(directory, 'server').certificate, 'garbage');
+    t.same(await ensure(directory), ['server']);
+    writeFileSync(certificateFiles(directory, 'admin').key, readFileSync(certificateFiles(directory, 'server').key));
+    t.same(await ensure(directory), ['admin']);
+    rmSync(certificateFiles(directory, 'ca').certificate);
+    t.same(await ensure(directory), ['ca', 'server', 'admin']);
+    const authority = new X509Certificate(readFileSync(certificateFiles(directory, 'ca').certificate));
+    t.equal(authority.ca, true);
+    t.ok(
+      new X509Certificate(readFileSync(certificateFiles(directory, 'admin').certificate)).verify(authority.publicKey),
+    );
+  },
+);
 
-void t.test('the kubeconfig has one address and the admin, and only its owner may read it', async (t) => {
-  const directory = freshDirectory(t);
-  await ensure(directory);
-  const file = join(directory, 'kubeconfig');
-  writeKubeconfig({
-    file,
-    clusterName: 'test',
-    server: 'https://127.0.0.1:6443',
-    authority: certificateFiles(directory, 'ca').certificate,
-    user: 'admin',
-    credential: certificateFiles(directory, 'admin'),
-  });
-  t.equal(statSync(file).mode & 0o777, 0o600);
-  t.match(parse(readFileSync(file, 'utf8')), {
-    'current-context': 'test',
-    clusters: [{ cluster: { server: 'https://127.0.0.1:6443' } }],
-    users: [
-      {
-        user: {
-          'client-certificate-data': readFileSync(certificateFiles(directory, 'admin').certificate).toString('base64'),
+void t.test(
+  "writeKubeconfig writes the server URL and the administrator's certificate to a file that only its owner can read",
+  async (t) => {
+    const directory = freshDirectory(t);
+    await ensure(directory);
+    const file = join(directory, 'kubeconfig');
+    writeKubeconfig({
+      file,
+      clusterName: 'test',
+      server: 'https://127.0.0.1:6443',
+      authority: certificateFiles(directory, 'ca').certificate,
+      user: 'admin',
+      credential: certificateFiles(directory, 'admin'),
+    });
+    t.equal(statSync(file).mode & 0o777, 0o600);
+    t.match(parse(readFileSync(file, 'utf8')), {
+      'current-context': 'test',
+      clusters: [{ cluster: { server: 'https://127.0.0.1:6443' } }],
+      users: [
+        {
+          user: {
+            'client-certificate-data': readFileSync(certificateFiles(directory, 'admin').certificate).toString(
+              'base64',
+            ),
+          },
         },
-      },
-    ],
-  });
-});
+      ],
+    });
+  },
+);

@@ -1,4 +1,7 @@
-/** Code that is kept between runs: whose it must be, and that nothing depends on it. */
+/**
+ * Tests the V8 code cache: that its files are private to the user, and that scripts still run when the cache is damaged
+ * or unavailable.
+ */
 import { execFile } from 'node:child_process';
 import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -14,9 +17,12 @@ const codeCache = fileURLToPath(new URL('../dist/code-cache.js', import.meta.url
 const uid = process.getuid?.() ?? 0;
 
 interface Place {
-  /** The directory of the kept code, once there is some. */
+  /** The code cache directory. It exists once a script has run. */
   readonly directory: string;
-  /** Runs a script of this version in a process of its own. @returns what it prints */
+  /**
+   * Writes the given version of the test script and runs it in a new process.
+   * @returns the script's output
+   */
   run(version: string, env?: Readonly<Record<string, string>>): Promise<string>;
   kept(): Promise<readonly string[]>;
 }
@@ -42,20 +48,23 @@ async function makePlace(t: Test): Promise<Place> {
   };
 }
 
-t.test('code is kept for its user alone, and taken', async (t) => {
-  const place = await makePlace(t);
-  t.equal(await place.run('a'), 'version a at there');
-  const [kept = ''] = await place.kept();
-  t.equal((await stat(place.directory)).mode & 0o777, 0o700);
-  const file = join(place.directory, kept);
-  t.equal((await stat(file)).mode & 0o777, 0o600);
-  const before = await stat(file);
-  t.equal(await place.run('a'), 'version a at there');
-  t.equal((await stat(file)).ino, before.ino, 'what was taken is not kept again');
-  t.strictSame(await place.kept(), [kept], 'nothing else is left there');
-});
+t.test(
+  'runScript saves compiled code in a file that only the user can access, and reuses it on the next run',
+  async (t) => {
+    const place = await makePlace(t);
+    t.equal(await place.run('a'), 'version a at there');
+    const [kept = ''] = await place.kept();
+    t.equal((await stat(place.directory)).mode & 0o777, 0o700);
+    const file = join(place.directory, kept);
+    t.equal((await stat(file)).mode & 0o777, 0o600);
+    const before = await stat(file);
+    t.equal(await place.run('a'), 'version a at there');
+    t.equal((await stat(file)).ino, before.ino, 'what was taken is not kept again');
+    t.strictSame(await place.kept(), [kept], 'nothing else is left there');
+  },
+);
 
-t.test('another version has code of its own', async (t) => {
+t.test('runScript keeps a separate code cache file for each version of a script', async (t) => {
   const place = await makePlace(t);
   await place.run('a');
   t.equal(await place.run('b'), 'version b at there');
@@ -63,7 +72,7 @@ t.test('another version has code of its own', async (t) => {
   t.equal((await place.kept()).length, 2);
 });
 
-t.test('the oldest code makes room', async (t) => {
+t.test('the code cache deletes its oldest file when it has more than 100 files', async (t) => {
   const place = await makePlace(t);
   await place.run('a');
   const [oldest = ''] = await place.kept();
@@ -74,7 +83,7 @@ t.test('the oldest code makes room', async (t) => {
   t.same([kept.length, kept.includes(oldest)], [100, false]);
 });
 
-t.test('damaged code is not taken, and replaced', async (t) => {
+t.test('runScript ignores a damaged code cache file and replaces it', async (t) => {
   const place = await makePlace(t);
   await place.run('a');
   const [kept = ''] = await place.kept();
@@ -90,20 +99,20 @@ t.test('damaged code is not taken, and replaced', async (t) => {
   }
 });
 
-t.test('nothing is kept for those who want no such thing', async (t) => {
+t.test('runScript saves no code cache if NODE_DISABLE_COMPILE_CACHE is set', async (t) => {
   const place = await makePlace(t);
   t.equal(await place.run('a', { NODE_DISABLE_COMPILE_CACHE: '1' }), 'version a at there');
   t.strictSame(await place.kept(), []);
 });
 
-t.test('a temporary directory that is missing is not made', async (t) => {
+t.test('runScript works without a code cache, and does not create TMPDIR, if TMPDIR is missing', async (t) => {
   const place = await makePlace(t);
   const missing = join(dirname(place.directory), 'missing');
   t.equal(await place.run('a', { TMPDIR: missing }), 'version a at there');
   await t.rejects(stat(missing), { code: 'ENOENT' });
 });
 
-t.test('a directory that others may write to is left alone', async (t) => {
+t.test('runScript does not use a code cache directory that other users can write to', async (t) => {
   const place = await makePlace(t);
   await mkdir(place.directory);
   await chmod(place.directory, 0o777);
@@ -111,43 +120,52 @@ t.test('a directory that others may write to is left alone', async (t) => {
   t.strictSame(await place.kept(), []);
 });
 
-t.test('so is a file in its place', async (t) => {
+t.test('runScript works without a code cache if a regular file has the name of the cache directory', async (t) => {
   const place = await makePlace(t);
   await writeFile(place.directory, 'not a directory');
   t.equal(await place.run('a'), 'version a at there');
   t.equal(await readFile(place.directory, 'utf8'), 'not a directory');
 });
 
-t.test('errors name the file of the script, and its `require` starts there', async (t) => {
-  const base = createDirectory(t, {
-    'neighbour.cjs': 'module.exports = "found"',
-    'script.cjs': '(function (require) { throw new Error(require("./neighbour.cjs")); })',
-  });
-  override(t, process.env, 'TMPDIR', base);
-  t.throws(() => runScript(join(base, 'script.cjs')), { message: 'found', stack: /script\.cjs:1:/ });
-});
+t.test(
+  "runScript puts the script's file name in stack traces, and resolves `require` relative to the script",
+  async (t) => {
+    const base = createDirectory(t, {
+      'neighbour.cjs': 'module.exports = "found"',
+      'script.cjs': '(function (require) { throw new Error(require("./neighbour.cjs")); })',
+    });
+    override(t, process.env, 'TMPDIR', base);
+    t.throws(() => runScript(join(base, 'script.cjs')), { message: 'found', stack: /script\.cjs:1:/ });
+  },
+);
 
-t.test('only a script whose first line is a digest is kept, under the name of its use', async (t) => {
-  const base = createDirectory(t);
-  override(t, process.env, 'TMPDIR', base);
-  const digest = 'd'.repeat(32);
-  for (const [use, firstLine] of [
-    ['whole', `//${digest}`],
-    ['short', `//${digest.slice(1)}`],
-    ['indented', ` //${digest}`],
-    ['continued', `//${digest} and more`],
-  ]) {
-    await writeFile(join(base, 'script.cjs'), `${firstLine}\n(function (require, filename, keepCode) { keepCode(); })`);
-    runScript(join(base, 'script.cjs'), use);
-  }
-  const kept = await readdir(join(base, `flotilla-code-${uid}`));
-  t.strictSame(
-    kept.map((name) => name.split('-').slice(0, 2)),
-    [['whole', digest]],
-  );
-});
+t.test(
+  'runScript caches a script only if its first line is a digest, and names the cache file after the `use` argument',
+  async (t) => {
+    const base = createDirectory(t);
+    override(t, process.env, 'TMPDIR', base);
+    const digest = 'd'.repeat(32);
+    for (const [use, firstLine] of [
+      ['whole', `//${digest}`],
+      ['short', `//${digest.slice(1)}`],
+      ['indented', ` //${digest}`],
+      ['continued', `//${digest} and more`],
+    ]) {
+      await writeFile(
+        join(base, 'script.cjs'),
+        `${firstLine}\n(function (require, filename, keepCode) { keepCode(); })`,
+      );
+      runScript(join(base, 'script.cjs'), use);
+    }
+    const kept = await readdir(join(base, `flotilla-code-${uid}`));
+    t.strictSame(
+      kept.map((name) => name.split('-').slice(0, 2)),
+      [['whole', digest]],
+    );
+  },
+);
 
-t.test('a program saves its code only where it runs as a script of the bundle', async (t) => {
+t.test('saveCodeCache saves code when it runs in a bundled script, and does nothing otherwise', async (t) => {
   t.doesNotThrow(saveCodeCache);
   let saves = 0;
   override(t, globalThis, 'keepCode', () => saves++);

@@ -1,3 +1,4 @@
+/** Tests the order in which the component manager starts, restarts and stops components. */
 import { setImmediate } from 'node:timers/promises';
 import { createManualClock } from '@flotilla/base';
 import t from 'tap';
@@ -16,7 +17,10 @@ const plan = (name: string, more: Partial<Plan> = {}): Plan => ({
   ...more,
 });
 
-/** A manager whose components become ready, and finish stopping, when the test says so. */
+/**
+ * Creates a component manager with fake components. The test controls when each of them becomes ready and when it
+ * finishes stopping.
+ */
 function scripted(plans: readonly Plan[]) {
   const clock = createManualClock();
   const log: string[] = [];
@@ -35,7 +39,7 @@ function scripted(plans: readonly Plan[]) {
     }),
   });
   manager.apply(plans);
-  /** Ends a step, and returns what the manager has done since the last call. */
+  /** Completes or fails a pending start or stop, and returns the manager's actions since the last call. */
   const finish = async (key = '', error?: Error): Promise<readonly string[]> => {
     if (error) pending.get(key)?.reject(error);
     else pending.get(key)?.resolve();
@@ -45,20 +49,23 @@ function scripted(plans: readonly Plan[]) {
   return { manager, clock, finish };
 }
 
-void t.test('a component starts when all of the kinds that it waits for are ready', async (t) => {
-  const members = [plan('m1', { kind: 'member' }), plan('m2', { kind: 'member' })];
-  const { finish } = scripted([
-    plan('api', { waitsFor: ['member', 'absent'] }),
-    plan('eager', { uses: ['api'] }),
-    ...members,
-  ]);
-  t.same(await finish(), ['start eager', 'start m1', 'start m2']);
-  t.same(await finish('start m1'), []);
-  t.same(await finish('start m2'), ['start api']);
-});
+void t.test(
+  'the component manager starts a component once all components of the kinds that it waits for are ready',
+  async (t) => {
+    const members = [plan('m1', { kind: 'member' }), plan('m2', { kind: 'member' })];
+    const { finish } = scripted([
+      plan('api', { waitsFor: ['member', 'absent'] }),
+      plan('eager', { uses: ['api'] }),
+      ...members,
+    ]);
+    t.same(await finish(), ['start eager', 'start m1', 'start m2']);
+    t.same(await finish('start m1'), []);
+    t.same(await finish('start m2'), ['start api']);
+  },
+);
 
 void t.test(
-  'components stop in reverse, a failure stops no other, and time that is left over is passed on',
+  'the component manager stops components in reverse order, continues after a failed stop, and passes on unused grace time',
   async (t) => {
     const { manager, clock, finish } = scripted([
       plan('store', { stopGraceMs: 400 }),
@@ -78,7 +85,7 @@ void t.test(
 );
 
 void t.test(
-  'a changed list restarts what changed after its old instance has stopped, and leaves the rest',
+  'the component manager restarts a changed component after its old instance has stopped, and leaves unchanged ones running',
   async (t) => {
     const { manager, finish } = scripted([plan('same'), plan('changed'), plan('removed')]);
     for (const name of ['same', 'changed', 'removed']) await finish(`start ${name}`);
@@ -88,31 +95,40 @@ void t.test(
   },
 );
 
-void t.test('components of different kinds may share a name, as a node called admin does', async (t) => {
-  const plans = [plan('admin', { kind: 'kubelet' }), plan('admin')];
-  const { manager, finish } = scripted(plans);
-  t.same(await finish(), ['start admin', 'start admin']);
-  manager.apply(plans);
-  t.same(await finish(), []);
-});
+void t.test(
+  'the component manager allows components of different kinds to share a name, such as a node named admin',
+  async (t) => {
+    const plans = [plan('admin', { kind: 'kubelet' }), plan('admin')];
+    const { manager, finish } = scripted(plans);
+    t.same(await finish(), ['start admin', 'start admin']);
+    manager.apply(plans);
+    t.same(await finish(), []);
+  },
+);
 
-void t.test('a failed start holds its dependents back, until a new list does without it', async (t) => {
-  const dependent = plan('api', { waitsFor: ['sandbox'] });
-  const { manager, finish } = scripted([plan('sandbox'), dependent]);
-  const broken = new Error('broken');
-  const failed = t.rejects(manager.ready(['api']), broken);
-  t.same(await finish('start sandbox', broken), ['start sandbox']);
-  await failed;
-  manager.apply([dependent]);
-  t.same(await finish('start api'), ['stop sandbox within 0', 'start api']);
-  await t.resolves(manager.ready());
-});
+void t.test(
+  'the component manager does not start the dependents of a failed component until that component is removed from the list',
+  async (t) => {
+    const dependent = plan('api', { waitsFor: ['sandbox'] });
+    const { manager, finish } = scripted([plan('sandbox'), dependent]);
+    const broken = new Error('broken');
+    const failed = t.rejects(manager.ready(['api']), broken);
+    t.same(await finish('start sandbox', broken), ['start sandbox']);
+    await failed;
+    manager.apply([dependent]);
+    t.same(await finish('start api'), ['stop sandbox within 0', 'start api']);
+    await t.resolves(manager.ready());
+  },
+);
 
-void t.test('after close nothing starts, and whoever waits is told', async (t) => {
-  const { manager, finish } = scripted([plan('store'), plan('api', { waitsFor: ['store'] })]);
-  const told = t.rejects(manager.ready(), { code: 'COMPONENT_STOPPED' });
-  const closed = manager.close();
-  t.same(await finish('start store'), ['start store', 'stop store within 0']);
-  await finish('stop store');
-  await Promise.all([closed, told]);
-});
+void t.test(
+  'after close, the component manager starts no more components, and pending ready calls reject',
+  async (t) => {
+    const { manager, finish } = scripted([plan('store'), plan('api', { waitsFor: ['store'] })]);
+    const told = t.rejects(manager.ready(), { code: 'COMPONENT_STOPPED' });
+    const closed = manager.close();
+    t.same(await finish('start store'), ['start store', 'stop store within 0']);
+    await finish('stop store');
+    await Promise.all([closed, told]);
+  },
+);

@@ -1,4 +1,4 @@
-/** The API load balancer of a local cluster, with real processes behind it. */
+/** Tests how the API load balancer of a local cluster hands connections over to real server processes. */
 import { once } from 'node:events';
 import { type Socket, createConnection } from 'node:net';
 import { devNull } from 'node:os';
@@ -18,7 +18,7 @@ function startServer(t: Test, name: string): SupervisedProcess {
   return server;
 }
 
-/** Its clock stands still unless the test advances it. */
+/** Starts a load balancer for these servers. By default it uses a manual clock that only the test advances. */
 async function balance(
   t: Test,
   servers: readonly SupervisedProcess[],
@@ -56,18 +56,21 @@ function signal({ pid }: SupervisedProcess, name: NodeJS.Signals): void {
   if (pid !== undefined) process.kill(pid, name);
 }
 
-t.test('connections go to the servers in turn, and need the balancer no more', async (t) => {
-  const servers = [startServer(t, 'a'), startServer(t, 'b')];
-  await Promise.all(servers.map(({ ready }) => ready));
-  const { balancer, connect } = await balance(t, servers);
-  const first = await connect();
-  t.equal(await ask(first), 'a:x');
-  t.equal(await ask(await connect()), 'b:x');
-  await balancer.close();
-  t.equal(await ask(first), 'a:x');
-});
+t.test(
+  'the API load balancer hands connections to the servers round-robin, and the connections survive its shutdown',
+  async (t) => {
+    const servers = [startServer(t, 'a'), startServer(t, 'b')];
+    await Promise.all(servers.map(({ ready }) => ready));
+    const { balancer, connect } = await balance(t, servers);
+    const first = await connect();
+    t.equal(await ask(first), 'a:x');
+    t.equal(await ask(await connect()), 'b:x');
+    await balancer.close();
+    t.equal(await ask(first), 'a:x');
+  },
+);
 
-t.test('a server that hangs or dies is passed over', async (t) => {
+t.test('the API load balancer skips a server that hangs or has died', async (t) => {
   const [a, b] = [startServer(t, 'a'), startServer(t, 'b')];
   await Promise.all([a.ready, b.ready]);
   const { clock, connect } = await balance(t, [a, b]);
@@ -83,23 +86,26 @@ t.test('a server that hangs or dies is passed over', async (t) => {
   t.same([await askNew(), await askNew()], ['a:x', 'a:x']);
 });
 
-t.test('a socket that was on its way to a server that died is still whole', async (t) => {
-  const [a, b] = [startServer(t, 'a'), startServer(t, 'b')];
-  await Promise.all([a.ready, b.ready]);
-  const { acceptor } = a;
-  if (!acceptor) throw new Error('a is not ready');
-  const { accept } = acceptor;
-  acceptor.accept = (...args) => {
-    signal(a, 'SIGSTOP');
-    const isAccepted = accept(...args);
-    signal(a, 'SIGKILL');
-    return isAccepted;
-  };
-  const { connect } = await balance(t, [a, b], { clock: systemClock });
-  t.equal(await ask(await connect()), 'b:x');
-});
+t.test(
+  'the API load balancer passes a connection intact to another server if the first one dies during the handover',
+  async (t) => {
+    const [a, b] = [startServer(t, 'a'), startServer(t, 'b')];
+    await Promise.all([a.ready, b.ready]);
+    const { acceptor } = a;
+    if (!acceptor) throw new Error('a is not ready');
+    const { accept } = acceptor;
+    acceptor.accept = (...args) => {
+      signal(a, 'SIGSTOP');
+      const isAccepted = accept(...args);
+      signal(a, 'SIGKILL');
+      return isAccepted;
+    };
+    const { connect } = await balance(t, [a, b], { clock: systemClock });
+    t.equal(await ask(await connect()), 'b:x');
+  },
+);
 
-t.test('a client is held until a server is ready, but not for ever', async (t) => {
+t.test('the API load balancer holds a connection until a server is ready, and closes it after a timeout', async (t) => {
   const servers: SupervisedProcess[] = [];
   const { clock, connect } = await balance(t, servers);
   const closed = once(await connect(), 'close');
@@ -113,10 +119,13 @@ t.test('a client is held until a server is ready, but not for ever', async (t) =
   t.equal(await ask(held), 'a:x');
 });
 
-t.test("a client's limit also counts the connections that were handed over", async (t) => {
-  const server = startServer(t, 'a');
-  await server.ready;
-  const { connect } = await balance(t, [server], { maxPerClient: 2 });
-  for (let i = 0; i < 2; i++) t.equal(await ask(await connect()), 'a:x');
-  await t.rejects(ask(await connect()), { code: /ECONNRESET|EPIPE/ });
-});
+t.test(
+  "the API load balancer's per-client connection limit includes connections that were already handed over",
+  async (t) => {
+    const server = startServer(t, 'a');
+    await server.ready;
+    const { connect } = await balance(t, [server], { maxPerClient: 2 });
+    for (let i = 0; i < 2; i++) t.equal(await ask(await connect()), 'a:x');
+    await t.rejects(ask(await connect()), { code: /ECONNRESET|EPIPE/ });
+  },
+);

@@ -1,7 +1,8 @@
+/** Tests how YAML and JSON manifests are parsed into Kubernetes objects. */
 import { parseManifests } from '@flotilla/cluster/manifests';
 import t from 'tap';
 
-void t.test('documents and lists become objects, in order', (t) => {
+void t.test('parseManifests returns the objects of all YAML documents and List items, in order', (t) => {
   const source = `
 apiVersion: v1
 kind: Service
@@ -24,7 +25,7 @@ items:
   t.end();
 });
 
-void t.test('everything that is wrong is said at once', (t) => {
+void t.test('parseManifests reports all problems of a file in one error, and rejects a file without objects', (t) => {
   const source = 'kind: Pod\n---\napiVersion: v1\nkind: Pod\n---\njust text\n---\na: [1\n';
   t.throws(() => parseManifests(source, 'm.yaml'), {
     code: 'MANIFEST_INVALID',
@@ -34,7 +35,7 @@ void t.test('everything that is wrong is said at once', (t) => {
   t.end();
 });
 
-void t.test('scalars and merge keys are read as kubectl reads them', (t) => {
+void t.test('parseManifests reads YAML scalars and merge keys the same way as kubectl', (t) => {
   const source =
     '{ apiVersion: v1, kind: A, metadata: { name: a }, spec: [0400, yes, 1.5, ., e2, 2020-01-01, 12:30, { <<: { a: 1 } }] }';
   t.strictSame(parseManifests(source, 'a.yaml')[0]?.object['spec'], [

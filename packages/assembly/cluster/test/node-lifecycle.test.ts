@@ -1,4 +1,4 @@
-/** Draining and removing a node, and stopping its pods through the kubelet's shutdown socket. */
+/** Tests draining and removing a node, and stopping a node's pods through the kubelet's shutdown socket. */
 import { once } from 'node:events';
 import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { createManualClock, systemClock } from '@flotilla/base';
@@ -11,7 +11,7 @@ import { stateDirectoryAt } from '../dist/state/state-directory.js';
 import { apiError, createPod, listPodNames, ownedBy, setNodeReady } from './support/bench.ts';
 import { createVolumeCluster } from './support/volume-cluster.ts';
 
-void t.test('a drain evicts all pods of the node but those of DaemonSets and mirror pods', async (t) => {
+void t.test('drainNode evicts all pods of the node except DaemonSet pods and mirror pods', async (t) => {
   const { api, context, server, reports } = await createVolumeCluster();
   for (const [name, metadata] of Object.entries({
     bare: {},
@@ -51,36 +51,42 @@ void t.test('a drain evicts all pods of the node but those of DaemonSets and mir
   );
 });
 
-void t.test('a removal asks about claims first, and ends with the member, the identity and the pods', async (t) => {
-  const { api, context, reports: steps } = await createVolumeCluster('a');
-  const step = (text: string) => Promise.resolve(void steps.push(text));
-  const member = {
-    exists: () => Promise.resolve(true),
-    checkRemoval: () => step('check'),
-    remove: () => step('remove'),
-  };
-  for (const name of ['a', 'x'])
-    await api.resource(configMaps).create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: nodeIdentityPlace(name) });
-  for (const name of ['a', 'b']) await createPod(api, `on-${name}`, { nodeName: name }, ownedBy('DaemonSet'));
-  await removeNode(api, { name: 'a', force: false, confirm: step, member }, context);
-  t.strictSame(steps.splice(0), [
-    'check',
-    "These claims have their data on node a, and their pods can't run without it:\n  default/data\nThe files stay on its disk. While the node is Ready, `flotilla volume move CLAIM --to NODE` moves a claim.\nAfter its removal, `flotilla volume restore CLAIM` restores one from a backup.",
-    'draining node a',
-    'remove',
-  ]);
-  t.strictSame(await listPodNames(api), ['on-b']);
-  await removeNode(api, { name: 'b', force: true, confirm: step }, context);
-  await removeNode(api, { name: 'only-member', force: false, confirm: step, member }, context);
-  t.strictSame(steps, ['check', 'remove']);
-  t.equal(
-    await describeFailure(removeNode(api, { name: 'x', force: true, confirm: step }, context)),
-    'NODE_NOT_FOUND: there is no node x: see `flotilla get nodes`',
-  );
-  t.strictSame([(await api.resource(nodes).list({})).items, (await api.resource(configMaps).list({})).items], [[], []]);
-});
+void t.test(
+  'removeNode asks for confirmation about claims first, then drains and removes the store member, identity and pods',
+  async (t) => {
+    const { api, context, reports: steps } = await createVolumeCluster('a');
+    const step = (text: string) => Promise.resolve(void steps.push(text));
+    const member = {
+      exists: () => Promise.resolve(true),
+      checkRemoval: () => step('check'),
+      remove: () => step('remove'),
+    };
+    for (const name of ['a', 'x'])
+      await api.resource(configMaps).create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: nodeIdentityPlace(name) });
+    for (const name of ['a', 'b']) await createPod(api, `on-${name}`, { nodeName: name }, ownedBy('DaemonSet'));
+    await removeNode(api, { name: 'a', force: false, confirm: step, member }, context);
+    t.strictSame(steps.splice(0), [
+      'check',
+      "These claims have their data on node a, and their pods can't run without it:\n  default/data\nThe files stay on its disk. While the node is Ready, `flotilla volume move CLAIM --to NODE` moves a claim.\nAfter its removal, `flotilla volume restore CLAIM` restores one from a backup.",
+      'draining node a',
+      'remove',
+    ]);
+    t.strictSame(await listPodNames(api), ['on-b']);
+    await removeNode(api, { name: 'b', force: true, confirm: step }, context);
+    await removeNode(api, { name: 'only-member', force: false, confirm: step, member }, context);
+    t.strictSame(steps, ['check', 'remove']);
+    t.equal(
+      await describeFailure(removeNode(api, { name: 'x', force: true, confirm: step }, context)),
+      'NODE_NOT_FOUND: there is no node x: see `flotilla get nodes`',
+    );
+    t.strictSame(
+      [(await api.resource(nodes).list({})).items, (await api.resource(configMaps).list({})).items],
+      [[], []],
+    );
+  },
+);
 
-void t.test('a drain waits for a pod as long as its grace period lasts', async (t) => {
+void t.test('drainNode keeps waiting for a terminating pod until its grace period is over', async (t) => {
   const { api, context } = await createVolumeCluster();
   await createPod(api, 'database', { nodeName: 'a', terminationGracePeriodSeconds: 600 });
   const clock = { ...systemClock, after: context.clock.after, monotonicMs: () => context.clock.monotonicMs() * 20 };
@@ -88,7 +94,7 @@ void t.test('a drain waits for a pod as long as its grace period lasts', async (
   t.ok(clock.monotonicMs() > 700_000);
 });
 
-/** A kubelet whose pods stop only when they are killed. */
+/** Starts the shutdown socket of a fake kubelet whose pods stop only when they are killed. */
 async function startShutdown(t: Test, failure?: Error) {
   const state = stateDirectoryAt(createDirectory(t, { 'nodes/a/': '', 'nodes/b/': '' }));
   const [clock, serverClock, logger, kill] = [
@@ -121,43 +127,46 @@ async function startShutdown(t: Test, failure?: Error) {
   return { state, clock, serverClock, logger, kill, reports, requests, running, server, open, pass };
 }
 
-void t.test('a shutdown names the pods that it waits for after a second, and those that it killed', async (t) => {
-  const s = await startShutdown(t);
-  const shutdown = await s.open();
-  t.strictSame([shutdown.unreached, nodeDirectories(stateDirectoryAt('/none'))], [[s.state.node('b')], []]);
-  shutdown.begin({ marksNotReady: true });
-  const following = shutdown.follow();
-  await until(() => s.requests.length);
-  await s.pass(980);
-  t.strictSame(s.reports, []);
-  await s.pass(1_020);
-  s.running.splice(2);
-  await s.pass(1_000);
-  s.running.pop();
-  await s.pass(1_000);
-  s.running.push('a');
-  s.kill.abort();
-  await s.server.stopPods();
-  await s.pass(20);
-  t.strictSame(s.reports, [
-    `waiting for 9 pods to exit: ${'b c d e f g h i'
-      .split(' ')
-      .map((name) => `${name} (up to 5 s)`)
-      .join(', ')} and 1 more`,
-    'press Ctrl-C',
-    'waiting for 2 pods to exit: i (up to 5 s), j (up to 5 s)',
-    'waiting for 1 pod to exit: j (up to 5 s)',
-    'killed 2 pods that had not exited: a, j',
-  ]);
-  t.strictSame([await following, s.requests, s.serverClock.pending], [true, [true], 0]);
-  t.strictSame(s.logger.lines, [
-    ['info', 'stopping all pods', undefined],
-    ['info', 'all pods have stopped', { killed: 'j,a' }],
-  ]);
-  t.ok(await (await s.open({ clock: systemClock })).follow(), 'a later client learns the outcome');
-});
+void t.test(
+  'a pod shutdown lists the pods that are still running after a second, and finally the pods that it killed',
+  async (t) => {
+    const s = await startShutdown(t);
+    const shutdown = await s.open();
+    t.strictSame([shutdown.unreached, nodeDirectories(stateDirectoryAt('/none'))], [[s.state.node('b')], []]);
+    shutdown.begin({ marksNotReady: true });
+    const following = shutdown.follow();
+    await until(() => s.requests.length);
+    await s.pass(980);
+    t.strictSame(s.reports, []);
+    await s.pass(1_020);
+    s.running.splice(2);
+    await s.pass(1_000);
+    s.running.pop();
+    await s.pass(1_000);
+    s.running.push('a');
+    s.kill.abort();
+    await s.server.stopPods();
+    await s.pass(20);
+    t.strictSame(s.reports, [
+      `waiting for 9 pods to exit: ${'b c d e f g h i'
+        .split(' ')
+        .map((name) => `${name} (up to 5 s)`)
+        .join(', ')} and 1 more`,
+      'press Ctrl-C',
+      'waiting for 2 pods to exit: i (up to 5 s), j (up to 5 s)',
+      'waiting for 1 pod to exit: j (up to 5 s)',
+      'killed 2 pods that had not exited: a, j',
+    ]);
+    t.strictSame([await following, s.requests, s.serverClock.pending], [true, [true], 0]);
+    t.strictSame(s.logger.lines, [
+      ['info', 'stopping all pods', undefined],
+      ['info', 'all pods have stopped', { killed: 'j,a' }],
+    ]);
+    t.ok(await (await s.open({ clock: systemClock })).follow(), 'a later client learns the outcome');
+  },
+);
 
-void t.test('a shutdown is not confirmed by a kubelet that fails, is silent or exits', async (t) => {
+void t.test('following a pod shutdown returns false if a kubelet fails, stops responding or exits', async (t) => {
   const s = await startShutdown(t, new Error('no runtime'));
   for (const [kill, limitMs] of [
     [s.kill.signal, 60_000],

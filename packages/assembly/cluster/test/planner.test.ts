@@ -1,4 +1,4 @@
-/** The planner, with catalogs that the tests make up and with that of the clusters for tests. */
+/** Tests the planner with fake catalogs and with the catalog of the in-process test clusters. */
 import t from 'tap';
 import { ephemeralCatalog, ephemeralSpec } from '../dist/assembly/ephemeral-cluster.js';
 import { daemonOptions } from '../dist/manager/component.js';
@@ -20,25 +20,28 @@ const supervised = (processes: Supervision['processes']): ClusterSpec => ({
   supervision: { processes, restart: true, logFiles: true },
 });
 
-void t.test('a cluster for tests has a store unless it is given one, and a scheduler only if it has nodes', (t) => {
-  const kinds = (spec: ClusterSpec) =>
-    planComponents(spec, ephemeralCatalog)
-      .map(({ kind }) => kind)
-      .join(' ');
-  t.equal(kinds(specs.startCluster), 'tokens kubeconfigs memory-brain apiserver scheduler controllers nodes admin');
-  t.equal(kinds(specs.envtest), 'tokens kubeconfigs apiserver controllers admin');
-  t.end();
-});
+void t.test(
+  'the plan of a test cluster has an in-memory store unless an external one is given, and a scheduler only if it has nodes',
+  (t) => {
+    const kinds = (spec: ClusterSpec) =>
+      planComponents(spec, ephemeralCatalog)
+        .map(({ kind }) => kind)
+        .join(' ');
+    t.equal(kinds(specs.startCluster), 'tokens kubeconfigs memory-brain apiserver scheduler controllers nodes admin');
+    t.equal(kinds(specs.envtest), 'tokens kubeconfigs apiserver controllers admin');
+    t.end();
+  },
+);
 
 for (const [title, spec] of Object.entries(specs)) {
-  void t.test(`${title}: each daemon takes its planned options`, async (t) => {
+  void t.test(`${title}: each daemon accepts the options that the planner gives it`, async (t) => {
     for (const plan of planComponents(spec, ephemeralCatalog).filter(({ isDaemon }) => isDaemon)) {
       const component = await loadComponent(ephemeralCatalog, plan.kind);
       t.ok('flags' in component && daemonOptions(component, plan, {}), plan.name);
     }
   });
 
-  void t.test(`${title}: one more entry in the catalog adds a component and its credentials`, (t) => {
+  void t.test(`${title}: adding an entry to the catalog adds its component, token and kubeconfig to the plan`, (t) => {
     const auditor = { ...job('auditor'), identities: () => [{ id: 'auditor', user: 'system:auditor' }] };
     const plans = planComponents(spec, { entries: [...ephemeralCatalog.entries, auditor] });
     const optionsText = (kind: string) => JSON.stringify(plans.find((plan) => plan.kind === kind));
@@ -49,7 +52,7 @@ for (const [title, spec] of Object.entries(specs)) {
   });
 }
 
-void t.test('an extension replaces options of the same name, and adds to the dependencies', (t) => {
+void t.test('extendEntry overrides planned options of the same name, and appends to the dependencies', (t) => {
   const base: CatalogEntry<ClusterSpec, { kept: number; replaced: number }> = {
     kind: 'base',
     load,
@@ -65,30 +68,36 @@ void t.test('an extension replaces options of the same name, and adds to the dep
   t.end();
 });
 
-void t.test('a daemon has its own process unless the spec says one, and always if it enters other namespaces', (t) => {
-  const entries = [job('job'), daemon('plain'), extendEntry(daemon('inside'), () => ({ enter: ['--net=x'] }))];
-  const placements = (spec: ClusterSpec) => planComponents(spec, { entries }).map(({ placement }) => placement);
-  t.strictSame(placements(supervised('separate')), ['in-process', 'process', 'process']);
-  t.strictSame(placements(supervised('one')), ['in-process', 'in-process', 'process']);
-  t.end();
-});
+void t.test(
+  'a daemon is planned as a separate process unless processes is "one", and always if it enters other namespaces',
+  (t) => {
+    const entries = [job('job'), daemon('plain'), extendEntry(daemon('inside'), () => ({ enter: ['--net=x'] }))];
+    const placements = (spec: ClusterSpec) => planComponents(spec, { entries }).map(({ placement }) => placement);
+    t.strictSame(placements(supervised('separate')), ['in-process', 'process', 'process']);
+    t.strictSame(placements(supervised('one')), ['in-process', 'in-process', 'process']);
+    t.end();
+  },
+);
 
-void t.test("a group's components become one daemon, and a group without components is left out", (t) => {
-  const catalog = {
-    entries: [{ ...daemon('a'), group: 'pair' }, daemon('alone'), { ...job('b'), group: 'pair' }],
-    groups: { pair: { waitsFor: ['alone'], uses: [] }, empty: { waitsFor: [], uses: [] } },
-  };
-  const plans = planComponents(supervised('grouped'), catalog);
-  t.match(plans, {
-    length: 2,
-    0: { kind: 'alone', placement: 'process' },
-    1: { kind: 'pair', placement: 'process', waitsFor: ['alone'], logFile: `${stateDirectory}/logs/pair.log` },
-  });
-  t.match(plans[1]?.options, { plans: /"kind":"a".*"placement":"in-process".*"kind":"b"/ });
-  t.end();
-});
+void t.test(
+  'planComponents merges the components of a process group into one daemon, and omits a group without components',
+  (t) => {
+    const catalog = {
+      entries: [{ ...daemon('a'), group: 'pair' }, daemon('alone'), { ...job('b'), group: 'pair' }],
+      groups: { pair: { waitsFor: ['alone'], uses: [] }, empty: { waitsFor: [], uses: [] } },
+    };
+    const plans = planComponents(supervised('grouped'), catalog);
+    t.match(plans, {
+      length: 2,
+      0: { kind: 'alone', placement: 'process' },
+      1: { kind: 'pair', placement: 'process', waitsFor: ['alone'], logFile: `${stateDirectory}/logs/pair.log` },
+    });
+    t.match(plans[1]?.options, { plans: /"kind":"a".*"placement":"in-process".*"kind":"b"/ });
+    t.end();
+  },
+);
 
-void t.test('a renewal of the certificates restarts only the components that read them once', (t) => {
+void t.test('a certificate renewal changes the plan generation only of components with restartsOnRenewal', (t) => {
   const entries = [job('reloads'), { ...job('reads once'), restartsOnRenewal: true } as const];
   t.strictSame(
     planComponents(specs.envtest, { entries }, { renewals: 2 }).map(({ generation }) => generation),

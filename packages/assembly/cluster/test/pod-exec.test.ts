@@ -1,4 +1,4 @@
-/** The client of `v5.channel.k8s.io`, against a WebSocket server that plays the API server. */
+/** Tests `execInPod`, the client of `v5.channel.k8s.io`, against a WebSocket server that acts as the API server. */
 import { EventEmitter, once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -41,36 +41,39 @@ const reply =
     socket.close();
   };
 
-void t.test('output is told apart by its channel, and the status gives the exit code', async (t) => {
-  const seen: unknown[] = [];
-  const serve = (socket: WebSocket, { url }: IncomingMessage) => {
-    seen.push(url, socket.protocol);
-    reply('\x01out', '\x02err', '\x03{"status":', '\x03"Success"}')(socket);
-  };
-  t.equal(
-    await exec(t, serve, {
-      onStart: () => seen.push('start'),
-      onOutput: (bytes, stream) => void seen.push(`${stream} ${bytes.toString()}`),
-    }),
-    0,
-  );
-  t.strictSame(seen, [
-    '/api/v1/namespaces/ns/pods/web/exec?stdin=false&stdout=true&stderr=true&tty=false&command=ls&command=-l',
-    'v5.channel.k8s.io',
-    'start',
-    'stdout out',
-    'stderr err',
-  ]);
-  t.equal(
-    await exec(
-      t,
-      reply('\x03{"details":{"causes":[{"reason":"x","message":"1"},{"reason":"ExitCode","message":"7"}]}}'),
-    ),
-    7,
-  );
-});
+void t.test(
+  'execInPod separates stdout from stderr by channel, and reads the exit code from the status channel',
+  async (t) => {
+    const seen: unknown[] = [];
+    const serve = (socket: WebSocket, { url }: IncomingMessage) => {
+      seen.push(url, socket.protocol);
+      reply('\x01out', '\x02err', '\x03{"status":', '\x03"Success"}')(socket);
+    };
+    t.equal(
+      await exec(t, serve, {
+        onStart: () => seen.push('start'),
+        onOutput: (bytes, stream) => void seen.push(`${stream} ${bytes.toString()}`),
+      }),
+      0,
+    );
+    t.strictSame(seen, [
+      '/api/v1/namespaces/ns/pods/web/exec?stdin=false&stdout=true&stderr=true&tty=false&command=ls&command=-l',
+      'v5.channel.k8s.io',
+      'start',
+      'stdout out',
+      'stderr err',
+    ]);
+    t.equal(
+      await exec(
+        t,
+        reply('\x03{"details":{"causes":[{"reason":"x","message":"1"},{"reason":"ExitCode","message":"7"}]}}'),
+      ),
+      7,
+    );
+  },
+);
 
-void t.test("input, its end and the terminal's sizes are sent", async (t) => {
+void t.test('execInPod sends stdin, the end of stdin, and each change of the terminal size', async (t) => {
   const [terminal, seen] = [Object.assign(new EventEmitter(), { columns: 80, rows: 24 }), [] as unknown[]];
   const serve = (socket: WebSocket, { url }: IncomingMessage) => {
     seen.push(url?.split('?')[1]);
@@ -95,16 +98,19 @@ void t.test("input, its end and the terminal's sizes are sent", async (t) => {
   t.equal(terminal.listenerCount('resize'), 0);
 });
 
-void t.test('a command that failed to run is told from one that was not reached', async (t) => {
-  t.equal(
-    await describeFailure(exec(t, reply('\x03{"message":"no such file","details":{}}'))),
-    'EXEC_FAILED: exec in web: no such file',
-  );
-  t.equal(await describeFailure(exec(t, reply('\x03plain {text}\n'))), 'EXEC_FAILED: exec in web: plain {text}');
-  t.equal(await describeFailure(exec(t, reply())), 'EXEC_UNREACHABLE: exec in web: the connection was lost');
-  t.equal(await describeFailure(exec(t, reply(), {}, 'wrong')), 'EXEC_UNREACHABLE: exec in web: forbidden');
-  t.equal(
-    await describeFailure(exec(t, reply(`\x03${'x'.repeat(errorStreamMaxBytes + 1)}`))),
-    'EXEC_UNREACHABLE: exec in web: the status of the command is too large',
-  );
-});
+void t.test(
+  'execInPod throws EXEC_FAILED if the command could not run, and EXEC_UNREACHABLE if the container was not reached',
+  async (t) => {
+    t.equal(
+      await describeFailure(exec(t, reply('\x03{"message":"no such file","details":{}}'))),
+      'EXEC_FAILED: exec in web: no such file',
+    );
+    t.equal(await describeFailure(exec(t, reply('\x03plain {text}\n'))), 'EXEC_FAILED: exec in web: plain {text}');
+    t.equal(await describeFailure(exec(t, reply())), 'EXEC_UNREACHABLE: exec in web: the connection was lost');
+    t.equal(await describeFailure(exec(t, reply(), {}, 'wrong')), 'EXEC_UNREACHABLE: exec in web: forbidden');
+    t.equal(
+      await describeFailure(exec(t, reply(`\x03${'x'.repeat(errorStreamMaxBytes + 1)}`))),
+      'EXEC_UNREACHABLE: exec in web: the status of the command is too large',
+    );
+  },
+);

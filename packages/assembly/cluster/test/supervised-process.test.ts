@@ -1,3 +1,4 @@
+/** Tests how the supervisor starts, restarts and stops real Node.js child processes. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -20,7 +21,7 @@ const supervisor = fileURLToPath(new URL('support/trivial-supervisor-process.js'
 interface Watched {
   readonly supervised: SupervisedProcess;
   readonly events: readonly ProcessEvent[];
-  /** Resolves at the next event of that type. */
+  /** Resolves with the next event of the given type. */
   next(type: ProcessEvent['type']): Promise<ProcessEvent>;
   readonly log: () => string;
 }
@@ -64,20 +65,23 @@ function startChild(
   };
 }
 
-void t.test('a child says when it is ready, writes to its log, and ends when it is asked', async (t) => {
-  const { supervised, events, log } = startChild(t, 'ready');
-  await supervised.ready;
-  const { pid } = supervised;
-  t.equal(supervised.state, 'ready');
-  t.same(events, [{ type: 'ready', name: 'child', restarts: 0 }]);
-  t.equal(log(), 'started\n');
-  await supervised.close(60_000);
-  t.equal(supervised.state, 'stopped');
-  t.equal(processIdentity(pid ?? 0), undefined);
-  await supervised.close(60_000);
-});
+void t.test(
+  'a supervised child reports that it is ready, writes its output to its log file, and exits when it is closed',
+  async (t) => {
+    const { supervised, events, log } = startChild(t, 'ready');
+    await supervised.ready;
+    const { pid } = supervised;
+    t.equal(supervised.state, 'ready');
+    t.same(events, [{ type: 'ready', name: 'child', restarts: 0 }]);
+    t.equal(log(), 'started\n');
+    await supervised.close(60_000);
+    t.equal(supervised.state, 'stopped');
+    t.equal(processIdentity(pid ?? 0), undefined);
+    await supervised.close(60_000);
+  },
+);
 
-void t.test('a killed child and one that ends by itself come back', async (t) => {
+void t.test('a supervised child is restarted after it is killed and after it exits by itself', async (t) => {
   const { supervised, next } = startChild(t, 'ready');
   await supervised.ready;
   const first = supervised.pid ?? 0;
@@ -95,19 +99,22 @@ void t.test('a killed child and one that ends by itself come back', async (t) =>
   t.match(await third, { restarts: 2 });
 });
 
-void t.test('a child that cannot start fails with its own sentence and is not tried again', async (t) => {
-  const { supervised, events } = startChild(t, 'fail');
-  await t.rejects(supervised.ready, { code: 'COMPONENT_FAILED', message: 'child: port 7 is in use' });
-  t.equal(supervised.state, 'failed');
-  t.same(events, []);
-});
+void t.test(
+  'a supervised child that fails to start is not retried, and its own error message is reported',
+  async (t) => {
+    const { supervised, events } = startChild(t, 'fail');
+    await t.rejects(supervised.ready, { code: 'COMPONENT_FAILED', message: 'child: port 7 is in use' });
+    t.equal(supervised.state, 'failed');
+    t.same(events, []);
+  },
+);
 
-void t.test('a command that does not exist fails too', async (t) => {
+void t.test('a supervised process fails with COMPONENT_FAILED if its command does not exist', async (t) => {
   const { supervised } = startChild(t, 'ready', { command: '/nowhere/node' });
   await t.rejects(supervised.ready, { code: 'COMPONENT_FAILED', message: /could not be run/ });
 });
 
-void t.test('a child that is not to come back stays away', async (t) => {
+void t.test('a supervised child with restart set to false is not restarted after it is killed', async (t) => {
   const { supervised, next } = startChild(t, 'ready', { restart: false });
   await supervised.ready;
   const ended = next('ended');
@@ -116,7 +123,7 @@ void t.test('a child that is not to come back stays away', async (t) => {
   t.equal(supervised.state, 'ended');
 });
 
-void t.test('a child that does not listen is killed after its grace', async (t) => {
+void t.test('a supervised child that ignores SIGTERM is killed after its grace period', async (t) => {
   const { supervised } = startChild(t, 'stubborn');
   await supervised.ready;
   const { pid } = supervised;
@@ -124,7 +131,7 @@ void t.test('a child that does not listen is killed after its grace', async (t) 
   t.equal(processIdentity(pid ?? 0), undefined);
 });
 
-void t.test('closing while a restart is pending leaves nothing behind', async (t) => {
+void t.test('closing a supervised process while its restart is pending leaves no process running', async (t) => {
   const { supervised, next } = startChild(t, 'ready');
   await supervised.ready;
   const ended = next('ended');
@@ -135,7 +142,7 @@ void t.test('closing while a restart is pending leaves nothing behind', async (t
   t.equal(supervised.state, 'stopped');
 });
 
-void t.test('when the supervisor is killed its children end', async (t) => {
+void t.test('supervised children exit when their supervisor is killed', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-supervisor-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const parent = spawn(process.execPath, [supervisor, child, join(directory, 'log')], {
@@ -149,20 +156,23 @@ void t.test('when the supervisor is killed its children end', async (t) => {
   while (processIdentity(pid) !== undefined) await new Promise((resolve) => setTimeout(resolve, 5));
 });
 
-void t.test('a process is told from others and from none', (t) => {
+void t.test('processIdentity differs between processes, and is undefined for a PID that does not exist', (t) => {
   t.ok(processIdentity(process.pid));
   t.not(processIdentity(process.pid), processIdentity(process.ppid));
   t.equal(processIdentity(2 ** 30), undefined);
   t.end();
 });
 
-t.test('only components that call servers of others read root certificates', async (t) => {
-  const env = { NODE_EXTRA_CA_CERTS: '/more.pem', NODE_OPTIONS: '--trace-warnings' };
-  t.strictSame(daemonEnvironment('kubelet', env), env);
-  t.hasStrict(daemonEnvironment('dns', env), {
-    NODE_EXTRA_CA_CERTS: undefined,
-    NODE_OPTIONS: '--trace-warnings --use-openssl-ca',
-  });
-  const chosen = { NODE_OPTIONS: '--use-bundled-ca' };
-  t.hasStrict(daemonEnvironment('dns', chosen), chosen, 'Node would refuse a second choice');
-});
+t.test(
+  'daemonEnvironment keeps the root certificates only for components that connect to servers outside the cluster',
+  async (t) => {
+    const env = { NODE_EXTRA_CA_CERTS: '/more.pem', NODE_OPTIONS: '--trace-warnings' };
+    t.strictSame(daemonEnvironment('kubelet', env), env);
+    t.hasStrict(daemonEnvironment('dns', env), {
+      NODE_EXTRA_CA_CERTS: undefined,
+      NODE_OPTIONS: '--trace-warnings --use-openssl-ca',
+    });
+    const chosen = { NODE_OPTIONS: '--use-bundled-ca' };
+    t.hasStrict(daemonEnvironment('dns', chosen), chosen, 'Node would refuse a second choice');
+  },
+);

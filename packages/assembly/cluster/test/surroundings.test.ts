@@ -1,4 +1,7 @@
-/** These tests check what a cluster learns from other programs, and how it starts them: routes, elections, and a daemon in other namespaces. */
+/**
+ * Tests how a cluster interacts with other programs: reading routes from `ip`, reading leader elections from an API
+ * server, and starting a daemon with `nsenter`.
+ */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -16,21 +19,25 @@ import { followElections, nodeView, podView, readElections } from '../dist/obser
 
 const signal = new AbortController().signal;
 
-void t.test("the machine's networks are those of all tables, without default routes", onOwnMachine(), async (t) => {
-  t.strictSame([await queryIp('route', 'get', '192.0.2.1'), await defaultNodeIpFlags()], [[], []]);
-  sh(`ip address add 192.0.2.7/32 dev lo; ip route add default dev lo src 192.0.2.7; ip route add 128.0.0.0/1 dev lo
+void t.test(
+  'routedNetworks returns the networks of all routing tables, excluding default routes',
+  onOwnMachine(),
+  async (t) => {
+    t.strictSame([await queryIp('route', 'get', '192.0.2.1'), await defaultNodeIpFlags()], [[], []]);
+    sh(`ip address add 192.0.2.7/32 dev lo; ip route add default dev lo src 192.0.2.7; ip route add 128.0.0.0/1 dev lo
     ip route add 10.0.0.0/8 dev lo table 7; ip route add 11.0.0.1 dev lo; ip route add blackhole 12.0.0.0/8`);
-  t.strictSame((await routedNetworks()).toSorted(), [
-    '10.0.0.0/8',
-    '11.0.0.1/32',
-    '127.0.0.0/8',
-    '127.0.0.1/32',
-    '192.0.2.7/32',
-  ]);
-  t.strictSame(await defaultNodeIpFlags(), ['--node-ip=192.0.2.7']);
-});
+    t.strictSame((await routedNetworks()).toSorted(), [
+      '10.0.0.0/8',
+      '11.0.0.1/32',
+      '127.0.0.0/8',
+      '127.0.0.1/32',
+      '192.0.2.7/32',
+    ]);
+    t.strictSame(await defaultNodeIpFlags(), ['--node-ip=192.0.2.7']);
+  },
+);
 
-void t.test('neighboring ranges do not overlap', async (t) => {
+void t.test('cidrsOverlap is true for nested CIDRs, and false for adjacent or invalid ones', async (t) => {
   const others = ['10.0.0.0/24', '10.0.1.0/32', '10.0.1.255/32', '10.0.2.0/24', '10.0.0.0/8', 'x'];
   t.strictSame(
     others.map((other) => cidrsOverlap('10.0.1.0/24', other)),
@@ -38,57 +45,64 @@ void t.test('neighboring ranges do not overlap', async (t) => {
   );
 });
 
-void t.test("elections are read from Flotilla's API servers only, and with the newest credential", async (t) => {
-  const server = createServer(({ url, headers }, response) =>
-    response.writeHead(Number(headers.authorization?.slice(-3))).end(JSON.stringify({ elections: [url] })),
-  );
-  t.teardown(() => server.close().closeAllConnections());
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const answering = (token: string) => ({
-    server: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    token,
-  });
-  t.equal(
-    await describeFailure(readElections(answering('403'), signal)),
-    'ELECTIONS_UNREADABLE: failed to get /flotilla/elections: 403 Forbidden',
-  );
-  async function* watch() {
-    yield* [{ type: 'created' }, { type: 'events' }, { type: 'events' }];
-    throw new Error('compacted');
-  }
-  const [admin, clock, ending] = [
-    { access: answering('404'), etcd: { watch } },
-    createManualClock(),
-    new AbortController(),
-  ];
-  let changes = 0;
-  const elections = followElections(admin as unknown as AdminClients, {
-    onChange: () => void changes++,
-    clock,
-    signal: ending.signal,
-  });
-  t.strictSame(await elections.read(signal), []);
-  admin.access = answering('200');
-  t.strictSame(await elections.read(signal), ['/flotilla/elections']);
-  await clock.advance(1_000);
-  t.equal(changes, 6, 'a broken watch counts as a change, and is opened again');
-  ending.abort();
-  await elections.close();
-});
-
-void t.test('a new pod or node is shown as not ready, without a place', async (t) => {
-  const [metadata, spec] = [{ namespace: 'ns', name: 'x' }, { containers: [] }];
-  t.hasStrict(podView({ metadata, spec } as never), { ...metadata, ready: false, node: '', address: '' });
-  t.strictSame(nodeView({ metadata } as never), { name: 'x', ready: false });
-});
+void t.test(
+  "followElections returns no elections if the API server responds with 404, and uses the administrator's newest credential",
+  async (t) => {
+    const server = createServer(({ url, headers }, response) =>
+      response.writeHead(Number(headers.authorization?.slice(-3))).end(JSON.stringify({ elections: [url] })),
+    );
+    t.teardown(() => server.close().closeAllConnections());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const answering = (token: string) => ({
+      server: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+      token,
+    });
+    t.equal(
+      await describeFailure(readElections(answering('403'), signal)),
+      'ELECTIONS_UNREADABLE: failed to get /flotilla/elections: 403 Forbidden',
+    );
+    async function* watch() {
+      yield* [{ type: 'created' }, { type: 'events' }, { type: 'events' }];
+      throw new Error('compacted');
+    }
+    const [admin, clock, ending] = [
+      { access: answering('404'), etcd: { watch } },
+      createManualClock(),
+      new AbortController(),
+    ];
+    let changes = 0;
+    const elections = followElections(admin as unknown as AdminClients, {
+      onChange: () => void changes++,
+      clock,
+      signal: ending.signal,
+    });
+    t.strictSame(await elections.read(signal), []);
+    admin.access = answering('200');
+    t.strictSame(await elections.read(signal), ['/flotilla/elections']);
+    await clock.advance(1_000);
+    t.equal(changes, 6, 'a broken watch counts as a change, and is opened again');
+    ending.abort();
+    await elections.close();
+  },
+);
 
 void t.test(
-  'a daemon in other namespaces is run by nsenter, and its failed start is retried only on request',
+  'podView and nodeView show a newly created pod or node as not ready, and the pod without a node or an address',
+  async (t) => {
+    const [metadata, spec] = [{ namespace: 'ns', name: 'x' }, { containers: [] }];
+    t.hasStrict(podView({ metadata, spec } as never), { ...metadata, ready: false, node: '', address: '' });
+    t.strictSame(nodeView({ metadata } as never), { name: 'x', ready: false });
+  },
+);
+
+void t.test(
+  'a daemon in other Linux namespaces is started through nsenter, and its failed start is retried only with retriesStart',
   onLinux,
   async (t) => {
     const directory = createDirectory(t, { 'logs/': '' });
     writeFileSync(`${directory}/nsenter`, '#!/bin/sh\nexit 4\n', { mode: 0o755 });
-    // The system's nsenter is used, not that of the PATH. Without a namespace to enter, it only runs this shell.
+    // The system's nsenter is used, not the fake one on the PATH. With no namespace option before the command, it
+    // simply runs this shell.
     const enter = ['/bin/sh', '-c', 'echo "$*"; exit 3', 'sh', '--net'];
     const plan = () => [{ options: { a: 1 }, argv: ['--b'], enter }];
     const catalog = {

@@ -1,4 +1,7 @@
-/** Two schedulers that share no election decide at the same moment: each has chosen before the other's binding is stored. */
+/**
+ * Tests two schedulers in separate leader elections that make decisions concurrently. Each scheduler picks its nodes
+ * before the other's bindings are stored.
+ */
 import { type Pod, nodes, pods } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock, seededRandomness } from '@flotilla/base';
@@ -13,7 +16,10 @@ const podFor = (schedulerName: string, index: number): Pod => ({
   spec: { schedulerName, containers: [{ name: 'c', image: 'c', resources: { requests: { cpu: '1' } } }] },
 });
 
-/** Two nodes have room for four pods together. Each scheduler finds four pods of its name. */
+/**
+ * Runs the schedulers concurrently and returns the resulting pods. The two nodes have capacity for four pods in total,
+ * and there are four pending pods for each scheduler name.
+ */
 async function race(t: Test, schedulerNames: readonly string[]) {
   const clock = createManualClock();
   const server = createMemoryServer({ clock });
@@ -48,12 +54,15 @@ const places = (all: readonly Pod[]): readonly string[] =>
   all.map(({ spec, status }) => `${spec.nodeName} ${status?.reason ?? status?.phase}`).sort();
 const twice = (...lines: readonly string[]): readonly string[] => lines.flatMap((line) => [line, line]);
 
-t.test('two schedulers give the same room away, and each node runs no more pods than it has room for', async (t) => {
-  const all = await race(t, ['first', 'second']);
-  t.same(places(all), twice('node-0 OutOfcpu', 'node-0 Running', 'node-1 OutOfcpu', 'node-1 Running'));
-});
+t.test(
+  'when two schedulers assign the same capacity twice, each node rejects the excess pods with OutOfcpu',
+  async (t) => {
+    const all = await race(t, ['first', 'second']);
+    t.same(places(all), twice('node-0 OutOfcpu', 'node-0 Running', 'node-1 OutOfcpu', 'node-1 Running'));
+  },
+);
 
-t.test('two schedulers that take the same pods bind each pod once', async (t) => {
+t.test('when two schedulers compete for the same pods, each pod is bound only once', async (t) => {
   const all = await race(t, ['same', 'same']);
   t.same(places(all), twice('node-0 Running', 'node-1 Running'));
 });

@@ -1,4 +1,7 @@
-/** The settings that the process of a member or a kubelet gives V8 and its threads, on the Node whose threads have names: `make test` brings one. */
+/**
+ * Tests the V8 flags and thread priorities that daemon processes set. The thread tests need Node 24 or later, which
+ * names its threads. `make test` installs such a version.
+ */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { getPriority } from 'node:os';
@@ -9,7 +12,7 @@ import t from 'tap';
 const run = promisify(execFile);
 const engine = fileURLToPath(new URL('../dist/components/v8-flags.js', import.meta.url));
 
-/** Prints name and niceness of each thread of a process that runs a store. */
+/** A script that tunes V8 as a store member does, and then prints the name and nice value of each of its threads. */
 const program = `
   import { readFileSync, readdirSync } from 'node:fs';
   import { tuneForStore } from ${JSON.stringify(engine)};
@@ -19,7 +22,7 @@ const program = `
     console.log(name, rest.split(' ')[16]);
   }`;
 
-/** A Node whose threads have names, or why there is none. */
+/** Returns the path of a Node binary that names its threads, or the reason to skip the tests that need one. */
 function findNode(): { readonly node: string } | { readonly skip: string } {
   if (process.platform !== 'linux') return { skip: 'only Linux shows threads' };
   if (Number.parseInt(process.versions.node, 10) >= 24) return { node: process.execPath };
@@ -30,7 +33,7 @@ function findNode(): { readonly node: string } | { readonly skip: string } {
 const found = findNode();
 const node = 'node' in found ? found.node : '';
 
-/** Niceness of the threads of a name, each once. */
+/** Runs the test script and returns the distinct nice values of its threads with the given name. */
 async function nicenessOf(name: string, launcher: readonly string[] = []): Promise<readonly (string | undefined)[]> {
   const [file, ...args] = [...launcher, node, '--input-type=module', '-e', program];
   const { stdout } = await run(file, args);
@@ -45,14 +48,22 @@ async function nicenessOf(name: string, launcher: readonly string[] = []): Promi
 const own = getPriority();
 const skip = 'skip' in found && found.skip;
 
-t.test("V8's own threads get what the others leave", { skip }, async (t) => {
-  t.strictSame(await nicenessOf('V8Worker'), [String(Math.max(own, 10))]);
-  t.strictSame(await nicenessOf('MainThread'), [String(own)]);
-});
+t.test(
+  "tuneForStore lowers the priority of V8's background threads, but not that of the main thread",
+  { skip },
+  async (t) => {
+    t.strictSame(await nicenessOf('V8Worker'), [String(Math.max(own, 10))]);
+    t.strictSame(await nicenessOf('MainThread'), [String(own)]);
+  },
+);
 
-t.test('threads of a process that was begun with less keep that', { skip }, async (t) => {
-  t.strictSame(await nicenessOf('V8Worker', ['nice', '-n', '15']), [String(Math.max(10, Math.min(own + 15, 19)))]);
-});
+t.test(
+  "tuneForStore does not raise the priority of V8's threads in a process that was started with a lower priority",
+  { skip },
+  async (t) => {
+    t.strictSame(await nicenessOf('V8Worker', ['nice', '-n', '15']), [String(Math.max(10, Math.min(own + 15, 19)))]);
+  },
+);
 
 t.test("a burst of work does not make a kubelet's young generation grow", async (t) => {
   const component = new URL('../dist/components/node/kubelet.js', import.meta.url).href;
@@ -69,7 +80,10 @@ t.test("a burst of work does not make a kubelet's young generation grow", async 
   t.equal(stderr, '', 'V8 knows each flag');
 });
 
-/** Applies the settings of every kind of process, in a Node that claims to have the V8 `version`. Prints the flags that V8 was given. */
+/**
+ * Returns a script that calls every `tuneFor…` function and prints the flags passed to V8. If `version` is given, the
+ * script pretends to run on that V8 version.
+ */
 const tuneEverything = (version?: string): string => `
   import v8 from 'node:v8';
   import { syncBuiltinESMExports } from 'node:module';
@@ -79,11 +93,11 @@ const tuneEverything = (version?: string): string => `
   Object.defineProperty(process.versions, 'v8', { value: ${JSON.stringify(version)} ?? process.versions.v8 });
   for (const [name, tune] of Object.entries(await import(${JSON.stringify(engine)}))) if (name.startsWith('tuneFor')) tune();`;
 
-t.test('each supported release of Node knows all flags that it is given', async (t) => {
+t.test('each supported Node release recognizes all the V8 flags that Flotilla sets', async (t) => {
   const brought = ['22', '24', '26'].map((release) =>
     fileURLToPath(new URL(`../../../../.node/${release}/bin/node`, import.meta.url)),
   );
-  // CI has all of these releases. Elsewhere the test takes those that `make` has brought.
+  // CI must have all of these Node releases. Elsewhere, the test uses only those that `make` has installed.
   for (const binary of [
     process.execPath,
     ...brought.filter((path) => process.env['CI'] === 'true' || existsSync(path)),
@@ -94,13 +108,14 @@ t.test('each supported release of Node knows all flags that it is given', async 
   }
 });
 
-t.test('a V8 that is newer than those we have checked is given no internal flag', async (t) => {
+t.test('no V8 flags are set on a V8 version newer than the newest one tested', async (t) => {
   const { stdout, stderr } = await run(process.execPath, ['--input-type=module', '-e', tuneEverything('99.0.0')]);
   t.strictSame({ stdout, stderr }, { stdout: '', stderr: '' });
 });
 
-t.test('a flag that V8 does not know does not end the process', async (t) => {
-  // Node 20 lacks a flag of Node 24, and later releases lack one of Node 20.
+t.test('setting a flag that V8 does not recognize prints a warning but does not crash the process', async (t) => {
+  // Pretend to be another V8 version so that an unknown flag gets set: Node 20 lacks one of Node 24's flags, and later
+  // releases lack one of Node 20's.
   const claimed = process.versions.node.startsWith('20.') ? '13.0.0' : '11.0.0';
   const { stdout, stderr } = await run(process.execPath, [
     '--input-type=module',
@@ -112,10 +127,11 @@ t.test('a flag that V8 does not know does not end the process', async (t) => {
 });
 
 /**
- * Keeps this much alive in a controller manager's process, and replaces it part by part.
- * It measures only until V8 next starts marking. What is allocated while V8 marks survives that collection and counts as live, and on a
- * busy machine that can be enough to make a small process look large.
- * @returns the peak of the young generation until then, and the size of the old one at that moment, MiB
+ * Runs a process tuned like a controller manager, which keeps `liveMebibytes` of data alive while replacing it piece by
+ * piece. The measurement ends when V8 next starts marking. Objects allocated during marking survive that collection and
+ * count as live, which on a busy machine can make a small process look large.
+ * @returns the peak size of the young generation until marking starts, and the size of the old generation at that
+ *   moment, in MiB
  */
 async function churn(liveMebibytes: number): Promise<{ young: number; old: number; stderr: string }> {
   const work = `
@@ -148,7 +164,7 @@ async function churn(liveMebibytes: number): Promise<{ young: number; old: numbe
   return { ...(JSON.parse(stdout) as { young: number; old: number }), stderr };
 }
 
-t.test("a controller manager's heap follows its live data", { skip }, async (t) => {
+t.test("a controller manager's heap is sized according to its amount of live data", { skip }, async (t) => {
   const [small, large] = await Promise.all([churn(24), churn(80)]);
   t.ok(small.young > 0 && small.young <= 9 && small.old < 70, JSON.stringify(small));
   t.ok(large.young > 9, JSON.stringify(large));

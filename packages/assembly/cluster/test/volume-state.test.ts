@@ -1,3 +1,4 @@
+/** Tests the pure functions that determine a volume's state, and whether its pods can be stopped or moved. */
 import {
   type Node,
   type PersistentVolume,
@@ -19,40 +20,43 @@ const node = (ready: string, ...taints: readonly string[]): Node => ({
   status: { conditions: [{ type: 'Ready', status: ready }] },
 });
 
-void t.test("a volume's state follows from its record, its node and the node's directories", async (t) => {
-  const outOfService = 'node.kubernetes.io/out-of-service';
-  const [recorded, empty, full] = [
-    '{"a":"pv_1"}',
-    { path: '/v', directories: [] },
-    { path: '/v', directories: ['pv_1'] },
-  ];
-  const cases = [
-    ['present', recorded, node('True'), full],
-    ['present', '{}', node('True'), full],
-    ['present', recorded, node('True', outOfService), full],
-    ['unused', '{}', node('True'), empty],
-    ['missing', recorded, node('True'), empty],
-    ['missing', undefined, node('True'), empty],
-    ['unreachable', recorded, node('Unknown'), 'silent'],
-    ['unreachable', '{}', node('True'), 'too old'],
-    ['stranded', recorded, node('Unknown', outOfService), 'silent'],
-    ['stranded', recorded, undefined, 'silent'],
-  ] as const;
-  for (const [index, [state, record, own, listing]] of cases.entries()) {
-    const annotations = {
-      [provisionedByAnnotation]: localProvisioner,
-      ...(record && { [directoriesAnnotation]: record }),
-    };
-    const metadata = { name: 'pv', labels: { [volumeNodeLabel]: 'a' }, annotations };
-    const volume: PersistentVolume = {
-      apiVersion: 'v1',
-      kind: 'PersistentVolume',
-      metadata,
-      spec: { local: { path: '/v/pv_1' } },
-    };
-    t.equal(judgeVolume(volume, { nodeName: 'a', node: own, listing }).state, state, `case ${index} is ${state}`);
-  }
-});
+void t.test(
+  "judgeVolume derives a volume's state from its annotations, its node's status and the directories on that node",
+  async (t) => {
+    const outOfService = 'node.kubernetes.io/out-of-service';
+    const [recorded, empty, full] = [
+      '{"a":"pv_1"}',
+      { path: '/v', directories: [] },
+      { path: '/v', directories: ['pv_1'] },
+    ];
+    const cases = [
+      ['present', recorded, node('True'), full],
+      ['present', '{}', node('True'), full],
+      ['present', recorded, node('True', outOfService), full],
+      ['unused', '{}', node('True'), empty],
+      ['missing', recorded, node('True'), empty],
+      ['missing', undefined, node('True'), empty],
+      ['unreachable', recorded, node('Unknown'), 'silent'],
+      ['unreachable', '{}', node('True'), 'too old'],
+      ['stranded', recorded, node('Unknown', outOfService), 'silent'],
+      ['stranded', recorded, undefined, 'silent'],
+    ] as const;
+    for (const [index, [state, record, own, listing]] of cases.entries()) {
+      const annotations = {
+        [provisionedByAnnotation]: localProvisioner,
+        ...(record && { [directoriesAnnotation]: record }),
+      };
+      const metadata = { name: 'pv', labels: { [volumeNodeLabel]: 'a' }, annotations };
+      const volume: PersistentVolume = {
+        apiVersion: 'v1',
+        kind: 'PersistentVolume',
+        metadata,
+        spec: { local: { path: '/v/pv_1' } },
+      };
+      t.equal(judgeVolume(volume, { nodeName: 'a', node: own, listing }).state, state, `case ${index} is ${state}`);
+    }
+  },
+);
 
 function pod(owner: string | undefined, spec: Partial<Pod['spec']> = {}, more: Partial<Pod['metadata']> = {}): Pod {
   const ownerReferences =
@@ -66,20 +70,29 @@ function pod(owner: string | undefined, spec: Partial<Pod['spec']> = {}, more: P
   };
 }
 
-void t.test('only a pod that comes back is stopped for a hold', async (t) => {
-  t.equal(whyNotReplaceable(pod('StatefulSet'), 'db-data'), undefined);
-  t.match(whyNotReplaceable(pod(undefined), 'db-data'), /no controller would recreate/);
-  t.match(whyNotReplaceable(pod('Job'), 'db-data'), /as a failure/);
-  t.match(whyNotReplaceable(pod('ReplicaSet', { volumes: [{ name: 'data', ephemeral: {} }] }), 'db-data'), /ephemeral/);
-});
+void t.test(
+  "whyNotReplaceable allows stopping a claim's pod only if a controller would safely recreate it",
+  async (t) => {
+    t.equal(whyNotReplaceable(pod('StatefulSet'), 'db-data'), undefined);
+    t.match(whyNotReplaceable(pod(undefined), 'db-data'), /no controller would recreate/);
+    t.match(whyNotReplaceable(pod('Job'), 'db-data'), /as a failure/);
+    t.match(
+      whyNotReplaceable(pod('ReplicaSet', { volumes: [{ name: 'data', ephemeral: {} }] }), 'db-data'),
+      /ephemeral/,
+    );
+  },
+);
 
-void t.test('a claim moves only to a node on which its pods may run', async (t) => {
-  const pinned = { managedFields: [{ fieldsV1: { 'f:spec': { 'f:nodeName': {} } } }] };
-  t.equal(
-    whyNotSchedulable(pod('StatefulSet', { nodeName: 'b', nodeSelector: { disk: 'ssd' } }), node('True')),
-    undefined,
-  );
-  t.match(whyNotSchedulable(pod('StatefulSet', { nodeName: 'b' }, pinned), node('True')), /remove nodeName/);
-  t.match(whyNotSchedulable(pod('StatefulSet', { nodeSelector: { disk: 'hdd' } }), node('True')), /node selector/);
-  t.match(whyNotSchedulable(pod('StatefulSet'), node('True', 'gpu')), /taint gpu/);
-});
+void t.test(
+  "whyNotSchedulable rejects a target node because of a pod's fixed nodeName, its node selector or a taint",
+  async (t) => {
+    const pinned = { managedFields: [{ fieldsV1: { 'f:spec': { 'f:nodeName': {} } } }] };
+    t.equal(
+      whyNotSchedulable(pod('StatefulSet', { nodeName: 'b', nodeSelector: { disk: 'ssd' } }), node('True')),
+      undefined,
+    );
+    t.match(whyNotSchedulable(pod('StatefulSet', { nodeName: 'b' }, pinned), node('True')), /remove nodeName/);
+    t.match(whyNotSchedulable(pod('StatefulSet', { nodeSelector: { disk: 'hdd' } }), node('True')), /node selector/);
+    t.match(whyNotSchedulable(pod('StatefulSet'), node('True', 'gpu')), /taint gpu/);
+  },
+);

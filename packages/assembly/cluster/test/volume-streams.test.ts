@@ -1,4 +1,7 @@
-/** An archive from a kubelet counts only if its end is confirmed. A proxy may end a response cleanly although its source broke off. */
+/**
+ * Tests that an archive downloaded from a kubelet is accepted only if the kubelet confirms its end. This matters
+ * because a proxy may end a response normally even though its upstream connection broke.
+ */
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
@@ -25,11 +28,11 @@ function archiveFrom(response: readonly Buffer[]): AsyncIterable<Buffer> {
   return downloadVolume(context, { node: 'a', directory: 'pv_data' }, () => undefined);
 }
 
-void t.test('a whole response gives the archive', async (t) => {
+void t.test('downloadVolume yields the archive from a complete kubelet response', async (t) => {
   t.equal(await receive(whole), 'onetwo');
 });
 
-void t.test('a response that is cut off at any byte is an error', async (t) => {
+void t.test("downloadVolume throws if the kubelet's response is cut off at any byte", async (t) => {
   const cuts = await Promise.allSettled([...whole.keys()].map((length) => receive(whole.subarray(0, length))));
   t.same(
     new Set(cuts.map((cut) => cut.status === 'rejected' && String(cut.reason))),
@@ -37,7 +40,7 @@ void t.test('a response that is cut off at any byte is an error', async (t) => {
   );
 });
 
-void t.test("a lost frame, and the kubelet's own failure, are errors", async (t) => {
+void t.test('downloadVolume throws if a data frame is lost or the kubelet reports an error', async (t) => {
   await t.rejects(receive(Buffer.concat([frame('data', 'one'), end])), /did not arrive as it was sent/);
   await t.rejects(
     receive(Buffer.concat([frame('data', 'one'), frame('error', 'Input/output error')])),
@@ -45,7 +48,7 @@ void t.test("a lost frame, and the kubelet's own failure, are errors", async (t)
   );
 });
 
-void t.test('the end of an archive is passed on only after it is confirmed', async (t) => {
+void t.test('downloadVolume withholds the end of an archive until the kubelet has confirmed the archive', async (t) => {
   const records = ['a', 'b', 'c'].map((letter) => frame('data', letter.repeat(10_240)));
   const passed: Buffer[] = [];
   const read = async (): Promise<void> => {

@@ -1,4 +1,7 @@
-/** The one way to run a cluster: plan the components of a spec, and hand them to the component manager. */
+/**
+ * Runs a cluster's components: derives a plan from the cluster spec and passes it to the component manager. Every type
+ * of cluster is started through this file.
+ */
 import { OperatingError, markHandled } from '@flotilla/base';
 import type { Demand, Outputs, Shared } from '../manager/component.ts';
 import type { ProcessControl, ProcessEvent } from '../manager/supervised-process.ts';
@@ -10,11 +13,14 @@ import { type LaunchContext, launch } from './launch.ts';
 import { createPlanManager } from './plan-manager.ts';
 
 export interface AssemblyOptions extends Pick<LaunchContext, 'clock' | 'randomness' | 'env' | 'logger'> {
-  /** Called when a daemon becomes ready or exits. `serves` is its `host:port`, if it has one. */
+  /** Called when a daemon becomes ready or exits. `serves` is the `host:port` on which the daemon listens, if any. */
   readonly onEvent?: (event: ProcessEvent, serves: string | undefined) => void;
   /** Called after the demand for a daemon has changed. A daemon that is no longer needed has left `processes` by then. */
   readonly onDemandChanged?: () => void;
-  /** Called with what a component of this process is stuck on, and with undefined when it no longer is. */
+  /**
+   * Called with a description of the problem when an in-process component is stuck, and with undefined when the problem
+   * is resolved.
+   */
   readonly onProblem?: (component: string, problem: string | undefined) => void;
 }
 
@@ -26,11 +32,14 @@ export interface Assembly<Spec extends ClusterSpec = ClusterSpec> {
    * @throws the error of any component that failed
    */
   ready(kinds?: readonly string[]): Promise<void>;
-  /** Rejects when a component has failed and will not be restarted. */
+  /** A promise that rejects when a component has failed and will not be restarted. */
   readonly failed: Promise<never>;
   /** The daemons that have been launched. */
   readonly processes: readonly RunningProcess[];
-  /** Returns the control of a daemon that has a process of its own. @throws OperatingError `NO_SUCH_PROCESS` */
+  /**
+   * Returns the handle that controls the named daemon.
+   * @throws OperatingError `NO_SUCH_PROCESS` if no daemon with this name runs in a separate process
+   */
   readonly control: (name: string) => ProcessControl;
   /** Names of the components that have been launched but are not ready yet. */
   readonly starting: readonly string[];
@@ -39,7 +48,10 @@ export interface Assembly<Spec extends ClusterSpec = ClusterSpec> {
   close(): Promise<void>;
 }
 
-/** Starts bringing up all of a cluster's components on this machine. The state directory must exist. */
+/**
+ * Begins to start all of the cluster's components that belong on this machine, and returns without waiting for them.
+ * The state directory must exist.
+ */
 export function assembleCluster<Spec extends ClusterSpec>(
   firstSpec: Spec,
   catalog: Catalog<NoInfer<Spec>>,

@@ -1,6 +1,6 @@
 /**
- * Runs a daemon as this process: starts it, tells the supervisor (if there is one) that it is ready, and closes it on
- * SIGTERM, on SIGINT, or when the supervisor is gone.
+ * Runs a daemon in the current process. The daemon is started, its readiness is reported to the supervisor (if there is
+ * one), and it is closed on SIGTERM, on SIGINT, or when the supervisor exits.
  */
 import {
   OperatingError,
@@ -20,10 +20,10 @@ import { standardComponents } from '../plan/standard-components.ts';
 
 export type { Daemon } from '../manager/component.ts';
 
-/** A component that has a command: `flotilla KIND`. */
+/** A component that can be run from the command line as `flotilla KIND`. */
 export interface DaemonCommand {
   readonly kind: string;
-  /** Its line in `flotilla --help`. */
+  /** The command's one-line description in `flotilla --help`. */
   readonly summary: string;
   load(): Promise<Daemon>;
 }
@@ -31,10 +31,16 @@ export interface DaemonCommand {
 const standardEntries: readonly CatalogEntry[] = Object.values(standardComponents);
 export const daemons = standardEntries.filter((one): one is DaemonCommand => one.summary !== undefined);
 
-/** The process exits after this time even if the daemon has not closed: there may be no supervisor to kill it. */
+/**
+ * How long a daemon may take to close. After that the process exits anyway, because there may be no supervisor to kill
+ * it.
+ */
 const closeDeadlineMs = 5000;
 
-/** @returns the exit code */
+/**
+ * Starts a daemon, runs it until it fails or is asked to stop, and closes it.
+ * @returns the exit code for the process
+ */
 export async function runDaemon(name: string, daemon: Daemon, argv: readonly string[]): Promise<number> {
   const dismissed = untilDismissed();
   const stopRequested = Promise.race([untilSignaled(), dismissed]);
@@ -47,7 +53,8 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
       shared: {},
       setDemand: (demand) => void tellSupervisor({ type: 'demand', ...demand }),
     });
-    // A start may wait for other processes, as a member waits for its peers. A request to stop ends that wait too.
+    // Starting can block on other processes, as when a store member waits for its peers. The race lets a stop request
+    // end that wait.
     const started = await Promise.race([starting, stopRequested.then(() => sleep(systemClock, closeDeadlineMs))]);
     if (!started) return 0;
     running = started;
@@ -73,7 +80,10 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
   return failure === undefined && closed ? 0 : 1;
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Splits a daemon's arguments into the planned options from the supervisor and the remaining flags.
+ * @throws OperatingError `INVALID_OPTIONS` if the planned options are not a JSON object
+ */
 function inputOf(argv: readonly string[]): ComponentInput {
   const [first = '', ...flags] = argv;
   if (!first.startsWith(optionsFlag)) return { argv };
@@ -86,7 +96,10 @@ function inputOf(argv: readonly string[]): ComponentInput {
   }
 }
 
-/** Reports when the daemon is ready. Resolves like `stopped`: when it has stopped, with the reason if it failed. */
+/**
+ * Notifies the supervisor when the daemon is ready, then waits until the daemon has stopped. Returns the error message
+ * if the daemon failed, and undefined otherwise.
+ */
 async function serve(
   { tuneProcess }: Daemon,
   { ready, accept }: Started,
@@ -101,7 +114,8 @@ async function serve(
     tuneProcess?.();
     return await stopped;
   }
-  // A daemon that never became ready gives a better reason when it stops.
+  // The daemon never became ready. Wait briefly for `stopped`, because its error is more informative than the readiness
+  // error.
   return await Promise.race([stopped, sleep(systemClock, closeDeadlineMs).then(() => failedEarly)]);
 }
 
@@ -113,16 +127,19 @@ function untilSignaled(): Promise<undefined> {
   });
 }
 
-/** Resolves when the supervisor will not wait long for this process any more, or is gone. */
+/**
+ * Resolves when the supervisor sends `close`, which means that it will soon kill this process, or when the supervisor
+ * has exited.
+ */
 function untilDismissed(): Promise<undefined> {
   return new Promise((resolve) => {
     const stop = (): void => resolve(undefined);
     process.on('message', (value) => {
       if (isRecord(value) && value['type'] === 'close') stop();
     });
-    // Only a supervised process has an IPC channel; losing it means that the supervisor is gone.
+    // Only a supervised process has an IPC channel. A disconnect means that the supervisor has exited.
     process.once('disconnect', stop);
-    // The supervisor may have gone before the listener was added, and Node does not repeat the event.
+    // The supervisor may have exited before the listener was added, and Node does not emit `disconnect` again.
     if (process.send && !process.connected) stop();
   });
 }

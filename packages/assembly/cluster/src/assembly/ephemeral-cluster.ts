@@ -1,6 +1,7 @@
 /**
- * A control plane for tests, in this process, with nodes that run nothing. Its components talk over their sockets, as
- * everywhere. Other users of the machine can't use it: its credentials are generated at each start.
+ * Runs a control plane for tests inside the current process, with simulated nodes that run no containers. The
+ * components communicate over sockets, as in any other cluster. Other users of the machine cannot access the cluster,
+ * because its credentials are generated at each start.
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,10 +16,10 @@ import { type Assembly, assembleCluster } from './assemble.ts';
 
 export interface EphemeralClusterOptions extends Pick<ClusterSpec, 'controllers'> {
   readonly store: Exclude<StoreSpec, { type: 'replicated' }>;
-  /** Number of simulated nodes. With 0 there is no scheduler either. */
+  /** Number of simulated nodes. With 0, the scheduler is not started either. */
   readonly nodes: number;
   readonly apiServer?: ClusterSpec['apiServer']['options'];
-  /** Default: silent. */
+  /** Receives the logs of all components. Default: nothing is logged. */
   readonly logger?: Logger;
 }
 
@@ -63,7 +64,10 @@ export function ephemeralSpec(options: EphemeralClusterOptions, stateDirectory: 
   };
 }
 
-/** Resolves when all components serve and all nodes are registered. @throws the error of the component that did not start */
+/**
+ * Starts an in-process test cluster. Resolves when all components are ready and all nodes are registered.
+ * @throws the error of the component that failed to start
+ */
 export async function startEphemeralCluster(options: EphemeralClusterOptions): Promise<EphemeralCluster> {
   const { logger = silentLogger } = options;
   const state = stateDirectoryAt(await mkdtemp(join(tmpdir(), 'flotilla-')));
@@ -79,7 +83,8 @@ export async function startEphemeralCluster(options: EphemeralClusterOptions): P
       close: () => assembly.close(),
     };
   } finally {
-    // The components have read their files, so a test that is killed from now on leaves none behind.
+    // The components have already read their files. Deleting the state directory now means that a killed test leaves no
+    // files behind.
     await rm(state.root, { recursive: true, force: true });
   }
 }

@@ -1,4 +1,7 @@
-/** Runs one planned component where its plan puts it: in a supervised process, or in this one. */
+/**
+ * Launches one planned component, either as a supervised child process or inside the current process, as its plan
+ * specifies.
+ */
 import { closeSync, openSync } from 'node:fs';
 import { devNull } from 'node:os';
 import {
@@ -37,28 +40,28 @@ export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | '
   readonly pid: number | undefined;
   readonly state: ProcessState;
   readonly restarts: number;
-  /** Absent for a component that runs in this process. */
+  /** Controls the component's child process. Absent for a component that runs in the current process. */
   readonly control?: ProcessControl;
-  /** Undefined unless it is ready. */
+  /** Passes incoming connections to the component. Undefined while the component is not ready. */
   readonly acceptor: Acceptor | undefined;
 }
 
 export interface LaunchContext extends Pick<ComponentContext, 'onProblem' | 'acceptorOf' | 'setDemand'> {
-  /** Has the component's code. */
+  /** The catalog from which the component's code is loaded. */
   readonly catalog: Catalog<never>;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly env: ComponentContext['env'];
-  /** For components without a log file. */
+  /** The logger for components that have no log file. */
   readonly logger: Logger;
   readonly shared: Shared;
   /** Whether a process that exits is restarted. */
   readonly restart: boolean;
   /** Whether a component whose start fails is started again. */
   readonly retriesStart: boolean;
-  /** Called for daemons only. */
+  /** Called when a daemon becomes ready or exits. It is not called for components that are not daemons. */
   readonly onEvent: (event: ProcessEvent) => void;
-  /** Called when a component in this process fails after its start. It is never restarted. */
+  /** Called when an in-process component fails after it has started. Such a component is never restarted. */
   readonly onFailure: (error: OperatingError) => void;
 }
 
@@ -74,18 +77,23 @@ function launchProcess(plan: ComponentPlan, context: LaunchContext): Instance {
   return startSupervisedProcess({ ...context, spec });
 }
 
-/** These daemons call registries, webhooks and token issuers. The others trust only the cluster's CAs. */
+/**
+ * The kinds of daemons that need public root certificates, because they call registries, webhooks or token issuers. All
+ * other daemons trust only the cluster's CAs.
+ */
 const needsRootCertificates: ReadonlySet<string> = new Set(['apiserver', 'kubelet', 'control-plane', 'agent']);
 
 /**
- * Node reads root certificates whether it needs them or not: those of `NODE_EXTRA_CA_CERTS` at startup, and its own 150
- * at the first use of TLS. Both take longer than the rest of its startup. A daemon that needs none is configured to use
- * OpenSSL's root certificates instead, from an empty file.
+ * Returns the environment for a daemon's process. A daemon that needs no public root certificates is configured to load
+ * them through OpenSSL from an empty file, so that it starts faster.
+ *
+ * Otherwise Node reads the certificates in `NODE_EXTRA_CA_CERTS` at startup, and its 150 bundled ones at the first use
+ * of TLS, even if they are not needed. Both take longer than the rest of Node's startup.
  */
 export function daemonEnvironment(kind: string, env: LaunchContext['env']): LaunchContext['env'] {
   if (needsRootCertificates.has(kind)) return env;
   const given = env['NODE_OPTIONS'] ?? '';
-  // Node rejects two choices of root certificates.
+  // Keep a `--use-…-ca` option that the user has set, because Node refuses to start with two of them.
   const options = /--use[-_]\w+[-_]ca\b/.test(given) ? given : `${given} --use-openssl-ca`.trim();
   return { ...env, NODE_EXTRA_CA_CERTS: undefined, NODE_OPTIONS: options, SSL_CERT_FILE: devNull };
 }
@@ -142,7 +150,7 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
   }
 
   async function closeOnceStarted(): Promise<void> {
-    // `ready` reports a failed start.
+    // A start error is ignored here because the `ready` promise already reports it.
     await Promise.allSettled([starting]);
     await started?.close?.();
     if (fd !== undefined) closeSync(fd);
@@ -175,7 +183,8 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
       closing.abort();
       onProblem?.(undefined);
       if (started) return closeOnceStarted();
-      // A start can't be interrupted. One that outlasts the grace period is closed whenever it ends.
+      // Starting cannot be interrupted. If it outlasts the grace period, stop waiting; the component is closed as soon
+      // as it has started.
       return new Promise((resolve, reject) => {
         const timer = clock.after(graceMs, resolve);
         void closeOnceStarted()

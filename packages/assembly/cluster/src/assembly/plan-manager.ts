@@ -1,4 +1,7 @@
-/** A component manager for plans. It runs an add-on's components while that is enabled, and none before the settings are known. */
+/**
+ * Wraps the component manager so that an add-on's components run only while the add-on is enabled. No add-on runs until
+ * the cluster's add-on settings have been read.
+ */
 import type { AddonSwitch } from '@flotilla/api';
 import {
   type ComponentManager,

@@ -1,4 +1,4 @@
-/** The initial content of `running.json`. */
+/** Builds the initial content of `running.json`, the file that describes a running cluster to other commands. */
 import { type ClusterInput, listApiServers, apiUrl, clientEndpoints, storeTls } from '../plan/planning.ts';
 import { processIdentity } from '../state/process-identity.ts';
 import type { RunningCluster } from '../state/running-file.ts';

@@ -1,4 +1,7 @@
-/** Follows the cluster's add-on settings for the component manager of its process. */
+/**
+ * A component that watches the cluster's add-on settings and reports changes to the component manager in the same
+ * process.
+ */
 import { type ConfigMap, addonSettings, configMaps, isAddonEnabled } from '@flotilla/api';
 import { type ApiClient, type Informer, createInformer, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, type Logger, createTaskGroup, timeoutSignal } from '@flotilla/base';
@@ -21,7 +24,7 @@ export const addonWatch: Component<object> = {
   },
 };
 
-/** An informer of the one ConfigMap `addonSettings`. */
+/** Creates an informer that watches only the ConfigMap with the add-on settings. */
 export function addonInformer(
   client: ApiClient,
   options: { readonly clock: Clock; readonly logger: Logger },
@@ -30,10 +33,16 @@ export function addonInformer(
   return createInformer(client, configMaps, { ...options, namespace, fieldSelector: `metadata.name=${name}` });
 }
 
-/** A cluster that shuts down may have no API server left to ask. */
+/**
+ * Timeout for reading the add-on settings. It is short because no API server may be running any more during a cluster
+ * shutdown.
+ */
 const settingsTimeoutMs = 2_000;
 
-/** Tells the closing component of an add-on that is off by default whether it was disabled, or the cluster stops. */
+/**
+ * Returns true if an off-by-default add-on is disabled. A closing component calls this to find out whether it is being
+ * closed because its add-on was disabled or because the cluster is stopping.
+ */
 export async function isAddonOff(admin: ApiClient, name: string): Promise<boolean> {
   const signal = timeoutSignal(settingsTimeoutMs);
   const settings = await unlessNotFound(admin.resource(configMaps).get(addonSettings, { signal }));

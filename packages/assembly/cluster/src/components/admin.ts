@@ -1,4 +1,7 @@
-/** Clients of the store and the API server with the administrator's credentials. */
+/**
+ * Opens clients for the store and the API server with the administrator's credentials, and shares them with the other
+ * components of the process.
+ */
 import { readFileSync } from 'node:fs';
 import { createRenewableClient } from '@flotilla/api-client';
 import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
@@ -8,16 +11,16 @@ import type { AdminClients, Component } from '../manager/component.ts';
 
 export interface StoreAccess {
   readonly endpoints: readonly string[];
-  /** Undefined if the store speaks plain HTTP. */
+  /** The TLS files for connecting to the store. Undefined if the store uses plain HTTP. */
   readonly tls: StoreTlsFiles | undefined;
-  /** See `EtcdClientOptions`. */
+  /** Whether the client prefers the first endpoint. See `EtcdClientOptions`. */
   readonly prefersFirst?: boolean;
   readonly timeoutMs?: number;
 }
 
 export interface AdminOptions {
   readonly kubeconfig: string;
-  /** The API server's URL. Default: that of the kubeconfig. */
+  /** The API server's URL. Default: the URL in the kubeconfig. */
   readonly server?: string;
   readonly store: StoreAccess;
 }
@@ -43,7 +46,8 @@ export async function openAdminClients({
     grpcEngine: 'builtin',
     fieldManager: 'flotilla',
   });
-  // The certificate for the store is renewed just before the kubeconfig's.
+  // The store's client certificate is renewed just before the kubeconfig's certificate, so the store client is reopened
+  // at the same time.
   const renewals = followKubeconfig(kubeconfig, loaded, (credential) => {
     renew(credential);
     access = { ...access, ...(access.tls && { tls: { ...access.tls, ...credential } }) };

@@ -1,4 +1,4 @@
-/** Flags and client lifecycle for the daemons that are clients of an API server. */
+/** Defines the flags shared by daemons that are clients of an API server, and opens and closes their API client. */
 import { hostname } from 'node:os';
 import {
   type ApiClient,
@@ -25,7 +25,10 @@ export const clientFlags = {
   'log-level': logLevelOption,
 } as const satisfies OptionTable;
 
-/** For the scheduler and the controller manager. Other daemons use the built-in engine. */
+/**
+ * The `--grpc-engine` flag of the scheduler and the controller manager. Other daemons always use the built-in gRPC
+ * engine.
+ */
 export const grpcEngineFlag = {
   'grpc-engine': {
     kind: 'string',
@@ -37,7 +40,7 @@ export const grpcEngineFlag = {
   },
 } as const satisfies OptionTable;
 
-/** For the scheduler and the controller manager. */
+/** The `--leader-elect-lease-duration` flag of the scheduler and the controller manager. */
 export const leaseDurationFlag = {
   'leader-elect-lease-duration': {
     kind: 'string',
@@ -56,16 +59,23 @@ export function parseLeaseSeconds(flags: OptionValues<typeof leaseDurationFlag>)
 export interface ClientOptions {
   readonly kubeconfig: string | undefined;
   readonly transport: string;
-  /** Default: `builtin`. */
+  /** The gRPC implementation to use: `grpc-js` or `builtin`. Default: `builtin`. */
   readonly grpcEngine?: string;
   readonly fieldManager: string;
-  /** A term ends with its connection, so a candidate keeps its first certificate. Default: the client follows its kubeconfig. */
+  /**
+   * Set if the daemon takes part in leader election. Its client then keeps its first certificate, because reconnecting
+   * would end its leadership. By default, the client switches to each renewed certificate in its kubeconfig.
+   */
   readonly campaigns?: true;
-  /** Takes the client's metrics. Default: none are recorded. */
+  /** The registry in which the client's request metrics are recorded. Default: no metrics are recorded. */
   readonly metrics?: Metrics | undefined;
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` without a kubeconfig, and whatever `start` throws */
+/**
+ * Creates an API client from the kubeconfig and passes it to `start`. The client is closed together with the daemon.
+ * Errors from `start` are rethrown.
+ * @throws OperatingError `INVALID_OPTIONS` if no kubeconfig is given
+ */
 export async function startWithClient(
   { kubeconfig, transport, grpcEngine, fieldManager, campaigns, metrics }: ClientOptions,
   start: (client: ApiClient, options: ApiClientOptions) => Promise<StartedDaemon>,
@@ -85,7 +95,7 @@ export async function startWithClient(
   );
 }
 
-/** Returns the client, which from now on takes over each renewed certificate of its kubeconfig. */
+/** Returns a client that watches its kubeconfig file and switches to the new certificate after each renewal. */
 export function withCertificateRenewal(
   kubeconfig: string,
   loaded: KubeconfigOptions,
@@ -101,18 +111,24 @@ export function withCertificateRenewal(
   };
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Returns the value of `--kubeconfig`.
+ * @throws OperatingError `INVALID_OPTIONS` if the flag is not set
+ */
 export function requiredKubeconfig(kubeconfig: string | undefined): string {
   if (kubeconfig !== undefined) return kubeconfig;
   throw new OperatingError('INVALID_OPTIONS', '--kubeconfig is required: it has the API server and the credentials');
 }
 
-/** Narrows a validated `--api-transport`. */
+/** Converts the already validated value of `--api-transport` to the transport type. */
 export function transportNamed(flag: string): ApiClientOptions['transport'] {
   return flag === 'grpc' || flag === 'rest' ? flag : 'auto';
 }
 
-/** Closes the client after the daemon, or when the daemon fails to start. */
+/**
+ * Starts a daemon that takes ownership of `client`. The client is closed after the daemon closes, or if the daemon
+ * fails to start.
+ */
 export async function startOwning(
   client: ApiClient,
   start: (client: ApiClient) => Promise<StartedDaemon>,
@@ -123,7 +139,7 @@ export async function startOwning(
   return { stopped, ready, shutdownMs, prepareToClose, accept, shared, close };
 }
 
-/** The default identity in leader election. It is unique among the processes of a cluster. */
+/** Returns the default identity for leader election, which is unique among the processes of a cluster. */
 export function defaultIdentity(): string {
   return `${hostname()}_${process.pid}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Rotates the daemons' logs by copying and truncating, as logrotate's `copytruncate` does: several processes append to
- * them, and none has to reopen its file. A line that is written between the copy and the truncation is lost.
+ * Rotates the daemons' log files by copying and truncating them, like logrotate's `copytruncate`. This way the
+ * processes that append to a file do not have to reopen it. A line written between the copy and the truncation is lost.
  */
 import { existsSync } from 'node:fs';
 import { copyFile, readdir, rename, stat, truncate } from 'node:fs/promises';
@@ -10,7 +10,7 @@ import type { Component } from '../manager/component.ts';
 
 export interface LogRotationOptions {
   readonly directory: string;
-  /** A log that is larger becomes `NAME.log.1`. */
+  /** The size above which a log file is rotated to `NAME.log.1`. */
   readonly maxBytes: number;
 }
 
@@ -31,13 +31,14 @@ export const logRotation: Component<LogRotationOptions> = {
   },
 };
 
-/** Keeps two old files of each log. */
+/** Rotates each log file in the directory that exceeds `maxBytes`. Two rotated files are kept per log. */
 async function rotateLogs({ directory, maxBytes }: LogRotationOptions): Promise<void> {
   for (const name of (await readdir(directory)).filter((one) => one.endsWith('.log'))) {
     const file = join(directory, name);
     if ((await stat(file)).size <= maxBytes) continue;
     if (existsSync(`${file}.1`)) await rename(`${file}.1`, `${file}.2`);
-    // On a full disk the copy fails, and the space matters more than the log.
+    // Truncate even if the copy fails. That happens on a full disk, where freeing space matters more than keeping the
+    // log.
     try {
       await copyFile(file, `${file}.1`);
     } finally {

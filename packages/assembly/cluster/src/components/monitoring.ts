@@ -1,4 +1,7 @@
-/** The flags and servers by which scheduler, controller manager, proxy and DNS are monitored. */
+/**
+ * Defines the monitoring flags of the scheduler, the controller manager, the proxy and the DNS server, and starts their
+ * health and metrics servers.
+ */
 import { readFile } from 'node:fs/promises';
 import { configMaps, gitVersion } from '@flotilla/api';
 import { type ApiClient, createApiClient, createInformer, nameKey } from '@flotilla/api-client';
@@ -41,7 +44,7 @@ export const monitoringFlags = {
     placeholder: 'PORT',
     min: 0,
     max: 65_535,
-    help: 'Port for health and metrics over HTTPS; 0 disables it. Default: the usual one if --bind-address is set, else 0',
+    help: "Port for health and metrics over HTTPS; 0 disables it. Default: Kubernetes' port if --bind-address is set, else 0",
   },
   'bind-address': { kind: 'string', placeholder: 'IP', help: 'Address for --secure-port. Default: 0.0.0.0' },
   'tls-cert-file': file('Serving certificate for --secure-port. Default: a self-signed one'),
@@ -69,18 +72,24 @@ type Flags = OptionValues<typeof monitoringFlags> & { readonly kubeconfig: strin
 export interface Monitored extends Omit<EndpointOptions, 'metrics'> {
   readonly client: ApiClient;
   readonly logger: Logger;
-  /** For a daemon that campaigns. */
+  /** The name and current state of the daemon's leader election. Set only for a daemon that takes part in one. */
   readonly election?: { readonly name: string; isLeader(): boolean };
 }
 
 export interface Monitoring {
-  /** Undefined if the flags open no port. */
+  /** The daemon's metrics registry. Undefined if the flags enable no monitoring port. */
   readonly metrics: Metrics | undefined;
-  /** Adds the servers to a daemon that has started. The daemon is closed if they fail to start. */
+  /**
+   * Starts the health and metrics servers for a running daemon, and returns a daemon whose `close` also closes them. If
+   * the servers fail to start, the daemon is closed.
+   */
   serve(daemon: StartedDaemon, monitored: Monitored): Promise<StartedDaemon>;
 }
 
-/** @param usualPort the port of the same component in Kubernetes */
+/**
+ * Reads the monitoring flags, and returns the metrics registry and a function that starts the servers.
+ * @param usualPort the default secure port of the same component in Kubernetes
+ */
 export function parseMonitoringFlags(flags: Flags, usualPort: number): Monitoring {
   const { 'bind-address': bindAddress, 'health-address': plainAddress } = flags;
   const securePort = flags['secure-port'] ?? (bindAddress === undefined ? 0 : usualPort);
@@ -112,7 +121,7 @@ export function parseMonitoringFlags(flags: Flags, usualPort: number): Monitorin
   };
 }
 
-/** The readiness of a daemon that serves once its caches are synced. */
+/** Returns a readiness check that fails until the daemon's informer caches have synced. */
 export function syncedCheck(synced: Promise<void>): () => readonly CheckResult[] {
   let problem: string | undefined = 'the caches are not synced yet';
   markHandled(synced.then(() => (problem = undefined)));
@@ -124,7 +133,11 @@ function leaderStatus(election: NonNullable<Monitored['election']>) {
   return buildGauge('leader_election_master_status', '1 if this process leads the election.', [sample]);
 }
 
-/** @param ends gets the clients to close. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Builds the TLS, authentication and authorization settings for `--secure-port`.
+ * @param ends receives the cleanup steps for the API clients and informers opened here
+ * @throws OperatingError `INVALID_OPTIONS` if a file cannot be read, or only one of certificate and key is set
+ */
 async function secureServing(
   flags: Flags,
   { client: own, logger }: Pick<Monitored, 'client' | 'logger'>,
@@ -151,7 +164,11 @@ async function secureServing(
   };
 }
 
-/** The API server publishes its own settings, which apply where a flag is absent. kubeadm gives the scheduler neither CA. */
+/**
+ * Returns a function that provides the trusted client CA and the front proxy settings. If a flag is absent, the value
+ * comes from the ConfigMap `extension-apiserver-authentication`, which the API server publishes. This is needed because
+ * kubeadm passes neither CA to the scheduler.
+ */
 async function trustedClients(
   flags: Flags,
   { client, logger }: Pick<Monitored, 'client' | 'logger'>,
@@ -160,7 +177,8 @@ async function trustedClients(
   const clientCa = await readFlag(flags, 'client-ca-file');
   const ca = await readFlag(flags, 'requestheader-client-ca-file');
   const frontProxy = ca === undefined ? undefined : { ca, ...frontProxyNames(flags) };
-  // Rejects a file without certificates now, and not at the first connection.
+  // Validate the settings here, so that a CA file without certificates fails at startup instead of at the first
+  // connection.
   if (frontProxy) frontProxies(frontProxy, clientCa);
   if (flags['authentication-kubeconfig'] === undefined || (clientCa !== undefined && frontProxy))
     return () => ({ clientCa, frontProxy });
@@ -175,7 +193,10 @@ async function trustedClients(
   };
 }
 
-/** Undefined if none is published. A malformed list must not read as an empty one, which allows any name. */
+/**
+ * Parses the front proxy settings that the API server publishes in a ConfigMap. Returns undefined if there are none or
+ * if a list is malformed. A malformed list must not be treated as empty, because an empty list allows any name.
+ */
 function publishedFrontProxy(data: Readonly<Record<string, string>>): FrontProxySettings | undefined {
   const { 'requestheader-client-ca-file': ca, ...lists } = data;
   if (ca === undefined) return undefined;
@@ -193,7 +214,10 @@ function namesIn(json: string): readonly string[] | undefined {
   }
 }
 
-/** Reads the file that a flag names. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Reads the file that a flag names. Returns undefined if the flag is not set.
+ * @throws OperatingError `INVALID_OPTIONS` if the file cannot be read
+ */
 export async function readFlag<T extends string>(
   flags: Readonly<Partial<Record<T, string | undefined>>>,
   name: T,

@@ -1,4 +1,7 @@
-/** Tells the leader election of a built-in component or an add-on whether it has other replicas. */
+/**
+ * Determines whether a built-in component or an add-on has other replicas. Its leader election uses this to choose the
+ * lease duration.
+ */
 import type { Replication } from '@flotilla/api-client';
 import { OperatingError, type OptionTable, type OptionValues } from '@flotilla/base';
 import { followApiServers, splitHostPort } from '../state/api-servers.ts';
@@ -14,13 +17,17 @@ export const replicaFlags = {
   'leader-elect-server-state-dir': {
     kind: 'string',
     placeholder: 'PATH',
-    help: 'State directory of this server of `init` or `join`. It is the sole replica until the server knows another server',
+    help: 'State directory of this server, created by `init` or `join`. The replica counts as the only one until a second server is known',
   },
 } as const satisfies OptionTable;
 
 export type ReplicaSettings = Partial<OptionValues<typeof replicaFlags>>;
 
-/** @throws OperatingError `INVALID_OPTIONS` if the state directory is not that of a machine */
+/**
+ * Returns an object that reports whether this process is the only replica, based on the flags and the list of known API
+ * servers.
+ * @throws OperatingError `INVALID_OPTIONS` if the state directory was not created by `init` or `join`
+ */
 export function createReplication(settings: ReplicaSettings): Replication {
   const { 'leader-elect-sole-replica': isSole = false, 'leader-elect-server-state-dir': directory } = settings;
   if (directory === undefined) return { isSoleReplica: () => isSole };
@@ -29,7 +36,8 @@ export function createReplication(settings: ReplicaSettings): Replication {
   if (ownAddress === undefined)
     throw new OperatingError('INVALID_OPTIONS', `${directory} is not the state directory of \`init\` or \`join\``);
   const knownServers = followApiServers(state.apiServers);
-  // A server that is down stays in the list, so a leader does not take a long lease just before its standbys return.
+  // Servers that are down still count as other servers. Otherwise a leader could take a long lease just before its
+  // standby replicas come back.
   const otherApiServers = (): readonly string[] =>
     knownServers().filter((one) => splitHostPort(one).host !== ownAddress);
   return { isSoleReplica: () => isSole || otherApiServers().length === 0, otherApiServers };

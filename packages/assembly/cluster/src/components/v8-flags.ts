@@ -1,25 +1,27 @@
 /**
- * V8 settings for the processes of daemons: how early V8 optimizes code, and how often it
- * collects the whole heap. A flag stays only while `bench/v8-flags` shows its gain: docs/decisions/which-v8-flags-we-set.md.
+ * Tunes V8 for each kind of daemon process: how early V8 optimizes code, and how often it runs a full garbage
+ * collection. A flag is kept only while `bench/v8-flags` shows that it helps. See
+ * docs/decisions/which-v8-flags-we-set.md.
  *
- * **When.** Node ships its own modules precompiled, and V8 refuses compiled code that was made with other flags. A
- * module that is loaded after the flags change takes several times as long. So the flags change only when the process
- * is ready.
+ * **Timing.** Node ships its built-in modules precompiled, and V8 rejects code that was compiled with other flags. A
+ * module that is loaded after the flags have changed takes several times as long to load. So the flags are changed only
+ * once the process is ready.
  *
- * **Compiling.** V8 optimizes a function after some thousand runs. With one write at a time that takes many seconds.
- * Until then writes run slow code, or compete with the compiler and the other members for processors. Every write runs
- * the same few hundred functions, so more runs teach V8 little.
+ * **Compilation.** V8 optimizes a function after a few thousand calls. With one write at a time, that takes many
+ * seconds. Until then, writes run slow code, or compete for CPU with the compiler and the other store members. Every
+ * write runs the same few hundred functions, so waiting for more calls gives V8 little extra type feedback.
  *
- * **Collecting.** The bytes that pass through a store (requests, entries, frames, pages) lie outside V8's small heap.
- * V8 still counts them, and collects whenever they add up to a fraction of the heap's size. With large values that is
- * several times a second.
+ * **Garbage collection.** The bytes that pass through a store (requests, entries, frames, pages) are allocated outside
+ * V8's small heap. V8 still counts them, and collects whenever they add up to a fraction of the heap size. With large
+ * values that happens several times a second.
  *
- * **Memory.** V8 sizes a heap for the machine: from Node 24 on, 128 MiB for the young generation, and up to four times the live
- * data for the old one. A cluster has many processes, so each gets what its work needs: docs/decisions/heaps-are-sized-by-process.md.
+ * **Memory.** V8 sizes its heap according to the machine: since Node 24, 128 MiB for the young generation, and up to
+ * four times the live data for the old generation. A cluster has many processes, so each one is sized for its own
+ * workload. See docs/decisions/heaps-are-sized-by-process.md.
  *
- * **Threads.** V8 compiles and marks on its own threads, which share the processors with the members and their clients.
- * An answer must not wait for a compiler, so these threads get a lower priority. The process waits for each collection
- * of the young generation, so that collection must then not use these threads.
+ * **Threads.** V8 compiles and marks on background threads, which share the CPUs with the store members and their
+ * clients. A response must not wait for a compiler, so these threads get a lower priority. The process is paused during
+ * each young generation collection, so that collection must then not use the low-priority threads.
  */
 import { readFileSync, readdirSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
@@ -27,41 +29,60 @@ import { PerformanceObserver, constants, performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 const v8Major = Number.parseInt(process.versions.v8, 10);
-/** The V8 of Node 26, the newest on which a test checks that V8 knows each of our flags. */
+/**
+ * The newest major version of V8 (that of Node 26) for which a test verifies that V8 recognizes all the flags in this
+ * file.
+ */
 const newestCheckedV8 = 14;
-/** Earlier releases of Node than 24 have only TurboFan switched on. */
+/**
+ * Whether V8's Maglev compiler is enabled. Before Node 24, TurboFan is the only optimizing compiler that is enabled.
+ */
 const hasMaglev = v8Major >= 13;
 
 /**
- * Changes internal flags for the rest of the process's life; V8 reads them at each decision. A V8 that is newer than those we have checked
- * keeps its defaults, because it may have dropped a flag or changed its meaning. A flag that V8 does not know costs two lines on stderr.
+ * Sets V8 flags for the rest of the process's life. This works because V8 rereads them whenever it needs them. Does
+ * nothing on a V8 newer than `newestCheckedV8`, which may have removed a flag or changed its meaning. V8 prints two
+ * lines to stderr for each unknown flag.
  */
 function setFlags(...flags: readonly string[]): void {
   if (v8Major <= newestCheckedV8) for (const flag of flags) setFlagsFromString(flag);
 }
 
-/** Maglev takes a function after 200 runs, if its types have stayed the same for 50 of them. V8's own numbers are 400 and 500. */
+/**
+ * Flags that make Maglev compile a function after 200 calls, if its types have been stable for 50 calls. V8's defaults
+ * are 400 and 500.
+ */
 const earlyMaglev = ['--invocation-count-for-maglev=200', '--minimum-invocations-after-ic-update=50'];
-/** Node 20 counts the bytes of bytecode that were run, and not the runs. V8's own budget is 67584. */
+/**
+ * Flags that make TurboFan optimize earlier on Node 20, which counts executed bytes of bytecode instead of calls. V8's
+ * default budget is 67584.
+ */
 const earlyTurbofan = ['--interrupt-budget=11264', '--minimum-invocations-after-ic-update=50'];
-/** V8's threads free a finished job only when no other waits. In a burst hundreds pile up, and the C library keeps their memory. */
+/**
+ * A flag that makes V8 free finished Maglev compilation jobs immediately. Background threads free them only when no
+ * other job is queued, so hundreds pile up in a burst, and the C library never returns their memory.
+ */
 const freesJobsAtOnce = '--no-maglev-destroy-on-background';
 
-/** Set in the `sizedEnvironment`, to the process's `semiSpaceMebibytes`. */
+/**
+ * The environment variable that marks a process as part of a cluster. `sizedEnvironment` sets it to the process's entry
+ * in `semiSpaceMebibytes`.
+ */
 const clusterVariable = 'FLOTILLA_IN_CLUSTER';
 
-/** A `nice` value: about a tenth of the weight of a normal thread. */
+/** The `nice` value for V8's background threads. It gives them about a tenth of the CPU weight of a normal thread. */
 const compilerNiceness = 10;
 
-/** The settings that every process which answers requests has. */
+/** Applies the V8 settings shared by all processes that serve requests. */
 function tuneForLatency(): void {
   if (v8Major < 12) setFlags(...earlyTurbofan);
   if (lowerCompilers()) setFlags('--no-parallel-scavenge');
 }
 
 /**
- * For an API server or a controller manager. Kubernetes runs through thousands of functions, and TurboFan would cost more than it gains
- * in a burst of some thousand pods. So it waits, and inlines a quarter of what it would. Maglev's code serves meanwhile.
+ * Tunes V8 for an API server or a controller manager. These run thousands of different functions, so in a burst of a
+ * few thousand pods TurboFan would cost more than it saves. TurboFan is therefore delayed and inlines only a quarter as
+ * much; Maglev's code runs in the meantime.
  */
 export function tuneForServer(): void {
   const frugalTurbofan = [
@@ -74,46 +95,64 @@ export function tuneForServer(): void {
   sizeHeapByLiveData();
 }
 
-/** A scheduler's work comes in bursts, so TurboFan waits. It inlines as usual, for the loops over all nodes. */
+/**
+ * Tunes V8 for a scheduler. TurboFan is delayed because the work comes in bursts. Inlining keeps its defaults, because
+ * the loops over all nodes benefit from it.
+ */
 export function tuneForScheduler(): void {
   tuneForLatency();
   if (hasMaglev) setFlags(...earlyMaglev, '--invocation-count-for-turbofan=20000', freesJobsAtOnce);
   sizeHeapByLiveData();
 }
 
-/** A store on its own spends memory for throughput. In a cluster it is one process among many. */
+/**
+ * Tunes V8 for a store member. A standalone store trades memory for throughput. In a cluster it shares the machine with
+ * many processes, and is tuned like an API server.
+ */
 export function tuneForStore(): void {
   if (process.env[clusterVariable] !== undefined) return tuneForServer();
   tuneForLatency();
   setFlags(`--heap-growing-percent=${growthPercent.most}`);
 }
 
-/** The supervisor of separate processes only passes connections on and draws the live view. */
+/**
+ * Tunes V8 for low memory use in the supervisor of a multi-process cluster, which only hands over connections and draws
+ * the live view.
+ */
 export function tuneForSupervisor(): void {
   setFlags('--semi-space-growth-factor=1');
   setFlags(`--heap-growing-percent=${growthPercent.least}`);
 }
 
 /**
- * A backup passes gigabytes through Buffers, whose memory is freed only when the young generation is collected. A small young generation
- * is collected often.
+ * Tunes V8 for a backup by keeping the young generation small, so that it is collected often. A backup passes gigabytes
+ * through Buffers, whose memory is freed only by such a collection.
  */
 export function tuneForBackup(): void {
   setFlags('--optimize-for-size', '--semi-space-growth-factor=1');
 }
 
 const mebibyte = 1024 ** 2;
-/** A process is busy if its whole heap is collected more often than this. */
+/** A process counts as busy if two full garbage collections are less than this many milliseconds apart. */
 const busyPeriodMs = 60_000;
-/** The limits of a process in a cluster of some thousand pods, MiB. Beyond either, memory is traded for fewer collections. */
+/**
+ * The limits in MiB up to which a process counts as small, which is enough for a cluster of a few thousand pods. Above
+ * either limit, the process uses more memory so that it collects garbage less often.
+ */
 const small = { heap: 56, withBuffers: 160 };
-/** The young generation of a large process is this many times as large. */
+/** How many times larger the young generation of a large process is than that of a small process. */
 const largeFactor = 4;
-/** A small heap would be collected all the time if it grew only by a share of its size. */
+/**
+ * How many MiB the heap of a busy process may grow between full collections. If a small heap grew only by a fixed
+ * percentage, it would be collected constantly.
+ */
 const headroomMebibytes = { small: 24, large: 64 };
 const growthPercent = { least: 30, most: 300 };
 
-/** Adjusts both generations after each collection, and so needs no timer that would wake a process at rest. */
+/**
+ * Resizes the young and old generations according to the amount of live data. It runs after each garbage collection, so
+ * it needs no timer that would wake an idle process.
+ */
 function sizeHeapByLiveData(): void {
   const leastSemiSpace = Number(process.env[clusterVariable] ?? 16);
   let [semiSpace, collectedMs, mayGrow] = [leastSemiSpace, performance.now(), true];
@@ -124,7 +163,8 @@ function sizeHeapByLiveData(): void {
     const isBusy = performance.now() - collectedMs < busyPeriodMs;
     collectedMs = performance.now();
     semiSpace = isLarge ? largeFactor * leastSemiSpace : leastSemiSpace;
-    // V8 charges the young generation and new buffers to the old generation's limit.
+    // The headroom includes both semi-spaces, because V8 counts the young generation and new buffers against the old
+    // generation's limit.
     const headroom = isLarge ? headroomMebibytes.large + 2 * semiSpace : headroomMebibytes.small;
     const percent = Math.min(Math.max(growthPercent.least, isBusy ? (100 * headroom) / live : 0), growthPercent.most);
     setFlags(`--heap-growing-percent=${Math.round(percent)}`);
@@ -139,7 +179,7 @@ function sizeHeapByLiveData(): void {
   }).observe({ type: 'gc' });
 }
 
-/** The active semi-space, bytes. */
+/** Returns the used size and the capacity of the young generation's active semi-space, in bytes. */
 function youngGeneration(): { readonly used: number; readonly capacity: number } {
   const { space_used_size: used = 0, space_available_size: free = 0 } =
     getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space') ?? {};
@@ -147,28 +187,36 @@ function youngGeneration(): { readonly used: number; readonly capacity: number }
 }
 
 /**
- * A kubelet is mostly idle, like a host's supervisor, on a machine whose memory is meant for pods.
+ * Tunes V8 for low memory use in a kubelet or in a machine's supervisor. Both are mostly idle, and the machine's memory
+ * is meant for pods.
  *
- * A burst of starts would grow the young generation to 32 MiB, and garbage would fill 8 MiB and more of the old one
- * before V8 collects it. Here the young generation keeps its size, and the old one is collected at a quarter of that.
+ * By default, a burst of pod starts grows the young generation to 32 MiB, and at least 8 MiB of garbage accumulates in
+ * the old generation before V8 collects it. With these flags the young generation keeps its size, and the old
+ * generation is collected at a quarter of that amount.
  *
- * The optimizing compiler needs megabytes for a function into which it inlines others, and the C library keeps that
- * memory for each compiler thread. Here it inlines nothing.
+ * Inlining is disabled because the optimizing compiler needs megabytes for a function with inlined calls, and the C
+ * library keeps that memory for each compiler thread.
  */
 export function tuneForKubelet(): void {
   const collecting = ['--optimize-for-size', '--semi-space-growth-factor=1', '--incremental-marking-soft-trigger=25'];
   setFlags(...collecting, '--no-turbo-inlining');
 }
 
-/** glibc gives each of V8's threads an arena, and once it has freed a large block, such as a script, each arena keeps twice that size. */
+/**
+ * Environment variables that limit how much freed memory glibc retains. By default each V8 thread gets an arena, and
+ * after a large block such as a script has been freed, each arena retains twice that size.
+ */
 const malloc = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '1048576', MALLOC_TRIM_THRESHOLD_: '1048576' };
 
-/** The environment of a host's daemons. */
+/** Returns the environment for the daemons of a machine: `env` plus the glibc malloc settings. */
 export function hostEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return { ...malloc, ...env };
 }
 
-/** Kind of daemon → the size of each half of its young generation while it is small, MiB. What a request allocates should die there. */
+/**
+ * The semi-space size (half of the young generation) in MiB for each kind of daemon, while its heap is small. It should
+ * be large enough that the objects allocated for a request are never promoted.
+ */
 const semiSpaceMebibytes: Readonly<Record<string, number>> = {
   apiserver: 16,
   'control-plane': 16,
@@ -188,15 +236,16 @@ export function sizedEnvironment(kind: string, env: NodeJS.ProcessEnv): NodeJS.P
   const sized = { ...malloc, ...env, [clusterVariable]: String(size) };
   if (kind === 'ingress' && sized.MALLOC_TRIM_THRESHOLD_ === malloc.MALLOC_TRIM_THRESHOLD_)
     Object.assign(sized, ingressMalloc);
-  // Before V8 13 the default is 16 MiB, and the flag would invalidate the compiled code of Node's own modules.
-  // Node would refuse to start with an option that it no longer has.
+  // Skip the flag before V8 13, where the default is 16 MiB and the flag would invalidate the precompiled code of
+  // Node's built-in modules. Also skip it if Node no longer supports it, because Node would refuse to start.
   if (v8Major < 13 || !process.allowedNodeEnvironmentFlags.has('--max-semi-space-size')) return sized;
   return { ...sized, NODE_OPTIONS: `--max-semi-space-size=${largeFactor * size} ${env['NODE_OPTIONS'] ?? ''}`.trim() };
 }
 
 /**
- * Lowers the priority of V8's own threads. Linux accepts a thread id as a process id for this. Returns false when the
- * threads' names don't identify them (before Node 24), or the system refuses.
+ * Lowers the scheduling priority of V8's background threads. On Linux, `setPriority` accepts a thread ID in place of a
+ * process ID. Returns false if the threads cannot be identified by name (before Node 24), or if the system denies the
+ * change.
  */
 function lowerCompilers(): boolean {
   const tasks = '/proc/self/task';
@@ -204,12 +253,12 @@ function lowerCompilers(): boolean {
     const isCompiler = (id: string): boolean => readFileSync(`${tasks}/${id}/comm`, 'latin1') === 'V8Worker\n';
     const compilers = readdirSync(tasks).filter(isCompiler).map(Number);
     for (const thread of compilers) {
-      // Raising a priority needs a privilege, so a thread whose priority is already lower keeps it.
+      // Leave a thread alone if its priority is already lower, because raising a priority requires privileges.
       if (getPriority(thread) < compilerNiceness) setPriority(thread, compilerNiceness);
     }
     return compilers.length > 0;
   } catch {
-    // The system is not Linux, shows no threads, or refuses.
+    // This is not Linux, /proc does not list the threads, or changing the priority was denied.
     return false;
   }
 }

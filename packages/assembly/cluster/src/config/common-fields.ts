@@ -1,4 +1,7 @@
-/** The fields that both the config of a local cluster and that of a machine have. Each kind of config has its own defaults. */
+/**
+ * Defines the schemas of the fields that the local cluster config and the machine config have in common. Each kind of
+ * config supplies its own defaults.
+ */
 import { type Report, type Schema, list } from '@flotilla/base/schema';
 import { integer, text } from './field-schemas.ts';
 
@@ -7,7 +10,7 @@ export const apiServerFlagList: Schema<readonly string[]> = list(
   { min: 0, max: 100 },
 );
 
-/** `Timings` and `StoreSpec` explain them. */
+/** The allowed ranges of the timing fields. The fields are documented in `Timings` and `StoreSpec`. */
 export const timingSchemas = {
   heartbeatIntervalMs: integer(10, 10_000),
   electionTimeoutMs: integer(50, 50_000),
@@ -16,7 +19,10 @@ export const timingSchemas = {
   podEvictionSeconds: integer(0, 86_400),
 } as const;
 
-/** Checks the timings below the key `brain`. */
+/**
+ * Validates the store timings in the config's `brain` section: the election timeout must be at least five heartbeat
+ * intervals.
+ */
 export function checkStoreTimings(
   {
     heartbeatIntervalMs,

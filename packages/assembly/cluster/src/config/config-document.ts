@@ -1,16 +1,20 @@
-/** Parses the YAML of a config, and names the file and the line of each of its problems. */
+/** Parses a YAML config file, and formats validation problems with the file name and line number. */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Path, type Problem, pathText } from '@flotilla/base/schema';
 import { type Document, LineCounter, isNode, parseDocument } from 'yaml';
 
 export interface ConfigDocument {
-  /** An empty file is an empty mapping. */
+  /** The parsed content of the file. An empty file yields an empty mapping. */
   readonly value: unknown;
   /** Returns a line such as `FILE:3: brain.members is missing` for each problem, in the order of the file. */
   describe(problems: readonly Problem[]): readonly string[];
 }
 
-/** @param file for messages. @throws OperatingError `CONFIG_INVALID` if the text is not YAML */
+/**
+ * Parses the YAML text of a config.
+ * @param file the file name to use in error messages
+ * @throws OperatingError `CONFIG_INVALID` if the text is not valid YAML
+ */
 export function parseConfigDocument(source: string, file: string): ConfigDocument {
   const lines = new LineCounter();
   const document = parseDocument(source, { lineCounter: lines });
@@ -32,12 +36,12 @@ function valueOf(document: Document, file: string): unknown {
   try {
     return document.toJS() ?? {};
   } catch (cause) {
-    // For example, an alias without an anchor.
+    // Conversion can fail even without syntax errors, for example on a YAML alias that has no anchor.
     throw new OperatingError('CONFIG_INVALID', `${file}: ${errorMessageOf(cause)}`, { cause });
   }
 }
 
-/** The line of the deepest node on the path that exists. */
+/** Returns the line number of the YAML node at `path`, or of its nearest existing ancestor. */
 function lineOf(document: Document, lines: LineCounter, path: Path): number {
   for (let length = path.length; length > 0; length--) {
     const node = document.getIn(path.slice(0, length), true);

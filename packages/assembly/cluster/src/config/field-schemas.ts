@@ -1,4 +1,7 @@
-/** The schemas of a cluster config's values. Their messages name a mapping or a list by its type, and do not print it. */
+/**
+ * Defines the schema building blocks that validate the values of a cluster config. An error message refers to an
+ * invalid mapping or list by its type instead of printing it.
+ */
 import { isRecord } from '@flotilla/base';
 import { type Problem, type Schema, checkDocument, list, record } from '@flotilla/base/schema';
 
@@ -13,7 +16,10 @@ function describeValue(value: unknown): string {
   return typeof value === 'string' ? JSON.stringify(value) : String(value);
 }
 
-/** @param standIn is returned for a wrong value, so that the other fields are still checked */
+/**
+ * Creates the schema of a scalar value.
+ * @param standIn the placeholder returned for an invalid value, so that validation of the other fields can continue
+ */
 function scalar<T>(expected: string, standIn: T, accepts: (value: unknown) => boolean): Schema<T> {
   return (value, path, report) => {
     if (accepts(value)) return value as T;
@@ -39,18 +45,27 @@ export function oneOf<const T extends string>(choices: readonly [T, ...T[]]): Sc
 
 export const boolean = scalar('true or false', false, (value) => typeof value === 'boolean');
 
-/** Reads `fallback` in place of a field that is left out, so the defaults of a mapping's own fields apply. */
+/**
+ * Returns a schema that parses `fallback` when the field is omitted. Because the fallback is parsed too, the defaults
+ * of nested fields apply.
+ */
 export function withDefault<T>(schema: Schema<T>, fallback: unknown): Schema<T> {
   return (value, path, report) => schema(value ?? fallback, path, report);
 }
 
-/** Appends advice to the problems of the value itself, and not to those of its parts. */
+/**
+ * Returns a schema that appends `advice` to error messages about the value itself, but not to messages about its nested
+ * fields or items.
+ */
 function withAdvice<T>(schema: Schema<T>, advice: string): Schema<T> {
   return (value, path, report) =>
     schema(value, path, (at, message) => report(at, at.length === path.length ? message + advice : message));
 }
 
-/** Rejects unknown fields, so that a typo is not ignored. They are reported after the problems of the known ones. */
+/**
+ * Creates the schema of a mapping. Unknown fields are rejected so that a typo is not silently ignored. They are
+ * reported after the problems of the known fields.
+ */
 export function mapping<T extends object>(fields: { readonly [K in keyof T]: Schema<T[K]> }, advice = ''): Schema<T> {
   const schema = withAdvice(record(fields), advice);
   const rank = ({ path: [key] }: Problem): number => (key === undefined || Object.hasOwn(fields, key) ? 0 : 1);
@@ -62,7 +77,10 @@ export function mapping<T extends object>(fields: { readonly [K in keyof T]: Sch
   };
 }
 
-/** A list of named components, or just their number. One without a name is named for its position, such as `node-2`. Default: one. */
+/**
+ * Creates a schema that accepts either a list of components or a number of components. A component without a name is
+ * named after its position, such as `node-2`. Default: one component.
+ */
 export function namedComponents<T>(
   prefix: string,
   item: Schema<T>,

@@ -1,4 +1,7 @@
-/** The parts that the config of a local cluster and that of a machine share, so that they have the same keys and the same messages. */
+/**
+ * Exports the parsing and validation code shared by the local cluster config and the machine config, so that both use
+ * the same keys and error messages.
+ */
 export { checkStoreTimings, timingSchemas, apiServerFlagList } from './common-fields.ts';
 export { type ConfigDocument, parseConfigDocument } from './config-document.ts';
 export { boolean, integer, mapping, mustBe, namedComponents, oneOf, text, withDefault } from './field-schemas.ts';

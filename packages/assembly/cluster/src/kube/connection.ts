@@ -1,6 +1,6 @@
 /**
- * Requests by path, for features that the typed client lacks: tables, short names, log streams. They use the REST
- * connection of `@flotilla/api-client`. This file adds JSON, and readable errors.
+ * Sends API requests by URL path, for features that the typed client lacks: tables, short names and log streams. It
+ * wraps the REST connection of `@flotilla/api-client`, and adds JSON encoding and readable errors.
  */
 import type { IncomingMessage } from 'node:http';
 import { type ApiClientOptions, loadKubeconfig } from '@flotilla/api-client';
@@ -18,9 +18,15 @@ export interface KubeResponse {
 }
 
 export interface KubeConnection {
-  /** Returns the response, whatever its status. @throws OperatingError `API_UNREACHABLE` */
+  /**
+   * Sends a request and returns the response, regardless of its status code.
+   * @throws OperatingError `API_UNREACHABLE` if the API server cannot be reached
+   */
   send(request: KubeRequest): Promise<KubeResponse>;
-  /** Streams the response's body. @throws OperatingError from `statusError` if the status is not 200 */
+  /**
+   * Sends a request and returns the response body as a stream.
+   * @throws OperatingError from `statusError` if the status is not 200
+   */
   stream(request: KubeRequest): Promise<IncomingMessage>;
   close(): void;
 }
@@ -52,17 +58,23 @@ export function connectionTo(access: Pick<ApiClientOptions, 'server' | 'tls' | '
   };
 }
 
-/** The body of a successful response. @throws OperatingError with the server's own message */
+/**
+ * Returns the body of a successful response.
+ * @throws OperatingError with the server's message if the status is not 2xx
+ */
 export function bodyOrThrow(answer: KubeResponse): unknown {
   if (answer.status >= 200 && answer.status < 300) return answer.body;
   throw statusError(answer);
 }
 
-/** Its code is the Status' reason, such as `NotFound`. */
+/**
+ * Converts an error response to an OperatingError whose code is the `reason` of the Kubernetes Status, such as
+ * `NotFound`.
+ */
 function statusError({ status, body }: KubeResponse): OperatingError {
   const { reason, message } = isRecord(body) ? body : {};
   const text = stringOrEmpty(message);
-  // The message of a server error may be as bare as "connection timed out".
+  // Add the status code for a 5xx response, because its message can be as uninformative as "connection timed out".
   const parts = [status >= 500 || text === '' ? `the API server answered ${status}` : '', text];
   return new OperatingError(stringOrEmpty(reason) || `HTTP_${status}`, parts.filter((part) => part !== '').join(': '));
 }
@@ -71,7 +83,7 @@ function parseBody(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    // A proxy in between may answer with text of its own.
+    // A proxy in front of the API server may respond with plain text instead of JSON.
     if (error instanceof SyntaxError) return { message: text.trim() };
     throw error;
   }

@@ -1,4 +1,7 @@
-/** Finds a server's resources, and the resource that a user's word names: `po`, `pods`, `pod`, `deployments.apps`. */
+/**
+ * Discovers the resources that an API server serves, and resolves a resource name typed by a user, such as `po`,
+ * `pods`, `pod` or `deployments.apps`.
+ */
 import { restPath } from '@flotilla/api-client/rest';
 import { type JsonObject, OperatingError, recordsInList, stringOrEmpty } from '@flotilla/base';
 import { type KubeConnection, bodyOrThrow } from './connection.ts';
@@ -14,7 +17,10 @@ export interface ApiResource {
   readonly namespaced: boolean;
 }
 
-/** Lists each resource in all its versions, the preferred one first. An unavailable aggregated API is left out, as in kubectl. */
+/**
+ * Lists every resource in all of its versions, with the preferred version first. An unavailable aggregated API is
+ * skipped, as in kubectl.
+ */
 export async function discoverResources(connection: KubeConnection): Promise<readonly ApiResource[]> {
   const get = (path: string) => connection.send({ method: 'GET', path });
   const { groups } = bodyOrThrow(await get('/apis')) as JsonObject;
@@ -47,7 +53,10 @@ function resourcesOf(groupVersion: string, list: JsonObject): readonly ApiResour
     }));
 }
 
-/** @throws OperatingError `UNKNOWN_RESOURCE` */
+/**
+ * Returns the resource with this plural, singular, kind or short name, optionally qualified by version and group.
+ * @throws OperatingError `UNKNOWN_RESOURCE` if no resource matches
+ */
 export function findResource(resources: readonly ApiResource[], word: string): ApiResource {
   const wanted = word.toLowerCase();
   const found = resources.find(({ group, version, kind, plural, singular, shortNames }) =>
@@ -60,7 +69,10 @@ export function findResource(resources: readonly ApiResource[], word: string): A
   throw new OperatingError('UNKNOWN_RESOURCE', `the server has no resource "${word}"; it has ${known.join(', ')}`);
 }
 
-/** @throws OperatingError `UNKNOWN_RESOURCE` */
+/**
+ * Returns the resource for an `apiVersion` and `kind`.
+ * @throws OperatingError `UNKNOWN_RESOURCE` if the server does not serve that kind
+ */
 export function findKind(resources: readonly ApiResource[], apiVersion: string, kind: string): ApiResource {
   const [version = '', group = ''] = apiVersion.split('/').reverse();
   const found = resources.find((one) => one.kind === kind && one.group === group && one.version === version);
@@ -68,7 +80,7 @@ export function findKind(resources: readonly ApiResource[], apiVersion: string, 
   throw new OperatingError('UNKNOWN_RESOURCE', `the server has no kind ${kind} in ${apiVersion}`);
 }
 
-/** The path of a collection, or of an object in it. */
+/** Returns the REST path of a resource's collection, or of one object if `name` is given. */
 export function resourcePath(
   resource: ApiResource,
   at: { namespace?: string | undefined; name?: string | undefined },

@@ -1,4 +1,7 @@
-/** The files that a path means: a file, the manifests in a directory, or all that match a pattern with `*` and `?`. */
+/**
+ * Expands a path to a list of manifest files. The path can be a file, a directory of manifests, or a glob pattern with
+ * `*` and `?`.
+ */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -6,7 +9,10 @@ import { OperatingError } from '@flotilla/base';
 export const isManifestName = (name: string): boolean => /[.](ya?ml|json)$/.test(name);
 const isPattern = (text: string): boolean => /[*?]/.test(text);
 
-/** @returns paths in the order of their names. @throws OperatingError `MANIFEST_INVALID` when there is none */
+/**
+ * Returns the manifest files that a file path, directory or glob pattern refers to, sorted by name.
+ * @throws OperatingError `MANIFEST_INVALID` if there are none
+ */
 export function manifestFiles(path: string): readonly string[] {
   const found = isPattern(path) ? matching(path) : [path];
   const files = found.flatMap((one) => {
@@ -32,7 +38,7 @@ function inDirectory(directory: string, pattern: string): readonly string[] {
   if (pattern.includes('**')) {
     throw new OperatingError(
       'MANIFEST_INVALID',
-      `${pattern}: \`*\` stands for a part of one name; name each directory`,
+      `${pattern}: \`**\` is not supported, and \`*\` matches only within one name; name each directory`,
     );
   }
   const literal = pattern.replace(/[.+^${}()|[\]\\]/g, '\\$&');

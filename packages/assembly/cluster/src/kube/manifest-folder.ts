@@ -1,8 +1,9 @@
 /**
- * Applies a folder of manifests at the start, and each file again when it changes. What fails is retried, and holds up
- * neither the start nor other objects. As in k3s, removing a file deletes nothing.
+ * Applies a folder of manifests at startup, and reapplies each file when it changes. A failed object is retried, and
+ * blocks neither the startup nor other objects. As in k3s, removing a file does not delete its objects.
  *
- * It polls: file watches miss a folder that is replaced, the targets of symlinks, and shared folders of virtual machines.
+ * The folder is polled, because file watches miss a replaced folder, changes to symlink targets, and changes in the
+ * shared folders of virtual machines.
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,20 +17,26 @@ import { inApplyOrder, serverSideApply } from './server-side-apply.ts';
 
 export interface ManifestFolderOptions {
   readonly folder: string;
-  /** Called for each batch of files, because certificates are renewed. */
+  /**
+   * Opens a connection to the API server. It is called for each batch of files, so that renewed certificates are picked
+   * up.
+   */
   readonly connect: () => KubeConnection | Promise<KubeConnection>;
-  /** This machine's name, if other servers apply folders of their own to the same cluster. The newest file of an object then wins. */
+  /**
+   * This machine's name. Set it if several servers apply their folders to the same cluster. If their files differ for
+   * an object, the newest file then wins.
+   */
   readonly server?: string;
-  /** Formats a path for a message. Default: as it is. */
+  /** Formats a path for use in a message. Default: the path is shown unchanged. */
   readonly showPath?: (path: string) => string;
   readonly tell: (line: string) => void;
-  /** Gets undefined when all is applied. */
+  /** Called with a description of the current problem, or with undefined when all files have been applied. */
   readonly onProblem: (problem: string | undefined) => void;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
-/** One version of a file. */
+/** The apply state of one version of a manifest file. */
 interface ManifestFile {
   readonly path: string;
   readonly version: string;
@@ -42,10 +49,10 @@ interface ManifestFile {
 
 const pollMs = 1_000;
 const maxRetryMs = 30_000;
-/** Longer than a webhook may take. */
+/** Timeout for each API request. It is longer than the maximum timeout of an admission webhook. */
 const requestTimeoutMs = 40_000;
 
-/** Runs until the signal is aborted. Never rejects. */
+/** Polls the folder and applies new and changed files until the signal is aborted. Never rejects. */
 export async function followManifestFolder(options: ManifestFolderOptions): Promise<void> {
   const { folder, tell, onProblem, clock, signal, showPath = String } = options;
   let files: readonly ManifestFile[] = [];
@@ -60,7 +67,8 @@ export async function followManifestFolder(options: ManifestFolderOptions): Prom
         file.dueAtMs = file.problem === undefined ? Infinity : clock.monotonicMs() + retryMs;
         if (file.problem === undefined) tell(`applied ${showPath(file.path)}`);
       }
-      // A first failure is common: a file is half written, or a new kind is not served yet.
+      // Report a file only after its second failure. A first failure is common, because the file may be half written or
+      // a new kind may not be served yet.
       const [first, ...others] = files.flatMap(({ problem, attempts }) => (attempts > 1 && problem) || []);
       onProblem(others.length > 0 ? `${first} (and ${others.length} more)` : first);
     } catch (error) {
@@ -70,7 +78,10 @@ export async function followManifestFolder(options: ManifestFolderOptions): Prom
   }
 }
 
-/** In the order of their names, with those of subfolders. Hidden files are left out: editors keep their drafts in such. */
+/**
+ * Lists the manifest files in a folder and its subfolders, sorted by name. Hidden files are skipped because editors use
+ * them for drafts.
+ */
 async function filesIn(folder: string): Promise<readonly ManifestFile[]> {
   const entries = (await readdir(folder, { withFileTypes: true })).filter(({ name }) => !name.startsWith('.'));
   const files: ManifestFile[] = [];
@@ -78,7 +89,8 @@ async function filesIn(folder: string): Promise<readonly ManifestFile[]> {
     const path = join(folder, entry.name);
     if (entry.isDirectory()) files.push(...(await filesIn(path)));
     else if (isManifestName(entry.name)) {
-      // Reading a FIFO would block the whole process. A broken link is reported when it is read.
+      // Skip anything but regular files, because reading a FIFO would block the whole process. A broken symlink is
+      // kept, and reported when it is read.
       const version = await stat(path).then(
         (one) => one.isFile() && `:${one.ino}:${one.ctimeMs}:${one.size}`,
         errorMessageOf,

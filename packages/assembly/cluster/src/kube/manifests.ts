@@ -1,6 +1,6 @@
 /**
- * Reads the objects of manifest files: YAML or JSON, with several documents in a file. Lists are split into their
- * items.
+ * Parses Kubernetes objects from YAML or JSON manifest files. A file may contain several documents, and a `List` is
+ * split into its items.
  */
 import { readFileSync } from 'node:fs';
 import {
@@ -24,8 +24,9 @@ export interface Manifest {
 }
 
 /**
- * @param path a file, a directory or a pattern; `-` is the standard input
- * @throws OperatingError `MANIFEST_INVALID`, naming every problem of a file
+ * Reads all objects from the manifests at a path.
+ * @param path a file, a directory or a glob pattern; `-` means standard input
+ * @throws OperatingError `MANIFEST_INVALID`, listing every problem in the first invalid file
  */
 export function readManifests(path: string): readonly Manifest[] {
   return manifestFiles(path).flatMap(readFile);
@@ -63,7 +64,10 @@ export function parseManifests(source: string, file: string): readonly Manifest[
   return manifests;
 }
 
-/** The parser finds some mistakes only at this step, such as an alias without an anchor. */
+/**
+ * Converts a YAML document to plain values. Some errors, such as an alias without an anchor, are detected only in this
+ * step.
+ */
 function valueOf(document: Document, file: string): unknown {
   try {
     return document.toJS();

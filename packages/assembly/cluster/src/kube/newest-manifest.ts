@@ -1,6 +1,7 @@
 /**
- * Lets several servers apply folders of manifests to one cluster. Each object has an annotation that says which server's file it comes
- * from. A server does not overwrite it with a different and older file, so one that missed an edit undoes nothing when it restarts.
+ * Lets several servers apply their manifest folders to the same cluster. An annotation on each object records which
+ * server's file it came from. A server never overwrites an object with different content from an older file, so a
+ * server that missed an edit does not revert it on restart.
  */
 import { createHash } from 'node:crypto';
 import { type JsonObject, OperatingError, isRecord } from '@flotilla/base';
@@ -9,24 +10,30 @@ import { findKind, resourcePath } from './discovery.ts';
 import type { Manifest } from './manifests.ts';
 import { type ApplyOptions, serverSideApply } from './server-side-apply.ts';
 
-/** Its value is `SERVER TIME DIGEST`. */
+/** The annotation that records which file an object was applied from. Its value has the form `SERVER TIME DIGEST`. */
 const sourceAnnotation = 'flotilla.dev/manifest-source';
 
-/** A file that seems to come from further in the future was written under a wrong clock, and must not block all later edits. */
+/**
+ * How far in the future a recorded modification time may be. A later time is ignored as the result of a wrong clock,
+ * because it would block all later edits.
+ */
 const maxClockSkewMs = 60_000;
 
 interface ManifestSource {
   readonly server: string;
   /** Modification time of the file. */
   readonly modifiedMs: number;
-  /** Identifies the content of the one object. */
+  /** A hash of the object's content. Other objects in the same file do not affect it. */
   readonly digest: string;
 }
 
-/** Returns the source that the object should have. If its digest is not that of `own`, this server's file is outdated. */
+/**
+ * Chooses between this server's file (`own`) and the source recorded on the object (`present`). If the result's digest
+ * differs from that of `own`, this server's file is outdated.
+ */
 function chooseSource(own: ManifestSource, present: ManifestSource | undefined, nowMs: number): ManifestSource {
   if (!present || present.modifiedMs > nowMs + maxClockSkewMs) return own;
-  // A server may go back to an older version of its own file.
+  // A server always wins over its own earlier record, so that a user can restore an older version of a file.
   if (present.server === own.server) return own;
   return own.modifiedMs > present.modifiedMs ? own : present;
 }
@@ -35,7 +42,12 @@ interface SharedApplyOptions extends ApplyOptions, Omit<ManifestSource, 'digest'
   readonly nowMs: number;
 }
 
-/** @throws OperatingError `MANIFEST_OUTDATED`; `Conflict` if the object changes meanwhile; the server's other errors */
+/**
+ * Applies a manifest unless another server has applied a newer, different version of the object. Errors from the API
+ * server are rethrown.
+ * @throws OperatingError `MANIFEST_OUTDATED` if a newer version was applied, or `Conflict` if the object changes
+ *   concurrently
+ */
 export async function applyUnlessOutdated(
   connection: KubeConnection,
   manifest: Manifest,

@@ -1,12 +1,17 @@
-/** Applies manifests so that a field that leaves a manifest also leaves its object. */
+/**
+ * Applies manifests with server-side apply, so that a field removed from a manifest is also removed from its object.
+ */
 import { type KubeConnection, bodyOrThrow } from './connection.ts';
 import { type ApiResource, findKind, resourcePath } from './discovery.ts';
 import type { Manifest } from './manifests.ts';
 
-/** Kinds that others need, in the order in which they are applied. */
+/** The kinds that other objects depend on. They are applied first, in this order. */
 const first = ['Namespace', 'CustomResourceDefinition'];
 
-/** All other kinds keep their order. */
+/**
+ * Sorts manifests so that Namespaces and CustomResourceDefinitions come first. All other manifests keep their relative
+ * order.
+ */
 export function inApplyOrder(manifests: readonly Manifest[]): readonly Manifest[] {
   const rank = ({ kind }: Manifest): number => (first.includes(kind) ? first.indexOf(kind) : first.length);
   return manifests.toSorted((a, b) => rank(a) - rank(b));
@@ -14,12 +19,15 @@ export function inApplyOrder(manifests: readonly Manifest[]): readonly Manifest[
 
 export interface ApplyOptions {
   readonly resources: readonly ApiResource[];
-  /** For a manifest that names none. */
+  /** The default namespace for a manifest that does not specify one. */
   readonly namespace: string;
   readonly fieldManager: string;
 }
 
-/** Takes over the fields of other managers. @throws OperatingError with the server's message */
+/**
+ * Applies one manifest with server-side apply, forcing ownership of fields that conflict with other field managers.
+ * @throws OperatingError with the server's message if the request is rejected
+ */
 export async function serverSideApply(
   connection: KubeConnection,
   manifest: Manifest,

@@ -1,51 +1,73 @@
 /**
- * The component manager, after k0s's: it launches each component once those that it waits for are ready, takes a
- * changed list while it runs, and stops all in reverse order of their dependencies. It does not know what a component
- * is or where it runs; restarting a process is up to its instance.
+ * The component manager, modeled on that of k0s. It launches each component once its dependencies are ready, accepts
+ * changes to the list of components while running, and stops components in reverse dependency order. It is independent
+ * of what a component does and where it runs. Restarting a crashed process is the job of the component's instance.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Clock, OperatingError, allEnded } from '@flotilla/base';
 
-/** Dependencies are given by kind and cover every component of that kind, if there is any. They must not form a cycle. */
+/**
+ * A component as the manager sees it. Dependencies are listed by kind and refer to all components of that kind, of
+ * which there may be none. Dependencies must not form a cycle.
+ */
 export interface ManagedComponent {
-  /** Unique among those of its kind. Users choose some names, so a node may be called like another component. */
+  /**
+   * The component's name, which is unique only within its kind. Users choose some names, so a node can have the same
+   * name as another component.
+   */
   readonly name: string;
   readonly kind: string;
-  /** The component starts once these are ready, and stops before them. */
+  /** The kinds that must be ready before this component starts. This component also stops before them. */
   readonly waitsFor: readonly string[];
-  /** The component stops before these, but starts without waiting for them because it retries on its own. */
+  /**
+   * The kinds that this component uses but does not wait for at startup, because it retries until they are available.
+   * This component stops before them.
+   */
   readonly uses: readonly string[];
-  /** Shutdown grace period, in addition to whatever its dependents did not use of theirs. */
+  /** The component's shutdown grace period. Any grace time that its dependents did not use is added to it. */
   readonly stopGraceMs: number;
 }
 
 export interface ComponentInstance {
-  /** Resolves when it serves for the first time; rejects if it never will. */
+  /** Resolves when the component first becomes ready. Rejects if it fails to start. */
   readonly ready: Promise<void>;
-  /** Stops it, by force after `graceMs` where that is possible. It may still be starting. */
+  /**
+   * Stops the component, and kills it after `graceMs` if that is possible. May be called while the component is still
+   * starting.
+   */
   close(graceMs: number): Promise<void>;
 }
 
 export interface ComponentManager<Plan, Instance> {
   /**
-   * Replaces the list. A component that is no longer listed stops; one whose plan changed stops and starts again, and
-   * its dependents keep running.
+   * Replaces the list of components. A component that is no longer listed is stopped. A component whose plan has
+   * changed is restarted, while its dependents keep running.
    */
   apply(plans: readonly Plan[]): void;
   /**
-   * Resolves when all components of these kinds are ready. Default: of all kinds.
-   * @throws the error of any listed component that failed to start; OperatingError `COMPONENT_STOPPED` after `close`
+   * Resolves when all components of the given kinds are ready. Default: all kinds.
+   * @throws the error of any component in the manager's list that failed to start
+   * @throws OperatingError `COMPONENT_STOPPED` if `close` has been called
    */
   ready(kinds?: readonly string[]): Promise<void>;
-  /** In the order of the list. A component that still waits has no instance. */
+  /**
+   * All components, in the order passed to `apply`. A component that is still waiting for its dependencies has no
+   * instance.
+   */
   readonly components: readonly { readonly plan: Plan; readonly instance: Instance | undefined }[];
-  /** Stops every component, even if some fail to. Idempotent. @throws the first failure */
+  /**
+   * Stops every component, even if stopping some of them fails. Idempotent.
+   * @throws the first error from stopping a component
+   */
   close(): Promise<void>;
 }
 
 export interface ComponentManagerOptions<Plan, Instance> {
   readonly launch: (plan: Plan) => Instance;
-  /** Called before the component's dependents launch, so that it can `apply` new plans for them. */
+  /**
+   * Called when a component becomes ready, before its dependents are launched, so that the callback can `apply` updated
+   * plans for them.
+   */
   readonly onReady: (plan: Plan, instance: Instance) => void;
   readonly clock: Clock;
 }
@@ -63,7 +85,10 @@ export function createComponentManager<Plan extends ManagedComponent, Instance e
 ): ComponentManager<Plan, Instance> {
   const { launch, onReady, clock } = options;
   let slots: readonly Slot<Plan, Instance>[] = [];
-  /** Components whose old instance is still stopping. It may hold ports and files that its successor needs. */
+  /**
+   * The IDs of components whose old instance is still stopping. The new instance must wait, because the old one may
+   * still hold ports and files.
+   */
   const stopping = new Set<string>();
   const retirements: Promise<void>[] = [];
   const waiters = new Set<() => void>();
@@ -97,7 +122,7 @@ export function createComponentManager<Plan extends ManagedComponent, Instance e
     if (!instance) return;
     stopping.add(idOf(plan));
     const closed = instance.close(plan.stopGraceMs);
-    // `close` reports a failure.
+    // Keep the promise so that the manager's `close` reports the error if this stop fails.
     retirements.push(closed);
     const release = (): void => {
       stopping.delete(idOf(plan));
@@ -139,8 +164,9 @@ export function createComponentManager<Plan extends ManagedComponent, Instance e
 }
 
 /**
- * Stops each component as soon as its dependents have stopped. Deadlines add up along the dependencies: with 1,900 ms for
- * a kubelet and 400 ms for the API server, the API server is killed 2,300 ms from now, however early the kubelet exited.
+ * Stops each component as soon as its dependents have stopped. Grace periods accumulate along the dependency chain:
+ * with 1,900 ms for a kubelet and 400 ms for the API server, the API server is killed 2,300 ms from now, no matter how
+ * early the kubelet exited.
  */
 function stopInReverse(
   slots: readonly Slot<ManagedComponent, ComponentInstance>[],

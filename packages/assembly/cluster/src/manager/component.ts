@@ -1,4 +1,7 @@
-/** A component is a function from typed options to something that runs. A daemon can also be run from the command line. */
+/**
+ * Defines the interfaces of components and daemons, and starts them. A component is started from typed options. A
+ * daemon is a component that can also be run from the command line.
+ */
 import type { Server } from 'node:net';
 import type { AddonSwitch } from '@flotilla/api';
 import type { ApiClient, ApiClientOptions } from '@flotilla/api-client';
@@ -22,26 +25,38 @@ import type { Accept } from './hand-over.ts';
 
 /** A component that always runs in the supervisor's process. */
 export interface Component<Options> {
-  /** @throws OperatingError whose message says what to do */
+  /**
+   * Starts the component.
+   * @throws OperatingError with advice for the user if the component cannot start
+   */
   start(options: Options, context: ComponentContext): Promise<Started>;
 }
 
-/** A component that can have a process of its own: `flotilla NAME`. Its options are the values of its flags. */
+/** A component that can run as a separate process with `flotilla NAME`. Its options are the values of its flags. */
 export interface Daemon<Table extends OptionTable = OptionTable> {
   readonly flags: Table;
-  /** Prefix of the environment variables that stand in for flags. Default: the environment is not read. */
+  /** Prefix of the environment variables that can be used instead of flags. Default: the environment is not read. */
   readonly envPrefix?: string;
-  /** @throws OperatingError whose message says what to do */
+  /**
+   * Starts the daemon.
+   * @throws OperatingError with advice for the user if the daemon cannot start
+   */
   start(options: OptionValues<Table>, context: ComponentContext): Promise<StartedDaemon>;
-  /** Returns the flags that a config file stands for, as `--name=value`. A later one overrides an earlier one, and the command line overrides all. */
+  /**
+   * Converts the daemon's config file to flags of the form `--name=value`. A later flag overrides an earlier one, and
+   * command-line flags override all of them.
+   */
   configFlags?(options: OptionValues<Table>, context: ComponentContext): Promise<readonly string[]>;
-  /** Tunes V8. Called once the daemon serves, and only if it has a process of its own. */
+  /** Tunes V8 for this daemon. Called once the daemon is ready, and only if it runs as a separate process. */
   readonly tuneProcess?: () => void;
 }
 
 export type AnyComponent = Daemon | Component<never>;
 
-/** The options that a plan may give a component. A daemon's have defaults. */
+/**
+ * The type of the options that a plan can pass to a component. A daemon's options are all optional, because its flags
+ * have defaults.
+ */
 export type OptionsOf<C> =
   C extends Daemon<infer Table> ? Partial<OptionValues<Table>> : C extends Component<infer Options> ? Options : never;
 
@@ -50,11 +65,17 @@ export interface ComponentContext {
   readonly clock: Clock;
   /** Creates the component's logger. Default level: `info`. */
   readonly logger: (level?: LogLevel) => Logger;
-  /** Empty in a daemon's own process. */
+  /** Objects shared by other components in the same process. Empty if the daemon runs as a separate process. */
   readonly shared: Shared;
-  /** Finds a daemon of the same supervisor by name. Undefined unless it is ready. */
+  /**
+   * Returns the acceptor through which connections are handed to the named daemon of the same supervisor. Returns
+   * undefined if that daemon is not ready.
+   */
   readonly acceptorOf?: ((name: string) => Acceptor | undefined) | undefined;
-  /** Tells the user of a local cluster what is stuck, as a sentence without a full stop; undefined when it no longer is. */
+  /**
+   * Shows the user of a local cluster what the component is stuck on. Pass a sentence without a final period, or
+   * undefined once the problem is resolved.
+   */
   readonly onProblem?: ((problem: string | undefined) => void) | undefined;
   /** Makes the supervisor start or stop a daemon that runs on demand. The demand outlives the component that has set it. */
   readonly setDemand?: ((demand: Demand) => void) | undefined;
@@ -66,17 +87,23 @@ export interface Demand {
   readonly isNeeded: boolean;
 }
 
-/** A component that has started. One that only did a job has nothing to close. */
+/** The result of starting a component. A component that only performs a one-time job has no `close`. */
 export interface Started extends Partial<Running> {
-  /** Resolves when the component serves. Absent if it already does. */
+  /** Resolves when the component is ready. Absent if the component is ready as soon as `start` returns. */
   readonly ready?: Promise<void> | undefined;
-  /** Time that its options allow for a graceful shutdown. Default: 0. */
+  /** How many milliseconds the component's options allow for a graceful shutdown. Default: 0. */
   readonly shutdownMs?: number | undefined;
-  /** Ends the daemon's work gracefully, however long that takes. Called before `close` when a signal stops its process. */
+  /**
+   * Finishes the daemon's work gracefully, without a time limit. Called before `close` when the daemon's process is
+   * stopped by a signal.
+   */
   readonly prepareToClose?: (() => Promise<void>) | undefined;
-  /** Resolves when it has replaced the cluster's certificates on disk. */
+  /** Resolves when the component has renewed the cluster's certificates on disk. */
   readonly renewed?: Promise<void> | undefined;
-  /** Calls the listener once the cluster's add-on settings are known, and after each change. Call it only once. */
+  /**
+   * Registers a listener that is called when the cluster's add-on settings are first read and after each change.
+   * Register only one listener.
+   */
   readonly followAddons?: ((listener: (isEnabled: (addon: AddonSwitch) => boolean) => void) => void) | undefined;
   /** Present in a daemon to which its parent process hands connections. */
   readonly accept?: Accept | undefined;
@@ -86,7 +113,10 @@ export interface Started extends Partial<Running> {
 
 export type StartedDaemon = Started & Running;
 
-/** Data that is known only once a component runs. The plans of the components that wait for it may use it. */
+/**
+ * Values that are known only after a component has started. They can be used in the plans of the components that wait
+ * for it.
+ */
 export interface Outputs {
   /** Client URLs of the in-memory store. */
   readonly storeEndpoints?: readonly string[];
@@ -96,51 +126,57 @@ export interface Outputs {
 }
 
 export interface NamespacesOutput {
-  /** The init process of the cluster namespaces. */
+  /** PID of the init process of the cluster namespaces. */
   readonly pid: number;
-  /** Whether the nodes can write rules of nftables. */
+  /** Whether the nodes can write nftables rules. */
   readonly hasNftables: boolean;
   /** Socket of the HTTP CONNECT proxy through which kubelets reach image registries. */
   readonly registryProxy: string;
-  /** Arguments of `nsenter` for the network between the nodes. */
+  /** The `nsenter` arguments for entering the network namespace that connects the nodes. */
   readonly enterGateway: readonly string[];
-  /** Returns the arguments of `nsenter` for a node's network. */
+  /** Returns the `nsenter` arguments for entering a node's network namespace. */
   readonly enterNode: (name: string) => readonly string[];
 }
 
-/** Live objects that a component lends to those in its process that wait for it. */
+/** Live objects that a component shares with the components in the same process that depend on it. */
 export interface Shared {
   readonly admin?: AdminClients;
   readonly clusterNetwork?: {
-    /** Dials pods and nodes. */
+    /** Opens connections to pods and nodes. */
     readonly access: NetworkAccess;
-    /** The listener inside the cluster namespaces at which nodes and pods reach the API. */
+    /** The listener inside the cluster namespaces through which nodes and pods reach the API server. */
     readonly apiListener: Server;
-    /** Listens in the network from which the API servers dial. */
+    /** Opens a listener in the network namespace in which the API servers make their outgoing connections. */
     listen(target: DialTarget): Promise<Server>;
-    /** A limit on pods on this machine, with its remedy, as a sentence without a full stop. */
+    /** Describes what pods cannot do on this machine and how to fix that, as a sentence without a final period. */
     readonly limitation: string | undefined;
-    /** Creates the networks of those nodes that have none yet. */
+    /** Creates the network of each given node that does not have one yet. */
     addNodes(nodes: readonly NetworkNode[]): Promise<void>;
     /** Replaces the nodes' routes to Service ranges. */
     routeServiceCidrs(cidrs: readonly string[]): Promise<void>;
-    /** Lets pods reach the ingress controller at its loopback addresses. It does nothing without nftables. */
+    /**
+     * Adds rules that let pods reach the ingress controller, which listens on loopback addresses. Does nothing if
+     * nftables is unavailable.
+     */
     routeIngress(routes: IngressRoutes): Promise<void>;
   };
 }
 
 /** Clients with the administrator's credentials. */
 export interface AdminClients {
-  /** Another object after the certificates have been renewed. */
+  /** The API server's URL and the credentials. The object is replaced when the certificates are renewed. */
   readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
   readonly api: ApiClient;
-  /** Another client after the certificates have been renewed. */
+  /** The store client. It is replaced by a new client when the certificates are renewed. */
   readonly etcd: EtcdClient;
-  /** The client address of each member. */
+  /** The client endpoint of each store member. */
   readonly endpoints: readonly string[];
 }
 
-/** Returns a value that a component's dependencies have provided. @throws Error if its plan does not wait for them */
+/**
+ * Returns a value that one of the component's dependencies should have provided.
+ * @throws Error if the value is missing because the component's plan does not wait for its provider
+ */
 export function requireProvided<T>(value: T | undefined, what: string): T {
   if (value === undefined) throw new Error(`${what} is missing: the component must wait for its provider`);
   return value;
@@ -151,24 +187,37 @@ export function adminApi({ shared }: ComponentContext): ApiClient {
 }
 
 export interface ComponentInput {
-  /** From a plan. With them, environment variables are not read: one that is meant for somebody's etcd must not reach our members. */
+  /**
+   * The options from the component's plan. If they are set, environment variables are ignored, so that an `ETCD_`
+   * variable meant for another etcd cannot affect the store members.
+   */
   readonly options?: object | undefined;
-  /** Flags. They override `options`, except that a flag with `addsToPlan` adds to its list. */
+  /**
+   * Command-line flags. They override `options`, except that a list flag with `addsToPlan` is appended to the planned
+   * list.
+   */
   readonly argv: readonly string[];
 }
 
-/** @throws OperatingError `INVALID_OPTIONS`, and whatever the component throws */
+/**
+ * Starts a component or a daemon. Errors from its `start` are rethrown.
+ * @throws OperatingError `INVALID_OPTIONS` if the options or flags are invalid
+ */
 export async function startComponent(
   component: AnyComponent,
   input: ComponentInput,
   context: ComponentContext,
 ): Promise<Started> {
-  // The catalog has checked the plan's options against the component's type.
+  // The cast is safe because the catalog's types check the plan's options against the component's type.
   if (!('flags' in component)) return await component.start(input.options as never, context);
   return await startDaemon(component, input, context);
 }
 
-/** @throws OperatingError `INVALID_OPTIONS`, and whatever the daemon throws */
+/**
+ * Starts a daemon with its options merged from the plan, its config file and the flags. Errors from its `start` are
+ * rethrown.
+ * @throws OperatingError `INVALID_OPTIONS` if the options or flags are invalid
+ */
 export async function startDaemon(
   daemon: Daemon,
   input: ComponentInput,
@@ -188,7 +237,10 @@ const flagNameOf = (word: string): string => word.replace(/^--?|=.*/gs, '');
 const hasFlag = (argv: readonly string[], name: string): boolean =>
   argv.some((word) => word.startsWith('-') && flagNameOf(word) === name);
 
-/** Combines defaults, planned options and flags. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Merges a daemon's defaults, planned options and flags into its final options.
+ * @throws OperatingError `INVALID_OPTIONS` if an option is unknown or invalid
+ */
 export function daemonOptions<Table extends OptionTable>(
   { flags: table, envPrefix }: Pick<Daemon<Table>, 'flags' | 'envPrefix'>,
   { options, argv }: ComponentInput,
@@ -227,7 +279,10 @@ function isLogLevel(value: string): value is LogLevel {
   return logLevels.some((level) => level === value);
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Parses the value of `--log-level`.
+ * @throws OperatingError `INVALID_OPTIONS` if the value is not a log level
+ */
 export function parseLogLevel(value: string): LogLevel {
   if (!isLogLevel(value)) throw new OperatingError('INVALID_OPTIONS', `--log-level: "${value}" is not a log level`);
   return value;

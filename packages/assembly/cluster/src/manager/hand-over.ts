@@ -1,16 +1,25 @@
-/** Passes connections from the supervisor to a daemon over their IPC channel. The daemon answers each message, in order. */
+/**
+ * Passes accepted connections from the supervisor to a daemon over their IPC channel. The daemon acknowledges each
+ * message, in order.
+ */
 import { Socket } from 'node:net';
 import { type Clock, isRecord } from '@flotilla/base';
 import type { ChildProcess } from '@flotilla/base/child-process';
 import type { Acceptor } from '@flotilla/network';
 
-/** Serves a connection that was accepted elsewhere. Returns false, without touching it, if the daemon is closing. */
+/**
+ * Serves a connection that another process or component has accepted. If the daemon is closing, returns false and
+ * leaves the socket untouched.
+ */
 export type Accept = (...args: Parameters<Acceptor['accept']>) => boolean;
 
-/** Node drops a message whose socket finds no free descriptor. The answer to a ping after this time shows the gap. */
+/**
+ * How long to wait for a handed-over socket to be acknowledged before sending a ping. Node silently drops the message
+ * if the daemon has no free file descriptor, and the reply to the ping reveals that loss.
+ */
 const lossCheckMs = 1000;
 
-/** The supervisor's side. */
+/** Creates the supervisor's side of the handover, which sends sockets to a child process. */
 export function createChildAcceptor(child: ChildProcess, clock: Clock): Acceptor {
   const unanswered = new Map<number, (isAccepted: boolean) => void>();
   let nextId = 0;
@@ -24,14 +33,15 @@ export function createChildAcceptor(child: ChildProcess, clock: Clock): Acceptor
   child.on('message', (value) => {
     if (isRecord(value) && value['type'] === 'answer') settleUpTo(Number(value['id']), value['isAccepted'] === true);
   });
-  // Node delays `disconnect` for as long as a socket is on its way.
+  // Listen for `exit` instead of `disconnect`, because Node delays `disconnect` while a socket is in transit.
   child.once('exit', () => settleUpTo(Infinity, false));
   const ask = (message: object, socket?: Socket): Promise<boolean> =>
     new Promise((resolve) => {
       if (!child.connected || child.exitCode !== null || child.signalCode !== null) return resolve(false);
       const id = nextId++;
       unanswered.set(id, resolve);
-      // A write fails only if the daemon is exiting.
+      // Send errors are ignored: they occur only if the daemon is exiting, and the `exit` handler then settles the
+      // request.
       child.send({ ...message, id }, socket, { keepOpen: true }, () => undefined);
     });
   const ping = (): Promise<boolean> => ask({ type: 'ping' });
@@ -41,14 +51,17 @@ export function createChildAcceptor(child: ChildProcess, clock: Clock): Acceptor
       const lossCheck = clock.after(lossCheckMs, () => void ping());
       const isAccepted = await ask({ type: 'connection', ...details }, socket);
       lossCheck.cancel();
-      // This closes only our descriptor.
+      // This closes only the supervisor's file descriptor. The connection stays open in the daemon.
       if (isAccepted) socket.destroy();
       return isAccepted;
     },
   };
 }
 
-/** The daemon's side. It answers before it reads from a socket, so without an answer another daemon can have it. */
+/**
+ * Sets up the daemon's side of the handover. The daemon acknowledges a socket before reading from it, so the supervisor
+ * can safely pass an unacknowledged socket to another daemon.
+ */
 export function acceptFromSupervisor(accept: Accept): void {
   process.on('message', (value, handle) => {
     if (!isRecord(value) || value['id'] === undefined) return;
@@ -57,7 +70,7 @@ export function acceptFromSupervisor(accept: Accept): void {
     const details = { ...(typeof maxPerClient === 'number' && { maxPerClient }), ...(isTls === true && { isTls }) };
     const isAccepted = socket ? accept(socket, details) : type === 'ping';
     if (!isAccepted) socket?.destroy();
-    // Errors are ignored: the `disconnect` event reports a supervisor that is gone.
+    // Send errors are ignored, because the `disconnect` event already reports that the supervisor has exited.
     process.send?.({ type: 'answer', id, isAccepted }, undefined, {}, () => undefined);
   });
 }

@@ -1,14 +1,14 @@
 /**
- * A process that is kept running. Its states:
+ * Runs a child process and restarts it when it exits. The states are:
  *
  *   starting → ready → (exits) → waiting → starting → …       until closed
- *   starting → (exits by itself before it was ever ready)     → failed, for good
+ *   starting → (exits by itself before it was ever ready)     → failed, permanently
  *
- * A process that was killed by a signal is always restarted, unless `restart` is false. One that exits by itself before
- * it was ever ready has a problem that a restart won't fix (a port in use, a broken directory), so it fails the start,
- * unless `retriesStart` is set.
+ * A process that was killed by a signal is always restarted, unless `restart` is false. A process that exits by itself
+ * before it was ever ready has a problem that a restart will not fix, such as a port in use or a broken directory. Its
+ * start therefore fails, unless `retriesStart` is set.
  *
- * The child holds one end of an IPC channel. However this process dies, the channel closes and the child exits.
+ * The child holds one end of an IPC channel. No matter how the supervisor dies, the channel closes and the child exits.
  */
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -29,7 +29,10 @@ import { makeDirectory } from '../state/state-directory.ts';
 import type { Demand } from './component.ts';
 import { createChildAcceptor } from './hand-over.ts';
 
-/** The supervisor passes a plan's options as JSON in this flag, so that no value needs quoting. Users' flags follow it. */
+/**
+ * The flag in which the supervisor passes a component's planned options to the daemon. They are encoded as JSON, so no
+ * value needs quoting. The user's flags follow this flag.
+ */
 export const optionsFlag = '--planned-options=';
 
 /** Returns the argv that runs a daemon with these options. */
@@ -52,13 +55,16 @@ export type ProcessEvent =
   | { readonly type: 'ready'; readonly name: string; readonly restarts: number }
   | { readonly type: 'ended'; readonly name: string; readonly how: string; readonly againInMs: number | undefined };
 
-/** Lets a test end and start a process on purpose. */
+/** Lets a test kill and restart a supervised process. */
 export interface ProcessControl {
-  /** Sends SIGKILL, and resolves when the process is gone. It stays down until `restart`. */
+  /**
+   * Sends SIGKILL, and resolves when the process has exited. The process is not restarted until `restart` is called.
+   */
   kill(): Promise<void>;
   /**
    * Starts a process that is down, and resolves when it is ready.
-   * @throws OperatingError `COMPONENT_RUNNING`; `COMPONENT_FAILED` if it exits first
+   * @throws OperatingError `COMPONENT_RUNNING` if the process is not down, or `COMPONENT_FAILED` if it exits before it
+   *   is ready
    */
   restart(): Promise<void>;
 }
@@ -67,10 +73,12 @@ export interface SupervisedProcess {
   readonly control: ProcessControl;
   readonly spec: ProcessSpec;
   readonly state: ProcessState;
-  /** Undefined while the process is not running. */
+  /** The process ID. Undefined while the process is not running. */
   readonly pid: number | undefined;
   readonly restarts: number;
-  /** Hands connections to the process, which must call `acceptFromSupervisor`. Undefined unless it is ready. */
+  /**
+   * Hands connections to the process, which must call `acceptFromSupervisor`. Undefined while the process is not ready.
+   */
   readonly acceptor: Acceptor | undefined;
   /** Resolves when the process first becomes ready; rejects with `COMPONENT_FAILED` if it never will. */
   readonly ready: Promise<void>;
@@ -85,13 +93,13 @@ export interface SupervisedProcessOptions {
   readonly onEvent: (event: ProcessEvent) => void;
   /** Called when a component in the process has called its `setDemand`. */
   readonly setDemand?: ((demand: Demand) => void) | undefined;
-  /** Whether it is restarted when it exits. Default: true. */
+  /** Whether the process is restarted when it exits. Default: true. */
   readonly restart?: boolean;
-  /** Whether it is restarted when it exits before it was ever ready. Default: false. */
+  /** Whether the process is restarted even if it exits before it has ever been ready. Default: false. */
   readonly retriesStart?: boolean;
 }
 
-/** A process that ran this long has its backoff reset. */
+/** The restart backoff is reset once a process has run for this many milliseconds. */
 const steadyMs = 10_000;
 
 // oxlint-disable-next-line max-lines-per-function -- one state machine: start, watch, restart and stop
@@ -111,7 +119,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
   const ready = new Promise<void>((resolve, reject) => {
     settle = { resolve, reject };
   });
-  // A caller that only closes the process needs no second report of the failure.
+  // Prevent an unhandled rejection in case the caller only closes the process and never awaits `ready`.
   markHandled(ready);
 
   const run = (): void => {
@@ -122,7 +130,8 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     try {
       running = spawnLogged(spec);
     } catch (error) {
-      // A restart runs in a timer, where an error would end the supervisor.
+      // Throw only on the first start. A restart runs in a timer callback, where an exception would crash the
+      // supervisor.
       if (restarts === 0) throw error;
       return ended(`could not be run: ${errorMessageOf(error)}`, { bySignal: false, startedMs });
     }
@@ -139,7 +148,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
       settle.resolve();
       restarting?.resolve();
     });
-    // A child that could not be spawned has no exit event.
+    // A child that could not be spawned emits `error` but no `exit` event.
     running.on('error', (error) => ended(`could not be run: ${error.message}`, { bySignal: false, startedMs }));
     running.on('exit', (code, signal) => {
       const how = signal === null ? `ended with code ${code}` : `was killed (${signal})`;
@@ -224,7 +233,8 @@ function spawnLogged({ command, args, env, logFile }: ProcessSpec): ChildProcess
   );
   const log = logFile === undefined ? 'inherit' : openLog(logFile);
   try {
-    // A process group of its own: Ctrl-C in the terminal reaches only the supervisor, which stops all in order.
+    // `detached` gives the child a separate process group. Ctrl-C in the terminal then reaches only the supervisor,
+    // which stops the processes in order.
     return spawn(program, rest, { env, stdio: ['ignore', log, log, 'ipc'], detached: true });
   } finally {
     if (log !== 'inherit') closeSync(log);
@@ -232,7 +242,7 @@ function spawnLogged({ command, args, env, logFile }: ProcessSpec): ChildProcess
 }
 
 function openLog(logFile: string): number {
-  // Users delete logs to free their disk.
+  // Recreate the log directory if it is missing, because users delete it to free disk space.
   if (!existsSync(dirname(logFile)) && existsSync(dirname(dirname(logFile)))) makeDirectory(dirname(logFile));
   return openSync(logFile, 'a', 0o600);
 }
@@ -240,7 +250,8 @@ function openLog(logFile: string): number {
 async function endChild(child: ChildProcess, { clock, graceMs }: { clock: Clock; graceMs: number }): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) return;
   const gone = new Promise<void>((resolve) => child.once('exit', () => resolve()));
-  // The message tells the child that this SIGTERM has a deadline. Sending fails only if the child is exiting.
+  // The `close` message warns the child that SIGKILL will follow this SIGTERM. Send errors are ignored, because they
+  // only mean that the child is exiting.
   if (child.connected) child.send({ type: 'close' }, () => undefined);
   child.kill('SIGTERM');
   const late = clock.after(graceMs, () => child.kill('SIGKILL'));
@@ -248,17 +259,20 @@ async function endChild(child: ChildProcess, { clock, graceMs }: { clock: Clock;
   late.cancel();
 }
 
-/** `failed`: the child has failed and is about to exit; `message` is for the user. */
+/**
+ * A message from a child to its supervisor. `failed` means that the child is about to exit, and its `message` is shown
+ * to the user.
+ */
 type ChildMessage =
   | { readonly type: 'ready' }
   | { readonly type: 'failed'; readonly message: string }
   | ({ readonly type: 'demand' } & Demand);
 
-/** The child's side: sends to the supervisor, if this process has one. Resolves when the message is sent. */
+/** Sends a message from a child process to its supervisor, if it has one. Resolves when the message has been sent. */
 export function tellSupervisor(message: ChildMessage): Promise<void> {
   return new Promise((resolve) => {
     if (!process.send || !process.connected) return resolve();
-    // Errors are ignored: the `disconnect` event reports a supervisor that is gone.
+    // Send errors are ignored, because the `disconnect` event already reports that the supervisor has exited.
     process.send(message, undefined, {}, () => resolve());
   });
 }

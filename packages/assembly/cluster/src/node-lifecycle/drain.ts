@@ -1,15 +1,15 @@
-/** Empties a node as `kubectl drain --ignore-daemonsets --delete-emptydir-data --force` does. */
+/** Drains a node in the same way as `kubectl drain --ignore-daemonsets --delete-emptydir-data --force`. */
 import { type Node, type Pod, findCondition, isReady, nodes, pods } from '@flotilla/api';
 import { type ApiClient, evictPod, isTooManyRequests, keyOf, unlessNotFound } from '@flotilla/api-client';
 import { endAfter } from '@flotilla/base';
 import { type Check, type CommandContext, waitUntil } from '../wait-until.ts';
 
-/** Undefined if there is no such node. */
+/** Returns the Node with this name, or undefined if it does not exist. */
 export function findNode(api: ApiClient, name: string, signal: AbortSignal): Promise<Node | undefined> {
   return unlessNotFound(api.resource(nodes).get({ name }, { signal }));
 }
 
-/** Says why a node is not Ready; undefined if it is. */
+/** Returns the reason why a node is not Ready, or undefined if it is Ready. */
 export function whyNotReady(node: Node | undefined): string | undefined {
   if (isReady(node)) return undefined;
   const ready = findCondition(node, 'Ready');
@@ -23,9 +23,9 @@ async function podsOn(api: ApiClient, nodeName: string, signal: AbortSignal): Pr
 }
 
 /**
- * Cordons the node and evicts its pods, respecting PodDisruptionBudgets. It returns early when the node is not Ready,
- * because its pods would never terminate. A drain that fails is undone as far as it can be: the node is uncordoned.
- * @throws OperatingError `NOT_READY`, naming the pods that are left
+ * Cordons the node and evicts its pods, respecting PodDisruptionBudgets. Returns early if the node is not Ready,
+ * because its pods would never terminate. If the drain fails, the node's previous cordon state is restored.
+ * @throws OperatingError `NOT_READY`, listing the remaining pods, if the drain stops making progress
  */
 export async function drainNode(api: ApiClient, name: string, context: CommandContext): Promise<void> {
   const { clock, signal, report } = context;
@@ -38,7 +38,10 @@ export async function drainNode(api: ApiClient, name: string, context: CommandCo
   };
   report(`draining node ${name}`);
   await cordon(true);
-  /** The end of each terminating pod's grace period, by its uid. Until then the pod counts as making progress. */
+  /**
+   * The time at which each terminating pod's grace period ends, by pod UID. Until then, waiting for the pod counts as
+   * progress.
+   */
   const graceEndsMs = new Map<string | undefined, number>();
   const whatIsLeft: Check = async ({ measure, noteProgress }) => {
     if (whyNotReady(await measure(findNode(api, name, signal))) !== undefined) return undefined;
@@ -59,12 +62,18 @@ export async function drainNode(api: ApiClient, name: string, context: CommandCo
   );
 }
 
-/** A DaemonSet's pod would come back, and a mirror pod can't be evicted. */
+/**
+ * Returns true if a drain must evict this pod. DaemonSet pods are skipped because they would be recreated, and mirror
+ * pods because they cannot be evicted.
+ */
 function isDrained({ metadata: { ownerReferences = [] } }: Pod): boolean {
   return !ownerReferences.some(({ kind, controller }) => controller === true && ['DaemonSet', 'Node'].includes(kind));
 }
 
-/** @returns the pod's state, for a message */
+/**
+ * Requests the eviction of a pod, unless it is already terminating.
+ * @returns a description of the pod's state, for the progress message
+ */
 async function evict(api: ApiClient, pod: Pod, signal: AbortSignal): Promise<string> {
   const { namespace, name, deletionTimestamp } = pod.metadata;
   try {

@@ -1,3 +1,3 @@
-/** `@flotilla/cluster/node-lifecycle`: drains and removes nodes. */
+/** The entry point `@flotilla/cluster/node-lifecycle`. It exports the functions that drain and remove nodes. */
 export { drainNode, findNode, whyNotReady } from './drain.ts';
 export { type NodeMember, type NodeRemoval, deletePodsOn, removeNode, revokeNode } from './remove-node.ts';

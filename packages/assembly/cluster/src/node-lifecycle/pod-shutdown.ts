@@ -1,7 +1,7 @@
 /**
- * The client of a kubelet's shutdown socket, through which a supervisor or a command has the node's pods stopped while the
- * rest of the cluster still serves them. Both sides send lines of JSON. Any number of clients may follow one shutdown, and
- * each of them may cut it short. `components/node/kubelet-shutdown.ts` is the server.
+ * The client of a kubelet's shutdown socket. A supervisor or a command uses it to stop the node's pods while the rest
+ * of the cluster is still running. Both sides send newline-delimited JSON. Any number of clients can follow one
+ * shutdown, and any of them can have the remaining pods killed. The server is in `components/node/kubelet-shutdown.ts`.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
@@ -13,10 +13,16 @@ import { connectIfListening } from '@flotilla/linux';
 import type { StateDirectory } from '../state/state-directory.ts';
 import type { WaitMonitor } from '../wait-until.ts';
 
-/** `kill` starts no shutdown. It makes the present or the next one kill the pods without waiting. */
+/**
+ * A request from a client to the kubelet. `stop` starts a shutdown. `kill` does not; it makes the current or next
+ * shutdown kill the pods without waiting.
+ */
 export type ShutdownRequest = { readonly type: 'stop'; readonly marksNotReady: boolean } | { readonly type: 'kill' };
 
-/** During a shutdown the kubelet repeats `waiting`, and then sends one of the others. */
+/**
+ * A status message from the kubelet. During a shutdown it sends `waiting` repeatedly, followed by either `done` or
+ * `failed`.
+ */
 export type ShutdownStatus =
   | { readonly type: 'waiting'; readonly pods: readonly RunningPod[] }
   | { readonly type: 'done'; readonly killed: readonly string[] }
@@ -24,32 +30,33 @@ export type ShutdownStatus =
 
 export const shutdownSocketIn = (nodeDirectory: string): string => join(nodeDirectory, 'shutdown.sock');
 
-/** Returns the directory of each kubelet that has run on this state. */
+/** Returns the root directory of each kubelet that has ever run in this state directory. */
 export function nodeDirectories(state: StateDirectory): readonly string[] {
   return existsSync(state.node('')) ? readdirSync(state.node('')).map((name) => state.node(name)) : [];
 }
 
-/** How a command waits for pods to stop. */
+/** The options of a command that waits for pods to stop. */
 export interface PodWait {
   readonly clock: Clock;
-  /** Shows progress: a sentence without a full stop. */
+  /** Shows a progress message, which is a sentence without a final period. */
   readonly report: (text: string) => void;
-  /** Aborted to kill the pods that are still running. */
+  /** Abort this signal to kill the pods that are still running. */
   readonly kill: AbortSignal;
-  /** Tells the user how to abort `kill`. It is shown once, if the pods take a while. */
+  /** A message that explains to the user how to trigger `kill`. It is shown once, if the pods are slow to stop. */
   readonly killHint?: string | undefined;
-  /** For the waits that follow, until the processes have exited. */
+  /** Monitors the later waits for the cluster's processes to exit, after the pods have stopped. */
   readonly waits?: WaitMonitor | undefined;
 }
 
 export interface PodShutdown {
-  /** The directories in which no kubelet listens. */
+  /** The node directories in which no kubelet is listening on the shutdown socket. */
   readonly unreached: readonly string[];
   /** Asks the kubelets to stop their pods. */
   begin(options: { readonly marksNotReady: boolean }): void;
   /**
-   * Reports progress until each kubelet has stopped its pods, has exited, or has been silent for too long. Then it disconnects.
-   * @returns whether all kubelets that were reached have confirmed that their pods are stopped
+   * Reports progress until each kubelet has stopped its pods, has exited, or has timed out. Then disconnects from all
+   * kubelets.
+   * @returns true if every connected kubelet has confirmed that its pods have stopped
    */
   follow(): Promise<boolean>;
 }
@@ -60,10 +67,16 @@ interface KubeletConnection {
   heardMs: number;
 }
 
-/** Pods that stop faster than this are not mentioned, and the list of the others changes at most this often. */
+/**
+ * Minimum time between two reports of the pods that are still running. Pods that stop within this time are never
+ * reported.
+ */
 const reportPeriodMs = 1_000;
 const pollMs = 20;
-/** A kubelet that is silent for this long hangs. The user who has asked to kill the pods waits less. */
+/**
+ * How long a kubelet may send no status before it is considered hung. The limit is shorter once the user has asked to
+ * kill the pods.
+ */
 const silenceLimitMs = { waiting: 60_000, killing: 5_000 };
 const maxPodsShown = 8;
 
@@ -99,12 +112,12 @@ function readStatuses(socket: Socket, clock: Clock): KubeletConnection {
   const kubelet: KubeletConnection = { socket, status: undefined, heardMs: clock.monotonicMs() };
   createInterface({ input: socket })
     .on('line', (line) => {
-      // A kubelet that is killed may leave half a line.
+      // Ignore a final line without a newline, because a kubelet that was killed may have written only part of it.
       if (socket.readableEnded) return;
       kubelet.status = JSON.parse(line) as ShutdownStatus;
       kubelet.heardMs = clock.monotonicMs();
     })
-    // An error means that the kubelet has exited, which the closed socket shows.
+    // A read error means that the kubelet has exited. Destroying the socket is enough to end the wait for it.
     .on('error', () => socket.destroy());
   socket.on('error', () => socket.destroy());
   return kubelet;

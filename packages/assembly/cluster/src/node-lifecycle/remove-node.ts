@@ -1,4 +1,7 @@
-/** Removes a node from its cluster: the steps of `flotilla node remove` that every kind of cluster shares. */
+/**
+ * Removes a node from its cluster. This file has the steps of `flotilla node remove` that are common to all types of
+ * cluster.
+ */
 import { configMaps, nodeIdentityPlace, nodes, pods } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -10,22 +13,26 @@ export interface NodeRemoval {
   readonly name: string;
   /** Skips the drain of a node that is still Ready. */
   readonly force: boolean;
-  /** Called before anything changes, if the node has the data of claims. */
+  /**
+   * Asks the user for confirmation before anything is changed, if the node stores the data of PersistentVolumeClaims.
+   */
   readonly confirm: Confirm;
 }
 
-/** The member of the store that a node's machine may run. */
+/** Access to the store member that may be running on the node's machine. */
 export interface NodeMember {
   exists(): Promise<boolean>;
-  /** Rejects if the store can't spare the member. */
+  /** Rejects if the store cannot safely lose this member. */
   checkRemoval(): Promise<void>;
-  /** Does nothing if there is no such member. */
+  /** Removes the member from the store. Does nothing if there is no such member. */
   remove(): Promise<void>;
 }
 
 /**
- * Deletes the node's pods without waiting, StatefulSets' too: the user has said that the machine is gone.
- * @throws OperatingError `NODE_NOT_FOUND`, `NOT_CONFIRMED`, `NOT_READY`, and what `member` throws
+ * Drains a node, then removes its store member, its Node object and its identity. Remaining pods, including StatefulSet
+ * pods, are force-deleted, because the user has declared the machine gone. Errors from `member` are rethrown.
+ * @throws OperatingError `NODE_NOT_FOUND` if there is no such node, `NOT_CONFIRMED` if the user declines, or
+ *   `NOT_READY` if the drain fails
  */
 export async function removeNode(
   api: ApiClient,
@@ -36,7 +43,7 @@ export async function removeNode(
   const node = await findNode(api, name, signal);
   const hasMember = (await member?.exists()) ?? false;
   if (!node && !hasMember) {
-    // A join that was killed may have bound the name.
+    // Free the name anyway, because an interrupted `join` may have reserved it without creating a Node.
     await revokeNode(api, name);
     throw new OperatingError('NODE_NOT_FOUND', `there is no node ${name}: see \`flotilla get nodes\``);
   }
@@ -48,13 +55,16 @@ export async function removeNode(
   await deletePodsOn(api, name, signal);
 }
 
-/** Deletes a Node and its identity, if they exist. Its keys are refused from then on, and its name is free. */
+/**
+ * Deletes a Node and its identity ConfigMap, if they exist. From then on the node's keys are rejected, and its name can
+ * be reused.
+ */
 export async function revokeNode(api: ApiClient, name: string): Promise<void> {
   await unlessNotFound(api.resource(nodes).delete({ name }));
   await unlessNotFound(api.resource(configMaps).delete(nodeIdentityPlace(name)));
 }
 
-/** Deletes the pods of a node that is gone, without waiting for its kubelet. */
+/** Force-deletes the pods of a removed node, without waiting for its kubelet. */
 export async function deletePodsOn(api: ApiClient, nodeName: string, signal: AbortSignal): Promise<void> {
   const { items } = await api.resource(pods).list({ fieldSelector: `spec.nodeName=${nodeName}`, signal });
   for (const { metadata } of items) {

@@ -1,15 +1,20 @@
-/** The rights of an add-on's controller, and those that the built-in roles `view` and `edit` gain on its kind. */
+/**
+ * Builds the RBAC objects of an add-on: the permissions of its controller, and the permissions on its custom kind that
+ * are added to the built-in `view` and `edit` roles.
+ */
 import { clusterRoles, type rbacV1, roleBindings, roles } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 import { type WantedObject, grantClusterRole, userSubject } from './wanted-objects.ts';
 
 interface AddonRights {
-  /** The controller's user, and the name of its roles. */
+  /** The controller's user name, which is also used as the name of its roles. */
   readonly name: string;
   readonly electionName: string;
-  /** The controller's rights, apart from those for its election. */
+  /** The controller's RBAC rules, excluding those for leader election. */
   readonly controllerRules: readonly rbacV1.PolicyRule[];
-  /** Default: `view` and `edit` gain nothing. */
+  /**
+   * The add-on's custom kind, to which the `view` and `edit` roles get access. Default: these roles are not extended.
+   */
   readonly kind?: Pick<ResourceType, 'group' | 'plural'>;
 }
 

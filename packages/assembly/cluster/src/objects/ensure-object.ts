@@ -1,18 +1,22 @@
-/** Keeps the objects that a cluster writes for itself. */
+/** Creates the API objects that the cluster itself needs, and restores them when they are deleted or modified. */
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { type Running, allEnded, createTaskGroup, isRecord, errorMessageOf, sleep } from '@flotilla/base';
 import { type ComponentContext, adminApi } from '../manager/component.ts';
 import type { WantedObject } from './wanted-objects.ts';
 
-/** Objects that somebody has deleted or edited are back after this long. */
+/** The interval between reconciliations. A deleted or edited object is restored within this time. */
 const resyncMs = 60_000;
 const [firstRetryMs, lastRetryMs] = [250, 8_000];
-/** A webhook that does not answer takes up to 30 s to refuse a write. */
+/**
+ * How long startup waits for the first attempt. The wait is limited because an unresponsive webhook can delay a write
+ * by up to 30 s.
+ */
 const firstAttemptMs = 5_000;
 
 /**
- * Reconciles objects until it is closed. Resolves after the first attempt, and never rejects: a webhook or a policy that
- * refuses them must not keep the cluster from starting, or nobody could delete it.
+ * Keeps reconciling the objects until the returned handle is closed. Resolves after the first attempt, and never
+ * rejects. If a webhook or policy that rejects the objects could block the cluster's startup, nobody could delete that
+ * webhook or policy.
  */
 export function keepObjects(objects: readonly WantedObject[], context: ComponentContext): Promise<Running> {
   const api = adminApi(context);
@@ -24,7 +28,7 @@ export function keepObjects(objects: readonly WantedObject[], context: Component
   return keepReconciled((signal) => allEnded(objects.map((one) => keep(one, signal))), context);
 }
 
-/** Like `keepObjects`, for any writes. What `reconcile` throws is shown to the user. */
+/** Like `keepObjects`, but repeats an arbitrary `reconcile` function. Its errors are shown to the user. */
 export async function keepReconciled(
   reconcile: (signal: AbortSignal) => Promise<unknown>,
   { clock, onProblem }: ComponentContext,
@@ -44,7 +48,7 @@ export async function keepReconciled(
   return group;
 }
 
-/** Creates the object, or gives it the wanted fields again. */
+/** Creates the object if it is missing, or restores its desired fields if they have changed. */
 export async function ensureObject(
   api: ApiClient,
   { type, object, isEditable, immutable = {} }: WantedObject,
@@ -55,7 +59,7 @@ export async function ensureObject(
   if (present && (isEditable === true || includes(present, object))) return;
   const body = { apiVersion: type.apiVersion, kind: type.kind, ...object };
   if (present && !includes(present, immutable)) {
-    // The old object stays unless admission accepts its replacement.
+    // Do a dry run first, so that the old object is deleted only if admission would accept its replacement.
     await resource.create(body, { dryRun: true, signal }).catch((error: unknown) => {
       if (!isAlreadyExists(error)) throw error;
     });

@@ -1,8 +1,10 @@
-/** The default StorageClass, which every kind of cluster creates while the add-on `storage` is enabled. */
+/** Defines the default StorageClass, which every type of cluster creates while the `storage` add-on is enabled. */
 import { localProvisioner, storageClasses } from '@flotilla/api';
 import type { WantedObject } from './wanted-objects.ts';
 
-/** Its volumes are directories. An existing class is left as it is. */
+/**
+ * The StorageClass `standard`, whose volumes are local directories. An existing class with this name is not modified.
+ */
 export const defaultStorageClass: WantedObject = {
   type: storageClasses,
   object: {

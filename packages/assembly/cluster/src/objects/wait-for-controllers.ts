@@ -1,15 +1,19 @@
-/** Waits for something that the controllers of a cluster do, which may run on another machine. */
+/** Waits for the result of work done by the cluster's controllers, which may run on another machine. */
 import { ApiError, configMaps } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { type WaitContext, waitFor } from '../wait-until.ts';
 
-/** Anybody may read this ConfigMap, or learn that it does not exist. */
+/**
+ * The ConfigMap that is read to measure the API server's latency. Any user is allowed to request it, even if it does
+ * not exist.
+ */
 const clusterInfo = { namespace: 'kube-public', name: 'cluster-info' };
 
 /**
- * The controllers show no progress, but they share their machine with an API server. So the wait lasts longer while that is slow.
- * @param missing a clause that says what the controllers have not done yet
- * @throws what `waitFor` throws
+ * Waits for `work`, which depends on the controllers. The controllers report no progress, but they run on the same
+ * machine as an API server, so the timeout is extended while the API server responds slowly. Throws the same errors as
+ * `waitFor`.
+ * @param missing a clause that describes what the controllers have not done yet
  */
 export function waitForControllers<T>(
   context: WaitContext & { readonly api: ApiClient },
@@ -21,7 +25,7 @@ export function waitForControllers<T>(
       .resource(configMaps)
       .get(clusterInfo, { signal })
       .catch((error: unknown) => {
-        // A refusal is an answer too.
+        // A 4xx error is ignored, because it still shows that the API server responds.
         if (!(error instanceof ApiError) || error.code >= 500) throw error;
       });
   let isFirstRound = true;
@@ -29,7 +33,7 @@ export function waitForControllers<T>(
     context,
     work,
     async ({ measure }, signal) => {
-      // Most waits are over before the second round, and then cost no request.
+      // Skip the request in the first round, because most waits end before the second round.
       if (!isFirstRound) await measure(askServer(signal));
       isFirstRound = false;
       return missing;

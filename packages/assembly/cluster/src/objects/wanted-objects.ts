@@ -1,13 +1,16 @@
-/** The description of an object that a cluster keeps for itself, and builders for roles and their bindings. */
+/**
+ * Defines `WantedObject`, the desired state of an API object that the cluster itself needs, and functions that build
+ * ClusterRoles and their bindings.
+ */
 import { type KubeObject, clusterRoleBindings, clusterRoles, type rbacV1 } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 
 export interface WantedObject {
   readonly type: ResourceType & { readonly apiVersion: string };
   readonly object: Pick<KubeObject, 'metadata'> & Readonly<Record<string, unknown>>;
-  /** Whether administrators may edit it: it is then only created. */
+  /** Whether administrators may edit the object. If so, it is created when missing but never updated. */
   readonly isEditable?: boolean;
-  /** Those of its fields that no update can change. An object that differs in them is deleted first. */
+  /** The object's immutable fields. An existing object with other values in these fields is deleted and recreated. */
   readonly immutable?: object;
 }
 
@@ -21,7 +24,7 @@ export function bindClusterRole(name: string, role: string, subject: rbacV1.Subj
   return { type: clusterRoleBindings, object: { metadata: { name }, roleRef, subjects: [subject] } };
 }
 
-/** A ClusterRole and its binding. */
+/** Returns a ClusterRole with these rules, and a ClusterRoleBinding that grants it to `subject`. */
 export function grantClusterRole(
   name: string,
   subject: rbacV1.Subject,

@@ -18,7 +18,10 @@ export interface ClusterView {
   readonly elections: readonly ElectionStatus[];
   readonly nodes: readonly { readonly name: string; readonly ready: boolean }[];
   readonly pods: readonly PodView[];
-  /** The number of nodes or pods, if there are too many to follow. Their list is then empty. */
+  /**
+   * The number of nodes or pods, set only if there are too many to watch individually. The corresponding list is then
+   * empty.
+   */
   readonly counted?: { readonly nodes?: number | undefined; readonly pods?: number | undefined };
   /** Whether the API server answered. */
   readonly apiAnswers: boolean;
@@ -33,7 +36,7 @@ export interface PodView {
   readonly address: string;
 }
 
-/** The timeout is long, so that a busy machine does not look dead. */
+/** The request timeout. It is generous so that a component on a busy machine is not shown as down. */
 const limits = { timeoutMs: 3000 };
 
 export type ReadObjects = (signal: AbortSignal) => Promise<Pick<ClusterView, 'nodes' | 'pods' | 'counted'>>;
@@ -49,9 +52,9 @@ function listObjects(api: ApiClient): ReadObjects {
 }
 
 export interface Readers {
-  /** Default: lists all nodes and pods. */
+  /** Reads the nodes and pods. Default: lists all of them from the API server. */
   readonly objects?: ReadObjects;
-  /** Default: asks over a new connection. */
+  /** Reads the state of the leader elections. Default: opens a new connection for each read. */
   readonly elections?: ElectionReader['read'];
 }
 
@@ -73,7 +76,7 @@ async function observeMember(etcd: EtcdClient, endpoint: string, signal: AbortSi
     const status = leader === 0n ? 'no leader' : leader === header.memberId ? 'leader' : 'follower';
     return { endpoint, status, term: header.raftTerm, revision: header.revision };
   } catch (error) {
-    // The member's log has the reason. The view only shows the member as down.
+    // The error is dropped because the view shows only that the store member is down. The member's log has the reason.
     if (!(error instanceof Error)) throw error;
     return { endpoint, status: 'down', term: 0, revision: 0 };
   }

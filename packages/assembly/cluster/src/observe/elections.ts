@@ -1,4 +1,4 @@
-/** Asks an API server who leads each election. */
+/** Reads the current leader of each leader election from an API server. */
 import type { ElectionReport, ElectionStatus } from '@flotilla/api';
 import { openRestConnection, readText } from '@flotilla/api-client/rest';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
@@ -7,8 +7,9 @@ import type { AdminClients } from '../manager/component.ts';
 
 export interface ElectionReader {
   /**
-   * Returns no elections if the server is not Flotilla's.
-   * @throws OperatingError `API_UNREACHABLE`, `ELECTIONS_UNREADABLE`
+   * Returns the status of all leader elections, or an empty list if the API server is not Flotilla's.
+   * @throws OperatingError `API_UNREACHABLE` if the server cannot be reached, or `ELECTIONS_UNREADABLE` if it returns
+   *   an error
    */
   readonly read: (signal: AbortSignal) => Promise<readonly ElectionStatus[]>;
   readonly close: () => void;
@@ -29,21 +30,24 @@ export function openElectionReader(access: AdminClients['access']): ElectionRead
   };
 }
 
-/** Like `ElectionReader.read`, over a connection of its own. */
+/** Reads the status of all leader elections once, over a temporary connection. */
 export function readElections(access: AdminClients['access'], signal: AbortSignal): Promise<readonly ElectionStatus[]> {
   const reader = openElectionReader(access);
   return reader.read(signal).finally(reader.close);
 }
 
 interface FollowOptions {
-  /** Called when a candidate of a fenced election comes, goes or disconnects. */
+  /** Called when a candidate joins, leaves or disconnects from a fenced leader election. */
   readonly onChange: () => void;
   readonly clock: Clock;
-  /** Must be aborted before `close` is called. */
+  /** Stops the watch. It must be aborted before `close` is called. */
   readonly signal: AbortSignal;
 }
 
-/** A reader for a program that stays: it tells when to read again, and takes over the administrator's renewed certificates. */
+/**
+ * Returns an election reader for a long-running program. It calls `onChange` when the elections should be read again,
+ * and picks up the administrator's renewed certificates.
+ */
 export function followElections(
   admin: AdminClients,
   { onChange, clock, signal }: FollowOptions,
@@ -57,7 +61,8 @@ export function followElections(
           if (type === 'events') onChange();
         }
       } catch (error) {
-        // The store was compacted, or the client was replaced. Either way a change may have been missed.
+        // The watch failed because of a compaction or because the client was replaced. Report a change, since one may
+        // have been missed.
         if (!(error instanceof Error)) throw error;
         onChange();
       }

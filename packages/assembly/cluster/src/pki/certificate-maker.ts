@@ -1,4 +1,7 @@
-/** Issues certificates on a worker thread. A first start needs fifteen or more, which take as long as starting an API server. */
+/**
+ * Issues certificates on a worker thread. The first start of a cluster needs fifteen or more certificates, and issuing
+ * them takes as long as starting an API server.
+ */
 import { on } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { ClusterCertificatesOptions } from './cluster-certificates.ts';
@@ -6,14 +9,17 @@ import type { ClusterCertificatesOptions } from './cluster-certificates.ts';
 interface Thread {
   readonly worker: Worker;
   readonly replies: AsyncIterator<unknown>;
-  /** The latest batch. It fails if an earlier one has. */
+  /** The completion of the most recent batch of jobs. It rejects if an earlier batch has failed. */
   last: Promise<unknown>;
 }
 
-/** Callers share it, so two batches never create the same CA at once. It ends when it is idle. */
+/**
+ * The worker thread that all callers share, so that two batches never create the same CA concurrently. It is terminated
+ * when it is idle.
+ */
 let shared: Thread | undefined;
 
-/** Calls `ensureClusterCertificates` for each job, after all jobs of earlier calls. */
+/** Runs `ensureClusterCertificates` for each job on the worker thread, after all previously submitted jobs. */
 export async function ensureCertificatesOnThread(jobs: readonly ClusterCertificatesOptions[]): Promise<void> {
   const thread = (shared ??= startThread());
   thread.worker.postMessage(jobs);

@@ -1,6 +1,7 @@
 /**
- * Renews the certificates of a running cluster at two thirds of their life, and reissues them when the clock has moved
- * outside it. Members and API clients reload theirs; the assembly restarts the components that can't.
+ * Renews the certificates of a running cluster after two thirds of their lifetime, and reissues them if the clock has
+ * moved outside their validity period. Store members and API clients reload their certificates. Components that cannot
+ * reload are restarted.
  */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -13,9 +14,12 @@ import type { CertificatesOptions, KubeconfigsOptions } from './credential-jobs.
 
 export type CertificateRenewalOptions = Pick<CertificatesOptions, 'authorities'> & KubeconfigsOptions;
 
-/** A timer can't wait for a date: the clock may jump, and a laptop may sleep. */
+/**
+ * How often the certificates' validity is checked. A single long timer would not work, because the clock may jump and a
+ * laptop may sleep.
+ */
 const checkPeriodMs = 10_000;
-/** Servers that were set up together must not restart together. */
+/** Maximum random delay of a renewal, so that servers that were set up together do not all restart at the same time. */
 const maxJitterMs = 24 * 60 * 60 * 1000;
 
 export const certificateRenewal: Component<CertificateRenewalOptions> = {
@@ -24,7 +28,7 @@ export const certificateRenewal: Component<CertificateRenewalOptions> = {
     const jitterMs = systemRandomness.next() * maxJitterMs;
     let validity: Validity | undefined;
 
-    /** @returns whether it has renewed them */
+    /** Renews the certificates and kubeconfigs if they are due. Returns true if it renewed them. */
     async function renewIfDue(): Promise<boolean> {
       validity ??= commonValidity(authorities);
       const nowMs = clock.wallMs();
@@ -52,13 +56,13 @@ export const certificateRenewal: Component<CertificateRenewalOptions> = {
   },
 };
 
-/** Milliseconds since the epoch. */
+/** A validity period. Both ends are in milliseconds since the epoch. */
 interface Validity {
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-/** The time in which all certificates are valid. */
+/** Returns the period during which all of the certificates are valid. */
 function commonValidity(authorities: CertificateRenewalOptions['authorities']): Validity {
   const all = authorities.flatMap(({ directory, specs }) =>
     specs.map(({ id }) => new X509Certificate(readFileSync(certificateFiles(directory, id).certificate))),

@@ -1,4 +1,7 @@
-/** The thread behind `certificate-maker.ts`. It replies to each batch of jobs, in order. A failed job ends it. */
+/**
+ * The worker thread that `certificate-maker.ts` starts. It processes batches of certificate jobs in order and replies
+ * to each batch. The thread exits if a job fails.
+ */
 import { on } from 'node:events';
 import { parentPort } from 'node:worker_threads';
 import { type ClusterCertificatesOptions, ensureClusterCertificates } from './cluster-certificates.ts';

@@ -1,9 +1,10 @@
 /**
- * The certificates of a cluster: one CA, and each component's serving and client certificates. They are issued at the
- * first start, reused at the next, and reissued after two thirds of their life, and when they are not valid yet, no
- * longer match the spec, or were not signed by the current CA.
+ * Issues a cluster's CA and the serving and client certificates of its components. Certificates are issued at the first
+ * start and reused afterwards. A certificate is reissued after two thirds of its lifetime, or if it is not valid yet,
+ * no longer matches its spec, or was not signed by the current CA.
  *
- * A CA is valid at any time: running processes, pods and users' kubeconfigs hold it, so it could not be replaced unnoticed.
+ * A CA never expires, because running processes, pods and users' kubeconfigs have copies of it, and replacing it would
+ * break them.
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -12,42 +13,45 @@ import { type KeyPair, type Purpose, type Subject, makeCertificate } from '@flot
 import { isUsableCertificate } from '@flotilla/base/usable-certificate';
 import { replaceFile } from '../state/state-directory.ts';
 
-/** A certificate and its key, as files. */
+/** The paths of a certificate file and its key file. */
 export interface CertificateFiles {
   readonly certificate: string;
   readonly key: string;
 }
 
 export interface CertificateSpec {
-  /** Its files are `<id>.crt` and `<id>.key`. */
+  /** The base name of the certificate's files, `<id>.crt` and `<id>.key`. */
   readonly id: string;
   readonly subject: Subject;
   readonly purpose: Purpose;
-  /** The id of the CA that signs it, which is created if needed. Default: `ca`, the cluster's CA. */
+  /** The ID of the CA that signs the certificate. That CA is created if needed. Default: `ca`, the cluster's CA. */
   readonly issuer?: string;
-  /** Whether it is valid at any time, instead of for a year. Default: false. */
+  /** Whether the certificate is valid indefinitely instead of for one year. Default: false. */
   readonly isPermanent?: boolean;
 }
 
 export interface ClusterCertificatesOptions {
-  /** The directory must exist. */
+  /** The directory in which the certificates and keys are stored. It must exist. */
   readonly directory: string;
   readonly clusterName: string;
   readonly specs: readonly CertificateSpec[];
-  /** Ids of further CAs to create, which sign none of the specs. */
+  /** The IDs of additional CAs to create, which sign none of the certificates in `specs`. */
   readonly authorities?: readonly string[];
-  /** Whether others trust the CAs, as the other machines do: one that exists is then never replaced. Default: false. */
+  /** If true, an existing CA is never replaced. Set this when other machines already trust the CAs. Default: false. */
   readonly keepsAuthorities?: boolean;
-  /** Milliseconds since the epoch. */
+  /** The current time, in milliseconds since the epoch. */
   readonly nowMs: number;
 }
 
 const dayMs = 24 * 60 * 60 * 1000;
 const leafLifeMs = 365 * dayMs;
 export const renewBeforeMs = leafLifeMs / 3;
-/** Clocks of other machines may be behind. */
+/** How far a certificate's start time is backdated, because the clocks of other machines may be behind. */
 const backdateMs = 60 * 60 * 1000;
-/** RFC 5280, section 4.1.2.5, reserves this end for a certificate that does not expire. */
+/**
+ * The validity period of a certificate that never expires. RFC 5280, section 4.1.2.5, reserves this end date for that
+ * purpose.
+ */
 const always = { notBefore: new Date(0), notAfter: new Date('9999-12-31T23:59:59Z') };
 
 const clusterAuthority = 'ca';
@@ -56,14 +60,18 @@ export function certificateFiles(directory: string, id: string): CertificateFile
   return { certificate: join(directory, `${id}.crt`), key: join(directory, `${id}.key`) };
 }
 
-/** @returns the ids of the certificates that it issued */
+/**
+ * Issues the CAs and certificates that are missing or no longer usable.
+ * @returns the IDs of the newly issued certificates
+ */
 export async function ensureClusterCertificates(options: ClusterCertificatesOptions): Promise<readonly string[]> {
   const { directory, clusterName, specs, authorities = [], keepsAuthorities = false, nowMs } = options;
   const made: string[] = [];
   const filesOf = (id: string): CertificateFiles => certificateFiles(directory, id);
   const oneYear = { notBefore: new Date(nowMs - backdateMs), notAfter: new Date(nowMs + leafLifeMs) };
   const save = (id: string, pair: KeyPair, { flush } = { flush: false }): KeyPair => {
-    // A crash in between leaves a key that does not fit: seen on the next start, and both are made anew.
+    // A crash between these two writes leaves a key that does not match the certificate. The next start detects that
+    // and reissues both.
     replaceFile(filesOf(id).key, pair.key, { flush });
     replaceFile(filesOf(id).certificate, pair.certificate, { flush });
     made.push(id);
@@ -77,7 +85,8 @@ export async function ensureClusterCertificates(options: ClusterCertificatesOpti
       purpose: { type: 'authority' },
     };
     const present = readPair(filesOf(id));
-    // A CA must outlive whatever it signs now. Those of earlier versions last ten years.
+    // Reuse the CA only if it outlives any certificate that it signs now. CAs created by earlier Flotilla versions
+    // expire after ten years.
     if (present && (keepsAuthorities || isUsable(present, spec, { nowMs, forMs: leafLifeMs + renewBeforeMs })))
       return present;
     const pair = await makeCertificate({ ...spec, ...always });
@@ -107,9 +116,9 @@ function readPair(files: CertificateFiles): KeyPair | undefined {
 
 interface Wanted {
   readonly nowMs: number;
-  /** How long from now it must stay valid. */
+  /** How long after `nowMs` the certificate must remain valid. */
   readonly forMs: number;
-  /** Default: itself. */
+  /** The CA that must have signed the certificate. Default: the certificate must be self-signed. */
   readonly issuer?: KeyPair;
 }
 

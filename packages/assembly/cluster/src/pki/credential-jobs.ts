@@ -1,4 +1,7 @@
-/** Jobs that put a cluster's certificates, keys, tokens and kubeconfigs into its state directory. */
+/**
+ * Components that run once at startup to write a cluster's certificates, keys, tokens and kubeconfigs to its state
+ * directory.
+ */
 import { ensureCertificatesOnThread } from './certificate-maker.ts';
 import { type ClusterCertificatesOptions, ensureClusterCertificates } from './cluster-certificates.ts';
 import {

@@ -1,4 +1,7 @@
-/** Credentials other than certificates: kubeconfigs, static tokens, and the keys of ServiceAccount tokens. Only their owner may read the files. */
+/**
+ * Writes the credentials other than certificates: kubeconfigs, static tokens, and the keys that sign ServiceAccount
+ * tokens. The files are readable only by their owner.
+ */
 import { createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { type KubeconfigContent, buildKubeconfig } from '@flotilla/base/kubeconfig';
@@ -9,7 +12,7 @@ export interface KubeconfigOptions extends Omit<KubeconfigContent, 'credential'>
   readonly file: string;
   /** Path of the CA certificate. */
   readonly authority: string;
-  /** A client certificate, or the user with this uid in a token file. */
+  /** The user's credential: either a client certificate, or the token of the user with this UID in a token file. */
   readonly credential: CertificateFiles | { readonly tokenFile: string; readonly uid: string };
 }
 
@@ -28,7 +31,7 @@ export function writeKubeconfig({ file, authority, credential, ...content }: Kub
 }
 
 export interface TokenUser {
-  /** Becomes its uid. */
+  /** The user's UID in the token file. */
   readonly id: string;
   readonly user: string;
   readonly group?: string;
@@ -47,13 +50,17 @@ function readToken(file: string, uid: string): string {
   return token;
 }
 
-/** Generates the keys unless they exist. `flush` makes them survive a power loss. */
+/**
+ * Generates the key pair for signing ServiceAccount tokens, unless it exists. With `flush`, the files are synced to
+ * disk so that they survive a power loss.
+ */
 export function ensureServiceAccountKeys(files: KeyPairFiles, { flush }: { readonly flush: boolean }): void {
   if (existsSync(files.privateKey) && existsSync(files.publicKey)) return;
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   replaceFile(files.publicKey, createPublicKey(privateKey).export({ type: 'spki', format: 'pem' }).toString(), {
     flush,
   });
-  // The private key is written last: after a crash in between, both are generated again.
+  // The private key is written last. After a crash between the two writes it is missing, so both keys are generated
+  // again.
   replaceFile(files.privateKey, privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(), { flush });
 }

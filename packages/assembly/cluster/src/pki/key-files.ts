@@ -1,4 +1,4 @@
-/** The keys that all servers share, and that no worker has. */
+/** Names and writes the key files that all servers of a cluster share. Workers never receive these files. */
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -7,12 +7,18 @@ import { replaceFile } from '../state/state-directory.ts';
 
 /** The id of the CA that signs kubelets' serving certificates. Only API servers trust it, and only for kubelets. */
 export const kubeletAuthority = 'kubelet-ca';
-/** The EncryptionConfiguration. */
+/** The name of the file that contains the EncryptionConfiguration. */
 export const encryptionFile = 'encryption.json';
-/** Present once the cluster was restored or recovered: `trust/generation.ts` in `machines`. */
+/**
+ * The name of a file that exists only after the cluster has been restored or recovered. See `trust/generation.ts` in
+ * the `machines` package.
+ */
 export const generationFile = 'generation';
 
-/** Paths relative to `state.pki`. A cluster has either `store/` or the `datastore` files. `ca.key` is written last. */
+/**
+ * The paths of the files that all servers share, relative to `state.pki`. A cluster has either the `store/` files or
+ * the `datastore` files. `ca.key` is written last.
+ */
 export const clusterKeyFiles: readonly string[] = [
   'datastore.json',
   'datastore/ca.crt',
@@ -29,13 +35,13 @@ export const clusterKeyFiles: readonly string[] = [
 export async function ensureEncryptionKey(file: string): Promise<void> {
   if (existsSync(file)) return;
   const aesgcm = { keys: [{ name: 'key1', secret: randomBytes(32).toString('base64') }] };
-  // `identity` reads the Secrets that an existing etcd already has.
+  // The `identity` provider lets the API server read unencrypted Secrets that are already in an existing etcd.
   const resources = [{ resources: ['secrets'], providers: [{ aesgcm }, { identity: {} }] }];
   const configuration = { apiVersion: 'apiserver.config.k8s.io/v1', kind: 'EncryptionConfiguration', resources };
   await writeKeyFile(file, `${JSON.stringify(configuration, undefined, 2)}\n`);
 }
 
-/** Writes a file that must survive a power loss, and that only its owner may read. */
+/** Writes a file that only its owner can read, and syncs it to disk so that it survives a power loss. */
 export async function writeKeyFile(file: string, text: string): Promise<void> {
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
   replaceFile(file, text, { flush: true });

@@ -6,25 +6,25 @@ import { publicKeyHash } from '@flotilla/base';
 import type { StateDirectory } from '../state/state-directory.ts';
 import { certificateFiles } from './cluster-certificates.ts';
 
-/** The file with a kubelet's current client certificate. It has the key too. */
+/** Returns the path of the file that contains a kubelet's current client certificate and its key. */
 export function nodeCertificateFile(state: StateDirectory, nodeName: string): string {
   return `${state.node(nodeName)}/pki/kubelet-client-current.pem`;
 }
 
-/** The administrator's certificate and key on a server, as PEM. */
+/** Reads the administrator's certificate and key from a server's state directory, in PEM format. */
 export function adminCredential({ pki }: StateDirectory): { readonly cert: string; readonly key: string } {
   const { certificate, key } = certificateFiles(pki, 'admin');
   return { cert: readFileSync(certificate, 'utf8'), key: readFileSync(key, 'utf8') };
 }
 
-/** False also if the file is missing. */
+/** Returns true if the certificate file exists and the certificate is valid at `nowMs`. */
 export function isCertificateValid(file: string, nowMs: number): boolean {
   if (!existsSync(file)) return false;
   const { validFrom, validTo } = new X509Certificate(readFileSync(file));
   return Date.parse(validFrom) <= nowMs && nowMs < Date.parse(validTo);
 }
 
-/** The time at which the first of a machine's certificates expires, in milliseconds since the epoch. */
+/** Returns the earliest expiry time of a machine's certificates, in milliseconds since the epoch. */
 export function firstExpiryMs(state: StateDirectory, nodeName: string): number {
   const files = [state.pki, state.storePki, join(state.node(nodeName), 'pki')].flatMap((directory) =>
     (existsSync(directory) ? readdirSync(directory) : [])
@@ -34,7 +34,7 @@ export function firstExpiryMs(state: StateDirectory, nodeName: string): number {
   return Math.min(...files.map((file) => Date.parse(new X509Certificate(readFileSync(file)).validTo)));
 }
 
-/** The `sha256:…` hash of the public key in a PEM certificate, by which kubeadm pins a CA. */
+/** Returns the `sha256:…` hash of the public key in a PEM certificate. kubeadm uses the same hash to pin a CA. */
 export function authorityHash(certificate: string): string {
   return publicKeyHash(new X509Certificate(certificate).publicKey);
 }

@@ -1,6 +1,10 @@
+/** Generates a self-signed serving certificate for a component that has no configured certificate. */
 import type { KeyPair } from '@flotilla/base/certificate';
 
-/** The serving certificate of a component that is given none. Nobody can verify it, so it need not expire. */
+/**
+ * Returns a new self-signed certificate for localhost. It has a fixed, long validity period, because no client can
+ * verify it anyway.
+ */
 export async function selfSignedCertificate(): Promise<KeyPair> {
   const { makeCertificate } = await import('@flotilla/base/certificate');
   return makeCertificate({

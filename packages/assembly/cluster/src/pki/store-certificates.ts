@@ -1,7 +1,7 @@
 /**
- * The certificates that a standalone store needs for TLS, made into one directory: a CA, two pairs for each member (for
- * clients, and for the other members), one pair for each client. The CA is used again when it is there, so that members
- * and clients can be added, and pairs renewed, later.
+ * Issues the TLS certificates of a standalone store into one directory: a CA, two key pairs for each member (one for
+ * serving clients and one for peer connections), and one key pair for each client. An existing CA is reused, so members
+ * and clients can be added and key pairs renewed later.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
@@ -20,13 +20,13 @@ export interface MemberHosts {
 export interface StoreCertificatesOptions {
   readonly directory: string;
   readonly members: readonly MemberHosts[];
-  /** Common names: with `--client-cert-auth` they are users. */
+  /** The common names of the client certificates. With `--client-cert-auth`, the store treats them as user names. */
   readonly clients: readonly string[];
-  /** How long certificates live; the CA lives ten times as long. */
+  /** The lifetime of the certificates in days. The CA's lifetime is ten times as long. */
   readonly days: number;
-  /** Whether existing pairs are replaced. The CA always stays. */
+  /** Whether existing key pairs are replaced. The CA is never replaced. */
   readonly overwrite: boolean;
-  /** Milliseconds since the epoch. */
+  /** The current time, in milliseconds since the epoch. */
   readonly nowMs: number;
 }
 
@@ -48,7 +48,7 @@ export interface StoreCertificates {
 export const peerName = 'flotilla-member';
 
 const dayMs = 24 * 60 * 60 * 1000;
-/** Clocks of other machines may be behind. */
+/** How far a certificate's start time is backdated, because the clocks of other machines may be behind. */
 const backdateMs = 60 * 60 * 1000;
 
 interface Planned {
@@ -58,7 +58,10 @@ interface Planned {
 }
 
 /**
- * @throws OperatingError `CERTS_EXIST` if key pairs exist, `CA_UNUSABLE` if the CA can't sign; nothing is written in either case.
+ * Issues the certificates for the store's members and clients, creating the CA if needed. Nothing is written if it
+ * throws one of the errors below.
+ * @throws OperatingError `CERTS_EXIST` if key pairs exist and `overwrite` is false, or `CA_UNUSABLE` if the existing CA
+ *   cannot sign them
  */
 export async function makeStoreCertificates(options: StoreCertificatesOptions): Promise<StoreCertificates> {
   const { directory, overwrite, days, nowMs } = options;
@@ -121,7 +124,10 @@ function refuseExisting(planned: readonly Planned[]): void {
   );
 }
 
-/** The CA that is there; undefined when none is. It must outlive what it signs. */
+/**
+ * Reads the existing CA, or returns undefined if there is none. Throws if the CA is unusable or expires before
+ * `untilMs`.
+ */
 function readAuthority(files: CertificateFiles, untilMs: number): KeyPair | undefined {
   const [hasCertificate, hasKey] = [existsSync(files.certificate), existsSync(files.key)];
   if (!hasCertificate && !hasKey) return undefined;
@@ -129,7 +135,8 @@ function readAuthority(files: CertificateFiles, untilMs: number): KeyPair | unde
   const unusable = (why: string): OperatingError =>
     new OperatingError('CA_UNUSABLE', `${files.certificate} ${why}: ${remedy}`);
   if (!hasCertificate || !hasKey) throw unusable(`and ${files.key} belong together, and one of them is missing`);
-  // The creator of an authority can sign whatever the members will trust.
+  // Reject CA files that belong to another user, because that user could sign certificates that the store members would
+  // trust.
   const problem = ownerProblem(files.certificate) ?? ownerProblem(files.key);
   if (problem !== undefined) throw unusable(problem);
   const pair = { certificate: readFileSync(files.certificate, 'utf8'), key: readFileSync(files.key, 'utf8') };
@@ -145,7 +152,10 @@ function readAuthority(files: CertificateFiles, untilMs: number): KeyPair | unde
   return pair;
 }
 
-/** A member that reads a half-replaced pair rejects it, and keeps using its old pair. */
+/**
+ * Writes a key and its certificate. The two writes need not be atomic, because a store member rejects a mismatched pair
+ * and keeps using its old one.
+ */
 function save({ certificate, key }: CertificateFiles, pair: KeyPair): void {
   replaceFile(key, pair.key);
   replaceFile(certificate, pair.certificate, { mode: 0o644 });

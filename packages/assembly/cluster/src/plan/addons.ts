@@ -1,6 +1,6 @@
 /**
- * The list of all add-ons. To add one, add an entry: `flotilla addons` then knows it, and its components are loaded and
- * run only while it is enabled.
+ * Lists all add-ons. To define a new add-on, add an entry here. It then appears in `flotilla addons`, and its
+ * components are loaded and run only while it is enabled.
  */
 import type { AddonSwitch } from '@flotilla/api';
 import type { CapacityOptions } from '../components/addons/capacity.ts';
@@ -20,11 +20,14 @@ import {
 } from './planning.ts';
 
 export interface Addon extends AddonSwitch {
-  /** Its line in `flotilla addons list`. */
+  /** The add-on's one-line description in `flotilla addons list`. */
   readonly summary: string;
   /** The name of a CustomResourceDefinition that `flotilla addons enable` waits for. */
   readonly definition?: string;
-  /** Its controller in every kind of cluster. Absent if it is part of the API server, or if each kind has its own components for it. */
+  /**
+   * The catalog entry of the add-on's controller, used in every type of cluster. Absent if the add-on is part of the
+   * API server, or if each type of cluster supplies its own components for it.
+   */
   readonly controller?: CatalogEntry;
 }
 
@@ -42,7 +45,7 @@ const hubCertificate: CertificateSpec = {
   purpose: { type: 'server', hosts: ['clusternet-hub.clusternet-system.svc'] },
 };
 
-/** The add-ons' controllers, for the kinds of cluster that extend them. */
+/** The catalog entries of the add-ons' controllers. They are exported so that a type of cluster can extend them. */
 export const addonControllers = {
   capacity: defineCatalogEntry({
     kind: 'capacity',
@@ -105,13 +108,15 @@ export const addons: readonly Addon[] = [
     controller: addonControllers.multiclusterAgent,
   },
   { name: 'registry', isOffByDefault: true, summary: "a registry that feeds a local cluster's image store" },
-  // The provisioner is part of the controller manager, and reads the setting itself.
+  // `storage` has no `controller`, because its provisioner is part of the controller manager and reads the add-on
+  // setting itself.
   { name: 'storage', summary: 'the provisioner of local volumes, and the default StorageClass' },
 ];
 
 /**
- * Returns the catalog entries of all add-ons, each marked with the switch that enables it.
- * @param own name of an add-on → the entry that a kind of cluster has for it, in place of its `controller`
+ * Returns the catalog entries of all add-ons, each tagged with the add-on that enables it.
+ * @param own catalog entries, by add-on name, that this type of cluster uses instead of the add-on's default
+ *   `controller`
  */
 export function addonEntries<Spec extends ClusterSpec>(
   own: Readonly<Record<string, CatalogEntry<Spec>>>,

@@ -1,8 +1,10 @@
 /**
- * A catalog lists the components of one kind of cluster. Each kind writes its own: it takes entries from
- * `standard-components.ts`, extends those that need more options or dependencies there, and adds entries of its own.
+ * Defines the catalog, which lists the components of one type of cluster. Each type of cluster builds its catalog by
+ * taking entries from `standard-components.ts`, extending those that need more options or dependencies, and adding its
+ * own entries.
  *
- * A component's code is loaded only where it runs. `packages/cli/scripts/bundle.js` reads the path in each `load`.
+ * A component's code is loaded only in the process that runs it. `packages/cli/scripts/bundle.js` parses the import
+ * path in each `load`.
  */
 import type { AddonSwitch } from '@flotilla/api';
 import type { AnyComponent, OptionsOf } from '../manager/component.ts';
@@ -10,51 +12,73 @@ import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import type { ClusterSpec } from '../spec.ts';
 import type { ComponentPlan, Identity, PlanInput, Planned } from './planning.ts';
 
-/** The description of one kind of component. Its credentials, its place in the order of start and stop, and a daemon's command follow from it. */
+/**
+ * Describes one kind of component. The component's credentials, its start and stop order, and (for a daemon) its
+ * command are derived from this entry.
+ */
 export interface CatalogEntry<Spec extends ClusterSpec = ClusterSpec, Options = object> {
   readonly kind: string;
-  /** Its line in `flotilla --help`. Set for daemons, and only for them. */
+  /**
+   * The command's one-line description in `flotilla --help`. Having a summary is what marks a component as a daemon.
+   */
   readonly summary?: string;
-  /** The key in `Catalog.groups` of the process that it shares. Default: a daemon has its own, and the others run in the supervisor's. */
+  /**
+   * The process group in which the component runs, as a key of `Catalog.groups`. Default: a daemon runs as a separate
+   * process, and any other component runs in the supervisor's process.
+   */
   readonly group?: string;
-  /** Whether it reads its certificates only when it starts. */
+  /**
+   * Whether the component must be restarted after a certificate renewal, because it reads its certificates only at
+   * startup.
+   */
   readonly restartsOnRenewal?: true;
   /** Whether this daemon runs only while another component demands it with `setDemand`. It then always has a process of its own. */
   readonly runsOnDemand?: true;
-  /** The add-on that it is part of. `addonEntries` sets it. */
+  /** The add-on that the component belongs to. This field is set by `addonEntries`. */
   readonly addon?: AddonSwitch;
   readonly load: () => Promise<AnyComponent>;
-  /** The users that it needs in the API server. */
+  /** Returns the API server users for which the component needs credentials. */
   readonly identities?: (spec: Spec) => readonly Identity[];
-  /** Other certificates that it needs from the cluster's CA. */
+  /** Returns any other certificates that the component needs from the cluster's CA. */
   readonly certificates?: (spec: Spec) => readonly CertificateSpec[];
-  /** Plans its instances on one machine. Default: none; it is only run manually. */
+  /**
+   * Plans the component's instances on one machine. Default: no instances, so the component runs only when started
+   * manually.
+   */
   readonly plan?: (input: PlanInput<Spec>) => readonly Planned<Options>[];
 }
 
 export interface Catalog<Spec extends ClusterSpec = ClusterSpec> {
-  /** Components whose dependencies are ready are launched in this order. */
+  /** The components of this type of cluster. Those whose dependencies are ready are launched in this order. */
   readonly entries: readonly CatalogEntry<Spec>[];
   /**
-   * The processes that components share if the spec's `processes` is `grouped`. A group depends on the components outside it as a
-   * whole, and its members' own dependencies order them inside it.
+   * The process groups that are used if the spec's `processes` is `grouped`, each with its dependencies on components
+   * outside the group. Inside a group, components start in the order of their own dependencies.
    */
   readonly groups?: Readonly<Record<string, Pick<ComponentPlan, 'waitsFor' | 'uses'>>>;
 }
 
-/** Checks that an entry plans the options that its component takes. */
+/**
+ * Returns the entry unchanged. It exists so that the compiler checks the planned options against the options that the
+ * component accepts.
+ */
 export function defineCatalogEntry<C extends AnyComponent, Spec extends ClusterSpec = ClusterSpec>(
   checked: CatalogEntry<Spec, NoInfer<OptionsOf<C>>> & { readonly load: () => Promise<C> },
 ): CatalogEntry<Spec, OptionsOf<C>> {
   return checked;
 }
 
-/** The settings that a kind of cluster adds to a planned instance. Options replace the planned ones of the same name; dependencies are added. */
+/**
+ * The settings that a type of cluster adds to a planned component instance. Its options override planned options of the
+ * same name, and its dependencies are appended.
+ */
 export type Addition<Options> = Pick<Planned<Options>, 'waitsFor' | 'uses' | 'enter'> & {
   readonly options?: Partial<Options>;
 };
 
-/** Returns an entry that plans the same instances as `base`, each with an addition. */
+/**
+ * Returns a catalog entry that plans the same instances as `base`, and merges the result of `add` into each instance.
+ */
 export function extendEntry<Spec extends ClusterSpec, Options extends object>(
   base: CatalogEntry<ClusterSpec, Options>,
   add: (input: PlanInput<Spec>, planned: NoInfer<Options>) => Addition<NoInfer<Options>>,
@@ -73,7 +97,10 @@ export function extendEntry<Spec extends ClusterSpec, Options extends object>(
   return { ...base, plan };
 }
 
-/** @throws Error for a kind that is not in the catalog */
+/**
+ * Loads the code of a component.
+ * @throws Error if the kind is not in the catalog
+ */
 export function loadComponent({ entries }: Catalog<never>, kind: string): Promise<AnyComponent> {
   const found = entries.find((one) => one.kind === kind);
   if (!found) throw new Error(`there is no component "${kind}"`);

@@ -1,4 +1,7 @@
-/** Plans the components of a server: member, API server, scheduler and controller manager. */
+/**
+ * Plans the control plane components of a server: the store member, the API server, the scheduler and the controller
+ * manager.
+ */
 import type { apiServer } from '../components/control-plane/apiserver.ts';
 import type { brain } from '../components/control-plane/brain.ts';
 import type { controllers } from '../components/control-plane/controllers.ts';
@@ -59,10 +62,12 @@ export function planMember(input: PlanInput): readonly Planned<PlannedMemberOpti
     'initial-cluster-token': clusterIdOf(spec),
     'heartbeat-interval': spec.store.heartbeatIntervalMs,
     'election-timeout': spec.store.electionTimeoutMs,
-    // The API servers have caches of their own. And between two compactions, a burst of 150,000 pods writes more than etcd's default quota.
+    // The value cache is small because the API servers have their own caches. The quota is raised because a burst of
+    // 150,000 pods writes more than etcd's default quota between two compactions.
     'value-cache-bytes': 4 * 1024 ** 2,
     'quota-backend-bytes': 8 * 1024 ** 3,
-    // The log is in memory too. Frequent truncations keep it near the 5,000 entries that slow followers may need.
+    // Snapshot often, because the Raft log is also held in memory. This keeps the log near the 5,000 entries that slow
+    // followers may need.
     'snapshot-count': 1_000,
     ...memberTls(input),
   };
@@ -110,7 +115,7 @@ export function apiServerCertificates({ apiServer: { certSans } }: ClusterSpec):
       subject: { commonName: 'kube-apiserver-kubelet-client', organization: 'system:kubelet-api-admins' },
       purpose,
     },
-    // A front proxy may claim to be any user, so its CA signs nothing else.
+    // The front proxy's certificate has a dedicated CA, because a front proxy can impersonate any user.
     { ...frontProxy, subject: { commonName: frontProxy.id }, purpose },
   ];
 }
@@ -135,7 +140,7 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
     'service-account-issuer': ['https://kubernetes.default.svc.cluster.local'],
     'service-account-signing-key-file': state.serviceAccountKeys.privateKey,
     'service-account-key-file': [state.serviceAccountKeys.publicKey],
-    // kube-apiserver's defaults let an audit log fill the disk.
+    // Limit the audit log's size, because with kube-apiserver's defaults it can fill the disk.
     'audit-log-maxsize': 100,
     'audit-log-maxbackup': 5,
     ...spec.apiServer.options,
@@ -187,7 +192,10 @@ function certificateOptions(input: PlanInput): ApiServerOptions {
   };
 }
 
-/** @param replicas the number of the component's replicas in the spec */
+/**
+ * Returns the flags from which a component's leader election finds out whether other replicas exist.
+ * @param replicas the number of the component's replicas in the spec
+ */
 export function replicaSettings({ spec, state }: PlanInput, replicas: number): ReplicaSettings {
   return spec.discoversReplicas
     ? { 'leader-elect-server-state-dir': state.root }

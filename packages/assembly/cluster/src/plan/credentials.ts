@@ -1,4 +1,7 @@
-/** Plans the certificates, tokens and kubeconfigs of a cluster. The machines that have the CAs' keys issue them. */
+/**
+ * Plans the components that issue a cluster's certificates, tokens and kubeconfigs. They run on the machines that have
+ * the CAs' private keys.
+ */
 import { join } from 'node:path';
 import type { CertificateRenewalOptions } from '../pki/certificate-renewal.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
@@ -20,7 +23,7 @@ import {
   tokenFile,
 } from './planning.ts';
 
-/** The work for the store's CA; none if the store has no CA of its own. */
+/** Returns the job that issues these certificates from the store's CA, or no job if the store has no separate CA. */
 function storeAuthority(
   { spec, state }: PlanInput,
   specs: readonly (CertificateSpec & { readonly id: StoreCertificateId })[],
@@ -36,7 +39,10 @@ function storeAuthority(
   ];
 }
 
-/** These come first and apart, because the members' election is the longest step of a start. All members share them. */
+/**
+ * Plans the certificates that all store members share. They are issued first and separately, because electing the
+ * store's leader is the slowest step of a cluster's start.
+ */
 export function planMemberCertificates(input: PlanInput): readonly Planned<CertificatesOptions>[] {
   const addresses = input.spec.machines.flatMap(({ address, server }) => (server?.member ? address : []));
   const hosts = [...new Set(['localhost', loopback, ...addresses])];
@@ -109,7 +115,8 @@ export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsO
     clusterName: spec.name,
     server: (identity === admin ? spec.adminKubeconfig?.server : undefined) ?? apiUrl(input, identity),
     authority: clusterCertificateFiles(input, 'ca').certificate,
-    // A TLS server name can't be an IP address, so components use the name that they would use in a pod.
+    // Components verify the API server by its in-cluster DNS name, as a pod would, because a TLS server name cannot be
+    // an IP address.
     tlsServerName:
       hasCertificates && (identity !== admin || spec.adminKubeconfig?.usesServiceName) ? apiServerName : undefined,
     user: identity === admin ? admin.user : identity.id,
@@ -118,7 +125,8 @@ export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsO
       ? clusterCertificateFiles(input, identity.id)
       : { tokenFile: tokenFile(input), uid: identity.id },
   }));
-  // Without a load balancer, the URL depends on the port that the API server has bound.
+  // Without a load balancer, wait for the API server, because the URL in the kubeconfigs depends on the port that it
+  // has bound.
   const waitsFor = ['certificates', 'tokens', ...(spec.apiLoadBalancer ? [] : ['apiserver'])];
   return [{ waitsFor, options: { kubeconfigs } }];
 }

@@ -1,4 +1,4 @@
-/** Plans the components of a worker, kubelet and proxy, and the simulated nodes that stand in for workers. */
+/** Plans the components of a worker (the kubelet and the proxy), and the simulated nodes that can replace workers. */
 import type { dns } from '../components/node/dns.ts';
 import type { ingress } from '../components/node/ingress.ts';
 import type { kubelet } from '../components/node/kubelet.ts';
@@ -34,15 +34,18 @@ export function planKubelet(input: PlanInput): readonly Planned<PlannedKubeletOp
     'root-dir': state.node(name),
     'cluster-id': clusterIdOf(spec),
     'stop-pods-on-exit': !keepPods,
-    // A kubelet with a process of its own is restarted after a kill, and stops its pods when the supervisor is gone.
+    // This is needed only in a single-process cluster. A kubelet in a separate process is restarted if it is killed,
+    // and stops its pods itself if the supervisor exits.
     'end-pods-when-killed': spec.supervision.processes === 'one' && !keepPods,
     'shutdown-grace-period': `${shutdownGraceSeconds}s`,
     'shutdown-grace-period-critical-pods': `${Math.floor(shutdownGraceSeconds / 3)}s`,
-    // A laptop's disk may be nearly full for months, so a threshold in percent would evict pods needlessly.
+    // The thresholds are absolute, because a laptop's disk may be nearly full for months and a percentage would evict
+    // pods needlessly.
     'eviction-hard': ['memory.available<100Mi', 'nodefs.available<100Mi'],
     'eviction-pressure-transition-period': `${pressureTransitionSeconds}s`,
     'node-lease-duration-seconds': monitorGraceSeconds,
-    // In one process the API server and the controllers stall with the kubelet, so a thread would only take memory.
+    // In a single-process cluster, a separate thread for renewing the node Lease would only waste memory, because the
+    // API server and the controllers stall whenever the kubelet does.
     ...(spec.supervision.processes === 'one' && { 'node-lease-thread': false }),
     address,
     port: worker.kubeletPort,
@@ -66,7 +69,7 @@ export function planProxy(input: PlanInput): readonly Planned<PlannedProxyOption
     'hostname-override': name,
     'nodeport-addresses': worker.ipv6 ? [address, worker.ipv6.nodeAddress] : [address],
     'cluster-cidr': [spec.network.podCidr, ...(spec.network.workerPodCidrs ?? [])].filter((cidr) => cidr !== undefined),
-    // The kernel does not NAT loopback addresses.
+    // The process runtime needs the userspace proxy, because it uses loopback addresses, which the kernel does not NAT.
     'proxy-mode': spec.runtime?.type === 'process' ? 'userspace' : 'auto',
     'cluster-only': spec.runtime?.type === 'process',
     ...monitoringOptions(input, { name: `${name}-proxy`, address }),
@@ -74,7 +77,10 @@ export function planProxy(input: PlanInput): readonly Planned<PlannedProxyOption
   return [{ ...apiClient, name: `${name}-proxy`, options }];
 }
 
-/** One client acts for all simulated nodes, so it can't have a node's identity. */
+/**
+ * The identity of the node simulator. One client acts for all simulated nodes, so it cannot use the identity of a
+ * single node.
+ */
 const simulator: Identity = { id: 'nodes', user: 'flotilla-nodes', group: 'system:masters' };
 
 export function simulatedNodesIdentities({ machines }: ClusterSpec): readonly Identity[] {

@@ -1,4 +1,7 @@
-/** The pure function from a cluster spec and a catalog to the components of some machines. It knows no kind of cluster. */
+/**
+ * Derives the plans of the components that run on given machines from a cluster spec and a catalog. It is a pure
+ * function, and is the same for every type of cluster.
+ */
 import type { Outputs } from '../manager/component.ts';
 import type { ClusterSpec } from '../spec.ts';
 import { type StateDirectory, stateDirectoryAt } from '../state/state-directory.ts';
@@ -6,17 +9,17 @@ import type { Catalog } from './catalog.ts';
 import type { ComponentPlan } from './planning.ts';
 
 export interface PlanOptions {
-  /** Names of the machines to plan for. Default: all, as on a laptop. */
+  /** Names of the machines to plan for. Default: all machines, as in a local cluster. */
   readonly machines?: readonly string[] | undefined;
-  /** Default: none yet. */
+  /** The outputs of the components that are already ready. Default: none. */
   readonly outputs?: Outputs;
-  /** How often the certificates have been renewed since the start. Default: 0. */
+  /** How many times the certificates have been renewed since the cluster started. Default: 0. */
   readonly renewals?: number;
 }
 
 const groupStopGraceMs = 5_000;
 
-/** Returns the components in the order of the catalog. Process groups come last. */
+/** Returns the plans of all components, in catalog order. Process groups come last. */
 export function planComponents<Spec extends ClusterSpec>(
   spec: Spec,
   catalog: Catalog<NoInfer<Spec>>,
@@ -55,7 +58,10 @@ export function planComponents<Spec extends ClusterSpec>(
   return processes === 'grouped' ? groupPlans(plans, catalog, state) : plans;
 }
 
-/** Replaces the plans of each group by that of one daemon, which gets them as JSON in its option `plans`. */
+/**
+ * Replaces the plans of each group's components with the plan of a single daemon, which receives them as JSON in its
+ * `plans` option.
+ */
 function groupPlans(
   plans: readonly ComponentPlan[],
   { entries, groups = {} }: Catalog<never>,

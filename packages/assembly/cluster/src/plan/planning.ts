@@ -1,4 +1,7 @@
-/** The vocabulary of plans: what a catalog entry is given and returns, and the addresses and files that several of them need. */
+/**
+ * Defines the input and output types of a catalog entry's `plan` function, and computes the addresses and file paths
+ * that several entries need.
+ */
 import { join } from 'node:path';
 import type { AddonSwitch } from '@flotilla/api';
 import type { ManagedComponent } from '../manager/component-manager.ts';
@@ -7,68 +10,82 @@ import { type CertificateFiles, type CertificateSpec, certificateFiles } from '.
 import { type ClusterSpec, type Machine, type StoreTlsFiles, loopback } from '../spec.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 
-/** Members and kubelets reject data that was written under another id. */
+/** Returns the cluster's ID. Store members and kubelets reject data that was written under a different cluster ID. */
 export const clusterIdOf = ({ name, firstName = name }: ClusterSpec): string => `flotilla-${firstName}`;
 
 export interface ClusterInput<Spec extends ClusterSpec = ClusterSpec> {
   readonly spec: Spec;
   readonly state: StateDirectory;
-  /** Outputs of the components that are ready. An option that needs a missing output stays unset: its component is still waiting. */
+  /**
+   * The outputs of the components that are ready. An option that needs a missing output is left unset. That is safe
+   * because its component is still waiting to start.
+   */
   readonly outputs: Outputs;
 }
 
 export interface PlanInput<Spec extends ClusterSpec = ClusterSpec> extends ClusterInput<Spec> {
   readonly machine: Machine;
-  /** Identities and certificates that all catalog entries ask for. */
+  /**
+   * The identities requested by all catalog entries together. `certificates` has the certificates that they request.
+   */
   readonly identities: readonly Identity[];
   readonly certificates: readonly CertificateSpec[];
 }
 
 /** A user of the API server. It gets a credential and a kubeconfig. */
 export interface Identity {
-  /** Names its files. */
+  /** The base name of this identity's certificate and kubeconfig files. */
   readonly id: string;
   readonly user: string;
   readonly group?: string;
-  /** Whether it connects from the nodes' network.  */
+  /** Whether this user connects to the API server from the nodes' network. */
   readonly onNode?: boolean;
 }
 
 /** One instance of a component on one machine. `ManagedComponent` explains the dependencies. */
 export interface Planned<Options> {
-  /** Default: its kind. */
+  /** The instance's name. Default: the component's kind. */
   readonly name?: string;
   readonly options: Options;
   readonly waitsFor?: readonly string[];
   readonly uses?: readonly string[];
-  /** Default: 0. */
+  /** The instance's shutdown grace period. Default: 0. */
   readonly stopGraceMs?: number;
   /** The user's extra flags for a daemon. */
   readonly argv?: readonly string[];
-  /** Arguments of `nsenter`, if a daemon runs in other namespaces. It then has a process of its own. */
+  /**
+   * The `nsenter` arguments, for a daemon that must run in other Linux namespaces. Such a daemon always runs as a
+   * separate process.
+   */
   readonly enter?: readonly string[] | undefined;
-  /** `host:port`, for progress messages. */
+  /** The `host:port` on which the instance listens, shown in progress messages. */
   readonly serves?: string;
 }
 
-/** Everything that is needed to run one instance of a component. It is plain data. */
+/** Everything that is needed to run one instance of a component, as plain data. */
 export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, 'options' | 'enter' | 'serves'> {
   readonly argv: readonly string[];
   readonly isDaemon: boolean;
-  /** It runs only while this add-on is enabled, and no start waits for it. */
+  /**
+   * The add-on that the component belongs to. The component runs only while that add-on is enabled, and the cluster's
+   * startup does not wait for it.
+   */
   readonly addon?: AddonSwitch | undefined;
   /** It runs only while another component demands it, and no start waits for it. */
   readonly runsOnDemand?: true;
-  /** A plan that differs only in this restarts its component. */
+  /** A counter that is incremented to restart the component when the rest of its plan is unchanged. */
   readonly generation: number;
   readonly placement: 'in-process' | 'process';
   readonly logFile: string | undefined;
 }
 
 /**
- * Dependencies of a daemon that is a client of the API server. The load balancer holds its connections until an API
- * server answers, so its code loads while the members elect a leader. Once the pods have stopped, stopping takes under 3 s:
- * these get 1.9 s, and API servers and members get 400 ms each.
+ * The dependencies and grace period of a daemon that is a client of the API server. The daemon need not wait for an API
+ * server, because the load balancer holds its connections until one is ready. So its code can load while the store
+ * elects a leader.
+ *
+ * Once the pods have stopped, a shutdown takes under 3 s: these daemons get 1.9 s, and API servers and store members
+ * get 400 ms each.
  */
 export const apiClient = {
   waitsFor: ['kubeconfigs', 'api-load-balancer'],
@@ -76,10 +93,13 @@ export const apiClient = {
   stopGraceMs: 1_900,
 };
 
-/** Dependencies of a component that uses the administrator's client from its start. */
+/** The dependencies of a component that uses the administrator's client as soon as it starts. */
 export const adminClient = { waitsFor: ['admin', 'apiserver', 'api-load-balancer'] };
 
-/** For a component whose start must be awaited at shutdown, because it would leave files or processes behind. */
+/**
+ * A long grace period for a component that must finish starting before a shutdown completes, because an interrupted
+ * start would leave files or processes behind.
+ */
 export const finishesItsStart = { stopGraceMs: 10_000 };
 
 export const admin: Identity = { id: 'admin', user: 'flotilla-admin', group: 'system:masters' };
@@ -88,14 +108,17 @@ export function componentKubeconfigPath({ state }: ClusterInput, { id }: Identit
   return id === admin.id ? state.kubeconfig : state.kubeconfigOf(id);
 }
 
-/** The files of a certificate of the cluster's CA; `ca` is that CA itself. */
+/**
+ * Returns the file paths of a certificate in the cluster's PKI directory. The ID `ca` refers to the cluster's CA
+ * itself.
+ */
 export function clusterCertificateFiles({ state }: ClusterInput, id: string): CertificateFiles {
   return certificateFiles(state.pki, id);
 }
 
 /**
- * The options that make a daemon serve its metrics, if the spec gives it a port.
- * @param serving the id of its serving certificate. Default: it signs one itself.
+ * Returns the options that make a daemon serve its metrics, or no options if the spec assigns it no metrics port.
+ * @param serving the ID of the daemon's serving certificate. Default: the daemon uses a self-signed certificate.
  */
 export function monitoringOptions(
   input: ClusterInput,
@@ -113,17 +136,23 @@ export function monitoringOptions(
   };
 }
 
-/** With `authentication: 'tokens'`: the one certificate of all servers, and the file of all tokens. */
+/** The ID of the single serving certificate that all components share when the spec has `authentication: 'tokens'`. */
 export const sharedCertificate = 'shared';
 export const tokenFile = ({ state }: ClusterInput): string => join(state.pki, 'tokens.csv');
 
-/** The ports of the machine's components, such as `6443/TCP`. No load balancer gets them. */
+/**
+ * Returns the ports of the machine's components, such as `6443/TCP`. They are reserved, so that no LoadBalancer Service
+ * can use them.
+ */
 export function componentPorts({ server, worker }: Machine): readonly string[] {
   const ports = [server?.apiServer?.port, server?.member?.clientPort, server?.member?.peerPort, worker?.kubeletPort];
   return ports.flatMap((port) => (port === undefined ? [] : `${port}/TCP`));
 }
 
-/** The URL in kubeconfigs: the API load balancer's, or else that of the first API server. */
+/**
+ * Returns the API URL for kubeconfigs: that of the API load balancer or, if there is none, that of the first API
+ * server.
+ */
 export function apiUrl({ spec, outputs }: ClusterInput, { onNode = false }: Pick<Identity, 'onNode'> = {}): string {
   const balancer = spec.apiLoadBalancer;
   if (onNode && balancer?.nodeAddress !== undefined) return `https://${balancer.nodeAddress}`;
@@ -140,7 +169,7 @@ export function memberUrl({ store }: ClusterSpec, { address }: Pick<Machine, 'ad
   return `${store.type === 'replicated' && !store.tls ? 'http' : 'https'}://${address}:${port}`;
 }
 
-/** The client URLs of the store. Those of the spec's own members come first. */
+/** Returns the store's client URLs. The members listed in the spec come before `otherMembers`. */
 export function storeEndpoints({ spec, outputs }: ClusterInput): readonly string[] {
   if (spec.store.type === 'external') return spec.store.endpoints;
   if (spec.store.type === 'memory') return outputs.storeEndpoints ?? [];
@@ -151,19 +180,25 @@ export function storeEndpoints({ spec, outputs }: ClusterInput): readonly string
   });
 }
 
-/** Whether clients stay with the first of `storeEndpoints` while it serves. A learner does not serve. */
+/**
+ * Returns true if store clients should use the first of `storeEndpoints` as long as it serves requests. A learner does
+ * not serve requests.
+ */
 export function prefersFirstEndpoint({ store }: ClusterSpec): boolean {
   return store.type === 'replicated' && store.prefersFirst === true;
 }
 
-/** As `etcdctl` takes them: a URL if the member speaks TLS, else `host:port`. */
+/**
+ * Returns the store's endpoints in the form that `etcdctl` accepts: a URL if the member uses TLS, otherwise
+ * `host:port`.
+ */
 export function clientEndpoints(input: ClusterInput): readonly string[] {
   return storeEndpoints(input).map((url) => url.replace('http://', ''));
 }
 
 /**
- * TLS files for the store; undefined if it speaks plain HTTP. A replicated store has a CA of its own, so that no
- * kubelet's or user's certificate can bypass the API server.
+ * Returns the TLS files for one of the store's certificates, or undefined if the store uses plain HTTP. A replicated
+ * store has a separate CA, so that the certificate of a kubelet or a user cannot be used to bypass the API server.
  */
 export function storeTls(input: ClusterInput, id: StoreCertificateId): StoreTlsFiles | undefined {
   const { store } = input.spec;
@@ -175,7 +210,7 @@ export function storeTls(input: ClusterInput, id: StoreCertificateId): StoreTlsF
 
 export type StoreCertificateId = 'member-server' | 'member-peer' | 'apiserver' | 'admin';
 
-/** Joins an address or range of each IP family, as Kubernetes' flags take them. */
+/** Joins an IPv4 and an optional IPv6 address or CIDR with a comma, as Kubernetes' dual-stack flags expect. */
 export function dualStack(ipv4: string, ipv6: string | undefined): string {
   return ipv6 === undefined ? ipv4 : `${ipv4},${ipv6}`;
 }

@@ -1,6 +1,6 @@
 /**
- * The catalog entries that more than one kind of cluster uses. A daemon's module is named after its kind, because
- * `packages/cli/scripts/bundle.js` finds it so.
+ * Defines the catalog entries that more than one type of cluster uses. A daemon's module must be named after its kind,
+ * because `packages/cli/scripts/bundle.js` looks it up by that name.
  */
 import type { AdminOptions } from '../components/admin.ts';
 import type { LogRotationOptions } from '../components/log-rotation.ts';
@@ -75,20 +75,20 @@ export const standardComponents = {
     identities: () => [controlPlane.controllersIdentity],
     plan: controlPlane.planControllers,
   }),
-  /** Each kind of cluster plans its own instances. */
+  /** The cluster DNS server. This entry has no `plan`, because each type of cluster plans its own instances. */
   dns: defineCatalogEntry({
     kind: 'dns',
     load: async () => (await import('../components/node/dns.ts')).dns,
     summary: 'run one cluster DNS server',
   }),
-  /** Each kind of cluster adds the credential and the runtime. */
+  /** The kubelet. Each type of cluster extends this entry with the kubelet's credential and container runtime. */
   kubelet: defineCatalogEntry({
     kind: 'kubelet',
     load: async () => (await import('../components/node/kubelet.ts')).kubelet,
     summary: 'run the kubelet of one node',
     plan: node.planKubelet,
   }),
-  /** Each kind of cluster adds the credential. */
+  /** The Service proxy. Each type of cluster extends this entry with the proxy's credential. */
   proxy: defineCatalogEntry({
     kind: 'proxy',
     load: async () => (await import('../components/node/proxy.ts')).proxy,
@@ -102,7 +102,7 @@ export const standardComponents = {
     identities: node.simulatedNodesIdentities,
     plan: node.planSimulatedNodes,
   }),
-  /** Each kind of cluster plans its own instances. */
+  /** The ingress controller. This entry has no `plan`, because each type of cluster plans its own instances. */
   ingress: defineCatalogEntry({
     kind: 'ingress',
     load: async () => (await import('../components/node/ingress.ts')).ingress,

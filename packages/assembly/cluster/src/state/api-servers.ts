@@ -1,4 +1,7 @@
-/** `api-servers.json`: the API servers that a machine knows, each as `host:port`, the most recently seen first. */
+/**
+ * Reads and writes `api-servers.json`, which lists the API servers known to a machine as `host:port`, with the most
+ * recently seen first.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { followFile } from '@flotilla/base';
@@ -10,7 +13,7 @@ export function readApiServers(file: string): readonly string[] {
   return parseApiServers(existsSync(file) ? readFileSync(file, 'utf8') : '');
 }
 
-/** Returns a function that gives the servers as the file lists them now, and reads the file only after a change. */
+/** Returns a function that returns the current list of API servers. The file is reread only when it has changed. */
 export function followApiServers(file: string): () => readonly string[] {
   return followFile(file, parseApiServers);
 }
@@ -21,8 +24,8 @@ function parseApiServers(text: string): readonly string[] {
 }
 
 /**
- * Puts these servers first. Those that were known before stay behind them: when servers are shut down one by one, the
- * last one may not be the first to return.
+ * Moves or adds these servers to the front of the list. Previously known servers are kept after them, because when
+ * servers are shut down one by one, the last one to stop may not be the first to come back.
  */
 export function rememberApiServers(file: string, servers: readonly string[]): void {
   const known = readApiServers(file);

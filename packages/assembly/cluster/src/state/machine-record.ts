@@ -1,16 +1,19 @@
-/** `machine.json`: what `init` or `join` decided for a machine. Its format version covers the whole state directory. */
+/**
+ * Reads and writes `machine.json`, which records the settings that `init` or `join` chose for a machine. The format
+ * version in this file applies to the whole state directory.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { type StateDirectory, replaceFile } from './state-directory.ts';
 
-/** Raise it when an older Flotilla would misread the state directory. */
+/** The format version of the state directory. Increment it when an older Flotilla would misread the directory. */
 const format = 1;
 
 /** The settings that all machines of a cluster share. They never change after `init`. */
 export interface ClusterSettings {
   readonly podCidr: string;
   readonly serviceCidr: string;
-  /** The address that one of the servers holds, if the cluster has one. */
+  /** The cluster's virtual IP address, if it has one. It is assigned to one of the servers at a time. */
   readonly virtualAddress?: string | undefined;
 }
 
@@ -18,27 +21,39 @@ export interface MachineRecord {
   readonly role: 'server' | 'worker';
   /** The command that set the machine up. */
   readonly origin: 'init' | 'join';
-  /** Identifies the backup, if the command was `restore`: an `init` that begins with one. */
+  /** The ID of the backup, if the machine was set up by `restore`, which is an `init` from a backup. */
   readonly backupId?: string | undefined;
-  /** False until that command has succeeded. */
+  /** False until the command that sets the machine up has succeeded. */
   readonly isComplete: boolean;
-  /** When that command first ran, in milliseconds since the epoch. Absent in the records of earlier versions. */
+  /**
+   * When the command that set the machine up first ran, in milliseconds since the epoch. Absent in records written by
+   * earlier Flotilla versions.
+   */
   readonly setUpAtMs?: number | undefined;
   readonly nodeName: string;
   readonly address: string;
-  /** The interface of `address`. A new address is looked for there first. */
+  /**
+   * The network interface that has `address`. If the machine's address changes, this interface is searched first for
+   * the new one.
+   */
   readonly interface: string;
-  /** Further names for the API server's certificate. */
+  /** Additional subject alternative names for the API server's certificate. */
   readonly tlsSans: readonly string[];
   /** The addresses at which clients reach this machine through NAT. Absent if there are none. */
   readonly externalAddresses?: readonly string[];
   readonly runtime: { readonly type: 'sandbox' } | { readonly type: 'containerd'; readonly endpoint: string };
   readonly settings: ClusterSettings;
-  /** The member's `--initial-cluster`, unless it founded the store at its present address. */
+  /**
+   * The `--initial-cluster` value of this machine's store member. Absent if the member bootstrapped the store at its
+   * current address.
+   */
   readonly initialCluster?: string | undefined;
 }
 
-/** @returns undefined if the directory is not a machine's. @throws OperatingError `STATE_TOO_NEW`, `STATE_BROKEN` */
+/**
+ * Reads `machine.json`. Returns undefined if the state directory has no such file.
+ * @throws OperatingError `STATE_TOO_NEW` if a newer Flotilla wrote the file, or `STATE_BROKEN` if it is damaged
+ */
 export function readMachineRecord({ machine: file, root }: StateDirectory): MachineRecord | undefined {
   if (!existsSync(file)) return undefined;
   const broken = (why: string): OperatingError =>

@@ -1,7 +1,8 @@
 /**
- * Tells a state directory from its copies. The file `origin` holds its own inode number and the machine's id: a rename
- * keeps both, while a copy, a restored archive or a move to another file system does not. A file system snapshot keeps
- * both too, so a second line has the file's path at the last start, where a snapshot finds its original.
+ * Detects whether a state directory is a copy of another one. The file `origin` contains its own inode number and the
+ * machine ID. A rename preserves both, but a copy, a restored archive or a move to another file system does not. A file
+ * system snapshot also preserves both, so a second line records the file's path at the last start. A snapshot is
+ * detected because the original is still at that path.
  */
 import { existsSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { readDirectoryId } from './running-file.ts';
@@ -13,7 +14,10 @@ function identityOf(file: string): string {
   return `${statSync(file, { bigint: true }).ino}@${readTrimmedIfExists('/etc/machine-id')}`;
 }
 
-/** False for a directory that was never marked. */
+/**
+ * Returns true if the state directory is a copy or snapshot of another one. Returns false if it has never been marked
+ * with `markAsOriginal`.
+ */
 export function isCopy({ origin }: StateDirectory): boolean {
   const [identity, ...lines] = readTrimmedIfExists(origin).split('\n');
   if (identity === '') return false;
@@ -24,10 +28,13 @@ export function isCopy({ origin }: StateDirectory): boolean {
   );
 }
 
-/** Writes nothing if it is marked already, so a restart needs no free disk space. */
+/**
+ * Marks the state directory as an original by writing its `origin` file. Writes nothing if the file is up to date, so
+ * that a restart needs no free disk space.
+ */
 export function markAsOriginal(state: StateDirectory): void {
   const { origin } = state;
-  // It may be a hard link to the original's.
+  // In a copy, delete the file instead of overwriting it, because it may be a hard link to the original's file.
   if (isCopy(state)) rmSync(origin);
   writeFileSync(origin, '', { flag: 'a', mode: 0o600 });
   const text = `${identityOf(origin)}\n${realpathSync(origin)}`;

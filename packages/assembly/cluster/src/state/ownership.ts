@@ -1,26 +1,30 @@
 /**
- * Checks the owner of a state directory. `up` trusts the files there: a CA that another user has prepared would let that user in wherever
- * the cluster asks for a certificate, and keys that others can read give the cluster away.
+ * Checks the ownership and permissions of a state directory, because `up` trusts the files in it. A CA planted by
+ * another user would let that user authenticate to every component, and keys that others can read would give them
+ * control of the cluster.
  */
 import { lstatSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 
 const othersWrite = 0o002;
-/** In a directory with this bit only its owner can replace an entry, as in /tmp. */
+/** The sticky bit. In a directory with this bit, such as /tmp, an entry can be replaced only by its owner. */
 const sticky = 0o1000;
 const othersAccess = 0o077;
 
 /**
- * @param root the cluster's directory
- * @param trusted the directories in it whose files are all trusted
- * @throws OperatingError `STATE_NOT_OURS`
+ * Checks that a cluster's state directory belongs to the current user, and that other users can neither access nor
+ * replace it.
+ * @param root the cluster's state directory
+ * @param trusted its subdirectories whose files are all trusted, and must therefore be checked too
+ * @throws OperatingError `STATE_NOT_OURS` if a check fails
  */
 export function checkOwnDirectory(root: string, trusted: readonly string[]): void {
-  // Where there are no owners, there is nothing to check.
+  // A platform without user IDs, such as Windows, has no file owners to check.
   if (!process.getuid) return;
   const base = dirname(root);
-  // If the base is a link, the owners of the link and of its target can both replace the cluster's directory.
+  // If the parent directory is a symlink, check both the link and its target, because either owner could replace the
+  // cluster's directory.
   for (const path of [base, realpathSync(base)]) if (lstatSync(path).uid !== 0) checkOwner(path);
   const { mode } = statSync(base);
   if ((mode & othersWrite) !== 0 && (mode & sticky) === 0) throw tooOpen(base, 'o-w');
@@ -31,11 +35,11 @@ export function checkOwnDirectory(root: string, trusted: readonly string[]): voi
   }
 }
 
-/** Says why another user may have made the file. Undefined when the file belongs to this user. */
+/** Returns a message such as `belongs to user 1001` if another user owns the file, and undefined otherwise. */
 export function ownerProblem(path: string): string | undefined {
   // Check a link itself, not its target: the link's owner has chosen the target.
   const found = lstatSync(path, { throwIfNoEntry: false });
-  // A file that has gone meanwhile was being replaced.
+  // A missing file is not a problem: it was being replaced and has disappeared since the directory was listed.
   if (!found || !process.getuid || found.uid === process.getuid()) return undefined;
   return `belongs to user ${found.uid}`;
 }

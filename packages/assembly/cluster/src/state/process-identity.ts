@@ -6,30 +6,37 @@ import { readFileSync, statSync } from 'node:fs';
 import { errorCodeOf } from '@flotilla/base';
 import { runProgramSync } from '@flotilla/base/child-process';
 
-/** A string that identifies a process uniquely, even across reboots; undefined if there is no such process. */
+/**
+ * Returns a string that uniquely identifies a process, even across reboots. Returns undefined if there is no such
+ * process.
+ */
 export function processIdentity(pid: number): string | undefined {
   try {
     if (process.platform !== 'linux') return startedAt(pid);
     const fields = statFields(pid);
     const state = fields[0];
     if (state === 'Z' || state === 'X') return undefined;
-    // The start time counts from the boot, so a program that starts with the machine may get the same one again.
+    // Include the boot ID, because the start time is relative to boot. A program that starts at boot could get the same
+    // start time after a reboot.
     return `${pid}:${fields[19]}:${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()}`;
   } catch (error) {
-    // Both methods fail only when there is no such process.
+    // Reading /proc and running `ps` fail only if the process does not exist.
     if (error instanceof Error) return undefined;
     throw error;
   }
 }
 
-/** The id of the user as whom a process runs. @throws when there is no such process. */
+/**
+ * Returns the UID of the user that a process runs as.
+ * @throws if there is no such process
+ */
 export function processOwner(pid: number): number {
   return process.platform === 'linux' ? statSync(`/proc/${pid}`).uid : Number(askPs(pid, 'uid='));
 }
 
 export interface KnownProcess {
   readonly pid: number;
-  /** See `processIdentity`. */
+  /** The value of `processIdentity` for this process, which detects reuse of its PID. */
   readonly identity: string;
 }
 
@@ -50,12 +57,15 @@ export function isPaused(pid: number): boolean {
   return stateAndParent(pid)?.state.startsWith('T') === true;
 }
 
-/** True if the process is running, or is waiting for a core or a disk, at this moment. */
+/** Returns true if the process is currently running, waiting for a CPU, or waiting for disk I/O. */
 export function isBusy(pid: number): boolean {
   return /^[RDU]/.test(stateAndParent(pid)?.state ?? '');
 }
 
-/** Sends the signal, unless the process has ended or its pid belongs to another one now. @returns whether it was sent */
+/**
+ * Sends a signal to a process, unless the process has exited or its PID has been reused.
+ * @returns true if the signal was sent
+ */
 export function signalProcess({ pid, identity }: KnownProcess, signal: NodeJS.Signals): boolean {
   try {
     return processIdentity(pid) === identity && process.kill(pid, signal);
@@ -71,13 +81,16 @@ function stateAndParent(pid: number): { readonly state: string; readonly parent:
       process.platform === 'linux' ? statFields(pid) : [askPs(pid, 'state='), askPs(pid, 'ppid=')];
     return { state, parent: Number(parent) };
   } catch (error) {
-    // Both methods fail only when there is no such process.
+    // Reading /proc and running `ps` fail only if the process does not exist.
     if (error instanceof Error) return undefined;
     throw error;
   }
 }
 
-/** The fields of `/proc/PID/stat` behind the command's name, which may hold anything. The start time is the 20th. */
+/**
+ * Returns the fields of `/proc/PID/stat` that follow the command name, which can contain any character. The 20th of
+ * these fields is the start time.
+ */
 function statFields(pid: number): readonly string[] {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');

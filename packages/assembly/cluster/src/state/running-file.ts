@@ -1,4 +1,7 @@
-/** The files through which others find a running cluster: `running.json` for `down`, `status` and a second `up`, and `etcdctl.env`. */
+/**
+ * Reads and writes the files through which other programs find a running cluster: `running.json`, which `down`,
+ * `status` and a second `up` read, and `etcdctl.env`.
+ */
 import { existsSync, lstatSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -12,7 +15,7 @@ export interface RunningProcess {
   readonly pid: number | undefined;
   readonly state: string;
   readonly restarts: number;
-  /** On a host: how it last ended, such as `was killed (SIGKILL)`. */
+  /** How the process last exited, such as `was killed (SIGKILL)`. Set only on machines set up by `init` or `join`. */
   readonly lastExit?: string | undefined;
 }
 
@@ -21,19 +24,21 @@ export interface RunningCluster {
   readonly configFile: string;
   /** The `ClusterConfig` with which a local cluster was started, for `flotilla node`. */
   readonly config?: object;
-  /** The schedulers' KubeSchedulerConfiguration, for `why` and `simulate`. */
+  /** The path of the schedulers' KubeSchedulerConfiguration, used by `flotilla why` and `flotilla simulate`. */
   readonly schedulerConfig?: string | undefined;
   /** The supervisor's PID. */
   readonly pid: number;
   readonly identity: string;
-  /** Device and inode of the state directory, which a rename keeps. Set by `writeRunning`. */
+  /**
+   * The device and inode numbers of the state directory, which do not change when it is renamed. Set by `writeRunning`.
+   */
   readonly directoryId?: string;
   /** URL of the API load balancer. */
   readonly server: string;
   readonly kubeconfig: string;
-  /** Absolute path of the `registries.yaml` with which its nodes pull. */
+  /** Absolute path of the `registries.yaml` that the cluster's nodes use to pull images. */
   readonly registries?: string | undefined;
-  /** `host:port` of each member, for etcd clients; a URL if it serves TLS. */
+  /** The endpoint of each store member for etcd clients: `host:port`, or a URL if the member uses TLS. */
   readonly brainEndpoints: readonly string[];
   /** The files that clients need to connect to members over TLS. */
   readonly storeCredential?: StoreTlsFiles | undefined;
@@ -44,14 +49,14 @@ export interface RunningCluster {
   readonly stopping?: boolean;
   /** True if the supervisor gives each pod its grace period when it stops. Absent in the files of earlier versions. */
   readonly honorsGracePeriods?: boolean;
-  /** A sentence for each thing that is stuck. */
+  /** One sentence for each problem that currently blocks a component. */
   readonly problems?: readonly string[];
-  /** A sentence that describes pod isolation on this machine; empty until it is known. */
+  /** A sentence that describes how pods are isolated on this machine. It is empty until that has been determined. */
   readonly pods: string;
   readonly processes: readonly RunningProcess[];
 }
 
-/** Device and inode of a file's directory. */
+/** Returns the device and inode numbers of the directory that contains `file`, as `DEVICE:INODE`. */
 export function readDirectoryId(file: string): string {
   const { dev, ino } = statSync(dirname(file), { bigint: true });
   return `${dev}:${ino}`;
@@ -62,8 +67,8 @@ export function writeRunning(file: string, running: RunningCluster): void {
 }
 
 /**
- * Returns the running cluster; undefined if none is running, even if the file exists.
- * @throws OperatingError `STATE_BROKEN`, `STATE_NOT_OURS`
+ * Reads `running.json`. Returns undefined if the cluster is not running, even if the file exists.
+ * @throws OperatingError `STATE_BROKEN` if the file cannot be read, or `STATE_NOT_OURS` if another user wrote it
  */
 export function readRunning(file: string): RunningCluster | undefined {
   if (!existsSync(file)) return undefined;
@@ -71,7 +76,8 @@ export function readRunning(file: string): RunningCluster | undefined {
   try {
     running = JSON.parse(readFileSync(file, 'utf8')) as RunningCluster;
   } catch (error) {
-    // The file is replaced in one step. Only a crash of the machine leaves a part of it, and that crash has ended the cluster.
+    // The file is replaced atomically, so invalid JSON can result only from a machine crash. That crash has also
+    // stopped the cluster.
     if (error instanceof SyntaxError) return undefined;
     throw new OperatingError('STATE_BROKEN', `${file} can't be read: remove it if no such cluster runs`, {
       cause: error,
@@ -82,21 +88,25 @@ export function readRunning(file: string): RunningCluster | undefined {
   return running;
 }
 
-/** Whether the file came along with a copy of a running cluster's directory. `down` in the copy must not stop the original. */
+/**
+ * Returns true if `running.json` was copied along with the state directory of a running cluster. Running `down` in the
+ * copy must not stop the original cluster.
+ */
 function isCopy(file: string, { kubeconfig, directoryId }: RunningCluster): boolean {
   const own = readDirectoryId(file);
   try {
-    // After a rename, a kubelet may have made the old path anew.
+    // The recorded directory ID is compared too, because after a rename a kubelet may have recreated the directory at
+    // the old path.
     return own !== directoryId && own !== readDirectoryId(kubeconfig);
   } catch {
-    // The directory was moved while its cluster runs.
+    // The recorded path no longer exists, so the directory was moved while its cluster was running, not copied.
     return false;
   }
 }
 
 /**
- * Checks the owner of the file: `down` ends the process that it names, and another user could have named any.
- * Root may act on the clusters of others, but not on a process that is not theirs.
+ * Throws if another user wrote `running.json`, because `down` stops the process named in it and that user could have
+ * named any process. Root may use another user's file, but only if the named process belongs to that user.
  */
 function checkWriter(file: string, pid: number): void {
   const uid = process.getuid?.();
@@ -112,7 +122,10 @@ export function removeRunning(file: string): void {
   rmSync(file, { force: true });
 }
 
-/** The content of `etcdctl.env`, for a shell to source. @param tls undefined if the store speaks plain HTTP */
+/**
+ * Returns the content of `etcdctl.env`, a file that a shell can source.
+ * @param tls undefined if the store uses plain HTTP
+ */
 export function etcdctlEnvironment(endpoints: readonly string[], tls: StoreTlsFiles | undefined): string {
   return shellExports({
     ETCDCTL_ENDPOINTS: endpoints.join(','),
@@ -122,7 +135,10 @@ export function etcdctlEnvironment(endpoints: readonly string[], tls: StoreTlsFi
   });
 }
 
-/** Returns an `export` line for each variable. One without a value is unset, so that the shell keeps no older value. */
+/**
+ * Returns a shell `export` line for each variable. A variable without a value gets an `unset` line, so that the shell
+ * does not keep an old value.
+ */
 export function shellExports(variables: Readonly<Record<string, string | undefined>>): string {
   const line = ([name, value]: [string, string | undefined]): string =>
     value === undefined ? `unset ${name}\n` : `export ${name}=${shellQuote(value)}\n`;

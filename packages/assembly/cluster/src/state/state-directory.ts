@@ -1,41 +1,42 @@
 /**
- * The directory with the files that a cluster must find again: one in the user's state directory (`state-home.ts`)
- * or in `--state-dir`, or `/var/lib/flotilla/` on a machine.
+ * Defines the layout of a state directory, which holds the files that a cluster keeps between runs. For a local cluster
+ * it is a subdirectory of the user's state directory (`state-home.ts`) or of `--state-dir`. On a machine it is
+ * `/var/lib/flotilla/`.
  *
- *   kubeconfig           the admin's credential, mode 0600
- *   etcdctl.env          variables with which `etcdctl` reaches the store
+ *   kubeconfig           the administrator's credential, mode 0600
+ *   etcdctl.env          environment variables with which `etcdctl` connects to the store
  *   pki/                 the CA, a certificate and key for each component, and the keys of ServiceAccount tokens
  *   pki/store/           the CA of the store, and the certificates of its members and clients, if they use TLS
  *   kubeconfigs/<id>     the components' credentials
- *   brain/<member>/      the data of a member
+ *   brain/<member>/      the data of a store member
  *   nodes/<node>/        a kubelet's root directory
  *   volumes/<volume>/    the data of a local PersistentVolume
  *   shared-images/       a server's copy of the images that administrators loaded
  *   logs/<process>.log   the output of a daemon
- *   drawn.json           ports that were drawn for `ports: auto`
- *   ranges.json          the address ranges of the last start
- *   first-ports.json     the peer ports with which the members began
- *   first-name           the name with which the cluster began
- *   origin               tells this directory from a copy of it
+ *   drawn.json           the ports that were chosen for `ports: auto`
+ *   ranges.json          the CIDRs used at the last start
+ *   first-ports.json     the peer ports that the store members had at their first start
+ *   first-name           the cluster's original name
+ *   origin               distinguishes this directory from a copy of it
  *   egress.json          the API servers' EgressSelectorConfiguration, with the sandbox runtime
- *   egress.sock          the socket that they use for this
+ *   egress.sock          the proxy socket that egress.json points to
  *   resolv.conf          the name servers of pods
  *   registries.sock      the socket through which kubelets reach image registries
- *   registry-port        the port of the add-on `registry`
- *   kept-world.json      the processes that hold the cluster namespaces, with `nodes.keepPods`
- *   node-copy/node       a copy of the Node.js that runs a local cluster, once that was uninstalled
+ *   registry-port        the port of the `registry` add-on
+ *   kept-world.json      the processes that keep the cluster namespaces alive, with `nodes.keepPods`
+ *   node-copy/node       a copy of the Node.js binary that runs a local cluster, made if the original is uninstalled
  *   running.json         the supervisor and its processes, while they run
  *   up.json              the flags of the last `flotilla up`
- *   registrations.json   the user's kubeconfigs and service that name this cluster
- *   members.json         the names of a local cluster's members
- *   nodes.json           the nodes that `flotilla node` has added, stopped or removed; `removed-nodes` in older versions
+ *   registrations.json   the user's kubeconfigs and the user service that refer to this cluster
+ *   members.json         the names of a local cluster's store members
+ *   nodes.json the nodes that `flotilla node` has added, stopped or removed; `removed-nodes` in older versions
  *   machine.json         a machine's role, name and address, and the format version of this directory
  *   accepted-config/     a copy of the last valid /etc/flotilla/config.yaml, and of the files that it names
- *   addresses.json       the other addresses that a machine has had, none of which may become its own
- *   api-servers.json     the API servers that a machine knows
- *   generation           the newest generation of the cluster that a machine has seen, once it was restored
+ *   addresses.json       the other addresses that a machine has had, none of which may become its node address
+ *   api-servers.json     the API servers known to a machine
+ *   generation           the newest cluster generation that a machine has seen, if the cluster has been restored
  *   snapshots/           a server's snapshots of the store
- *   restore.json         how far `flotilla restore --repository` has come
+ *   restore.json         the progress of `flotilla restore --repository`
  */
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -80,7 +81,7 @@ export interface StateDirectory {
   brain(member: string): string;
   node(name: string): string;
   log(process: string): string;
-  /** The kubeconfig of a component's credential. */
+  /** Returns the path of the kubeconfig for a component's credential. */
   kubeconfigOf(credential: string): string;
 }
 
@@ -89,18 +90,24 @@ export interface KeyPairFiles {
   readonly publicKey: string;
 }
 
-/** The directory that marks the top of a project, and holds its pointer. */
+/** The name of the directory that marks a project's root. It contains the pointer to the project's state directory. */
 export const projectMarker = '.flotilla';
 export const defaultMachineState = '/var/lib/flotilla';
-/** Exists from the first start of a machine's node until `leave` or a reboot. Unlike the machine's record, every user can see it. */
+/**
+ * A directory that exists from the first start of a machine's node until `leave` or a reboot. Unlike `machine.json`, it
+ * is visible to every user.
+ */
 export const machineRunDirectory = '/run/flotilla';
 
-/** @param base the parent of all clusters' state directories */
+/**
+ * Returns the paths in the state directory of the named cluster.
+ * @param base the parent of all clusters' state directories
+ */
 export function stateDirectory(cluster: string, base: string): StateDirectory {
   return stateDirectoryAt(resolve(base, cluster));
 }
 
-/** @param root an absolute path */
+/** Returns the paths in the state directory at `root`, which must be an absolute path. */
 export function stateDirectoryAt(root: string): StateDirectory {
   return {
     root,
@@ -144,7 +151,9 @@ export function stateDirectoryAt(root: string): StateDirectory {
   };
 }
 
-/** Whether `up` has prepared the directory. Its user may have deleted the logs since. */
+/**
+ * Returns true if the state directory was created by `flotilla up`. This also works if the user has deleted the logs.
+ */
 export function isLocalCluster({ storePki, logs, lastStart, machine }: StateDirectory): boolean {
   return existsSync(storePki) && (existsSync(logs) || existsSync(lastStart)) && !existsSync(machine);
 }
@@ -157,14 +166,15 @@ export function makeStateDirectory(state: StateDirectory): void {
 }
 
 /**
- * Creates a state directory that outlives the cluster, or checks that the existing one can be trusted.
- * @throws OperatingError `STATE_UNUSABLE`, `STATE_NOT_OURS`
+ * Creates a persistent state directory, or checks that the existing one can be trusted.
+ * @throws OperatingError `STATE_UNUSABLE` if it cannot be created, or `STATE_NOT_OURS` if other users own it or can
+ *   access it
  */
 export function prepareStateDirectory(state: StateDirectory): void {
   const { root } = state;
   try {
     makeStateDirectory(state);
-    // The directory holds keys, and may be inside a repository.
+    // Add a .gitignore, because the directory contains keys and may be inside a Git repository.
     const ignored = join(root, '.gitignore');
     if (!existsSync(ignored)) writeFileSync(ignored, '*\n', { flag: 'wx' });
   } catch (error) {
@@ -175,8 +185,8 @@ export function prepareStateDirectory(state: StateDirectory): void {
 }
 
 /**
- * Creates a directory and its parents with mode 0700. Node's own `recursive` loops forever where a file system refuses a
- * new directory with ENOENT, as /proc does.
+ * Creates a directory and its parents with mode 0700. Node's `recursive` option is not used, because it loops forever
+ * if a file system fails `mkdir` with ENOENT, as /proc does.
  */
 export function makeDirectory(path: string): void {
   const parent = dirname(path);
@@ -189,9 +199,12 @@ export function makeDirectory(path: string): void {
 }
 
 interface ReplaceOptions {
-  /** Default: 0o600. */
+  /** The file's permission bits. Default: 0o600. */
   readonly mode?: number;
-  /** For a file that the next start can't recreate: a power loss does not leave it empty. Default: false. */
+  /**
+   * Whether to sync the file to disk, so that a power loss cannot leave it empty. Use it for files that the next start
+   * cannot recreate. Default: false.
+   */
   readonly flush?: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** Finds the user's state directory, `$XDG_STATE_HOME/flotilla`. It holds the local clusters, and kubelets hide it from pods. */
+/**
+ * Finds Flotilla's per-user state directory, `$XDG_STATE_HOME/flotilla`. It contains the local clusters, and kubelets
+ * hide it from pods.
+ */
 import { isAbsolute, join } from 'node:path';
 import { homeDirectory } from '@flotilla/base';
 

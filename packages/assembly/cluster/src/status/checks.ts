@@ -1,4 +1,7 @@
-/** Runs checks side by side within one time limit. A check that fails or is late becomes a finding, and so never counts as passed. */
+/**
+ * Runs health checks concurrently under one shared timeout. A check that fails or times out produces a `not-checked`
+ * finding, so it is never mistaken for a passed check.
+ */
 import { type Finding, findingCodes } from '@flotilla/api';
 import { type ApiClient, isForbidden } from '@flotilla/api-client';
 import { type Clock, errorMessageOf, unlessAborted } from '@flotilla/base';
@@ -7,23 +10,35 @@ import type { AdminClients } from '../manager/component.ts';
 export interface CheckContext {
   readonly api: ApiClient;
   readonly access: AdminClients['access'];
-  /** The remedies differ between clusters of `init` and `join`, and those of `flotilla up`. */
+  /**
+   * The type of cluster, which determines the suggested remedies: `machines` if it was set up by `init` and `join`,
+   * `local` if by `flotilla up`.
+   */
   readonly clusterType: 'machines' | 'local';
-  /** True on a server, which must be able to connect to every kubelet. Default: false. */
+  /**
+   * Whether to test a direct connection to each kubelet's port. True on a server, which must be able to reach every
+   * kubelet. Default: false.
+   */
   readonly triesKubeletPorts?: boolean;
-  /** The time limit of all checks together. */
+  /** The timeout for all checks together. */
   readonly timeoutMs: number;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
-/** Maps what a check looks at, as the object of "did not check …", to that check. Its signal is aborted at the time limit. */
+/**
+ * A set of checks. Each key names what is checked, and completes the message "did not check …". The signal passed to a
+ * check is aborted at the timeout.
+ */
 export type Checks = Readonly<Record<string, (signal: AbortSignal) => Promise<readonly Finding[]>>>;
 
-/** Tenants and nodes choose parts of a cause. */
+/** Maximum length of a finding's cause. It is limited because parts of the text come from tenants and nodes. */
 const maxCauseLength = 1_000;
 
-/** @returns the findings, sorted. @throws the reason of the context's signal */
+/**
+ * Runs all checks concurrently and returns their findings, sorted.
+ * @throws the abort reason if the context's signal is aborted
+ */
 export async function runChecks(
   checks: Checks,
   { timeoutMs, clock, signal }: Pick<CheckContext, 'timeoutMs' | 'clock' | 'signal'>,
@@ -46,7 +61,7 @@ export async function runChecks(
   return sortFindings((await Promise.all(Object.entries(checks).map(run)).finally(() => timer.cancel())).flat());
 }
 
-/** Puts causes before their effects, and shortens causes that are too long. */
+/** Sorts findings so that root causes come before their symptoms, and truncates `cause` texts that are too long. */
 export function sortFindings(findings: readonly Finding[]): readonly Finding[] {
   const rank = ({ code }: Finding): number => findingCodes.indexOf(code);
   return findings
@@ -56,7 +71,10 @@ export function sortFindings(findings: readonly Finding[]): readonly Finding[] {
     );
 }
 
-/** Keeps the first findings, and sums up the others in one. @param what completes "more findings about …" */
+/**
+ * Keeps the first `max` findings, and replaces the rest with one finding that counts them.
+ * @param what completes the message "more findings about …"
+ */
 export function limitFindings(findings: readonly Finding[], max: number, what: string): readonly Finding[] {
   const next = findings[max];
   if (!next) return findings;

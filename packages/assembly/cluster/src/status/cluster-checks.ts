@@ -1,4 +1,7 @@
-/** The checks that apply to every cluster. They only read, so they also work while the store refuses writes. */
+/**
+ * The health checks that apply to every type of cluster. They only read, so they also work while the store rejects
+ * writes.
+ */
 import {
   type ElectionReport,
   type ElectionStatus,
@@ -20,7 +23,10 @@ import { checkWorkloads } from './workload-findings.ts';
 
 const maxListed = { nodes: 100, claims: 50, elections: 20 };
 
-/** @param checkNodes makes further findings from the Nodes */
+/**
+ * Returns the checks of leader elections, nodes, PersistentVolumeClaims and workloads.
+ * @param checkNodes derives additional findings from the list of Nodes
+ */
 export function commonChecks(
   context: CheckContext,
   checkNodes: (all: readonly Node[]) => readonly Finding[] = () => [],
@@ -50,7 +56,10 @@ async function readDocument(access: CheckContext['access'], path: string, signal
   throw new Error(document.type === 'absent' ? `the API server does not serve ${path}` : `you may not read ${path}`);
 }
 
-/** Checks a cluster of `flotilla up`. @throws the signal's reason */
+/**
+ * Runs all health checks for a local cluster, which is one started by `flotilla up`.
+ * @throws the abort reason if the context's signal is aborted
+ */
 export function checkLocalCluster(context: Omit<CheckContext, 'clusterType'>): Promise<readonly Finding[]> {
   const checkStore = async (signal: AbortSignal): Promise<readonly Finding[]> => {
     const { members } = (await readDocument(context.access, '/flotilla/members', signal)) as StoreMembers;
@@ -59,7 +68,7 @@ export function checkLocalCluster(context: Omit<CheckContext, 'clusterType'>): P
   return runChecks({ 'the store': checkStore, ...commonChecks({ ...context, clusterType: 'local' }) }, context);
 }
 
-/** Says which members of a local cluster's store are down or have an alarm. */
+/** Returns a finding for each store member of a local cluster that is down, has no leader or reports an alarm. */
 export function storeFindings(members: readonly StoreMember[]): readonly Finding[] {
   return members.flatMap(({ name, endpoint, role, problem }): Finding | [] => {
     const state = role === 'down' ? 'does not answer' : role === 'no leader' ? 'has no leader' : undefined;
@@ -79,7 +88,7 @@ export function electionFindings(elections: readonly ElectionStatus[]): readonly
     if (!isBuiltinElection(election.name))
       return { code: 'workload-down', subject, cause, remedy: 'start its program again, or delete its Lease' };
     const remedy =
-      'an election takes some seconds; if it stays so, see the logs of the candidates, and whether they are overloaded';
+      'an election takes a few seconds; if there is still no leader then, see the logs of the candidates, and whether they are overloaded';
     return { code: 'leader-missing', subject, cause, remedy };
   });
   return [

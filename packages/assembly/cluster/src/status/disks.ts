@@ -7,14 +7,20 @@ import type { DiskAmount, DiskReport } from './node-report.ts';
 
 export interface WatchedDirectory {
   readonly path: string;
-  /** Returns the amount below which the kubelet evicts pods. Default: it evicts none for this directory. */
+  /**
+   * Returns the amount of free bytes or inodes below which the kubelet evicts pods. Default: no eviction threshold
+   * applies to this directory.
+   */
   readonly evictsBelow?: (resource: 'bytes' | 'inodes', capacity: number) => number;
 }
 
 const mebibyte = 1024 ** 2;
 const gibibyte = 1024 ** 3;
 
-/** Returns one report for each file system, under the path of its first directory. Directories that do not exist are left out. */
+/**
+ * Returns one usage report for each file system, labeled with the path of the first given directory on it. Directories
+ * that do not exist are skipped.
+ */
 export async function measureDisks(directories: readonly WatchedDirectory[]): Promise<readonly DiskReport[]> {
   const byDevice = new Map<number, WatchedDirectory[]>();
   for (const directory of directories) {
@@ -43,7 +49,10 @@ async function measureDisk(directories: readonly WatchedDirectory[]): Promise<Di
   };
 }
 
-/** Without an eviction threshold, a disk counts as full below `floor`. The warning comes at least `margin` before a disk is full. */
+/**
+ * The thresholds for disk findings. A disk is full below its eviction threshold or below `floor`, whichever is higher.
+ * The "nearly full" warning starts at least `margin` above that, or a tenth of the capacity on a small disk.
+ */
 const limits = {
   bytes: { floor: 32 * mebibyte, margin: gibibyte, format: formatBytes },
   inodes: { floor: 100, margin: 10_000, format: (count: number): string => `${count} inodes` },

@@ -1,4 +1,6 @@
-/** Reads the documents of an API server that are no resources, and those of kubelets through it. */
+/**
+ * Reads JSON documents from an API server's non-resource paths, and from kubelets through the API server's node proxy.
+ */
 import { type Finding, type StatusReport, statusPath } from '@flotilla/api';
 import { type RestConnection, openRestConnection } from '@flotilla/api-client/rest';
 import { OperatingError, isRecord, readBytes, stringOrEmpty } from '@flotilla/base';
@@ -6,10 +8,15 @@ import type { AdminClients } from '../manager/component.ts';
 
 export type Document =
   | { readonly type: 'found'; readonly value: unknown }
-  /** The server does not serve the path, or not to this client. */
+  /** `absent`: the server does not serve the path (404). `forbidden`: this client may not read it (403). */
   | { readonly type: 'absent' | 'forbidden' };
 
-/** @throws OperatingError `API_UNREACHABLE`, `DOCUMENT_UNREADABLE`; SyntaxError */
+/**
+ * Fetches and parses the JSON document at `path`.
+ * @throws OperatingError `API_UNREACHABLE` if the server cannot be reached, or `DOCUMENT_UNREADABLE` for an error
+ *   status other than 403 and 404
+ * @throws SyntaxError if the body is not valid JSON
+ */
 export async function getDocument(
   connection: RestConnection,
   path: string,
@@ -35,9 +42,9 @@ export async function withConnection<T>(
 }
 
 /**
- * Lets an API server check the cluster, which needs no right but `get` on `/flotilla/status`.
- * @returns undefined if the server does not do that, or not for this client
- * @throws what `getDocument` throws
+ * Asks an API server to run the health checks and returns its findings. This needs only the `get` permission on
+ * `/flotilla/status`. Throws the same errors as `getDocument`.
+ * @returns undefined if the server does not serve that path, or denies this client access to it
  */
 export async function fetchFindings(
   access: AdminClients['access'],

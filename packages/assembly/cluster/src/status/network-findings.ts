@@ -1,4 +1,4 @@
-/** Decides what is wrong with the pods' network, from the probes that the kubelets have made. */
+/** Derives findings about the pod network from the results of the kubelets' network probes. */
 import { type Finding, type Node, internalAddressOf, isReady, probeAddressIn } from '@flotilla/api';
 import type { ProbeFailure } from '@flotilla/network';
 import type { CheckContext } from './checks.ts';
@@ -6,7 +6,10 @@ import { type ApiAddresses, type NodeSurvey, type SurveyedNode, hasOwnKubelet } 
 
 type ClusterType = CheckContext['clusterType'];
 
-/** Present on a Node while the kubelet or the proxy can't write or repair its part of the network. Their values say why. */
+/**
+ * The keys of the Node annotations that are set while the kubelet or the proxy cannot write or repair its network
+ * configuration. The annotation's value is the reason.
+ */
 export const networkReport = {
   kubelet: 'flotilla.dev/pod-network-problem',
   proxy: 'flotilla.dev/proxy-problem',
@@ -25,7 +28,10 @@ function hasMissed(from: SurveyedNode, { spec }: Node): boolean {
   return failuresOf(from)?.some(({ target }) => target === address) === true;
 }
 
-/** True if another node's probe has reached the kernel of this node's machine. Undefined if none has tried. */
+/**
+ * Returns true if another node's network probe has reached this node's machine, which shows that its kernel is running.
+ * Returns undefined if no node has probed it.
+ */
 export function isMachineUp(node: Node, { nodes }: NodeSurvey): boolean | undefined {
   const probers = nodes.filter((other) => other.node !== node && isReady(other.node) && failuresOf(other));
   if (probers.length === 0 || !hasOwnKubelet(node) || probeAddressIn(node.spec.podCIDRs) === undefined)
@@ -33,7 +39,10 @@ export function isMachineUp(node: Node, { nodes }: NodeSurvey): boolean | undefi
   return probers.some((prober) => !hasMissed(prober, node));
 }
 
-/** @param survey has only the nodes that are Ready */
+/**
+ * Returns the findings about the pod network and the nftables rules.
+ * @param survey must contain only nodes that are Ready
+ */
 export function networkFindings(survey: NodeSurvey, clusterType: ClusterType): readonly Finding[] {
   const findings = [
     ...survey.nodes.flatMap(ruleFindings),
@@ -57,13 +66,16 @@ function ruleFindings({ node: { metadata }, answer }: SurveyedNode): readonly Fi
       : []),
     ...Object.values(networkReport)
       .flatMap((annotation) => annotations[annotation] ?? [])
-      .map((why) => `the network of ${name} needs a repair that fails, so traffic may be lost or unfiltered: ${why}`),
+      .map((why) => `Flotilla cannot repair the network of ${name}, so traffic may be lost or unfiltered: ${why}`),
   ];
   const remedy = `Flotilla keeps trying to repair that; make sure that \`nft\` and \`ip\` work on ${name}, and that no other program keeps changing its rules`;
   return causes.map((cause) => ({ code: 'rules-missing', subject: `node/${name}`, cause, remedy }));
 }
 
-/** One firewall fails the probes of its machine and those of all others to it. So the node with the most failures is named, once. */
+/**
+ * Returns findings for nodes whose pods cannot reach each other. A firewall on one machine makes the probes both from
+ * and to that machine fail. So the node with the most failures is blamed, and each failed pair is reported once.
+ */
 function peerFindings(all: readonly SurveyedNode[]): readonly Finding[] {
   const attached = all.filter(({ answer }) => answer.type !== 'report' || answer.report.network.type !== 'foreign');
   const byAddress = new Map(attached.map(({ node }) => [probeAddressIn(node.spec.podCIDRs), node]));
@@ -93,7 +105,8 @@ function apiServerFindings(server: string, { nodes, api }: NodeSurvey): readonly
   const hasFailed = (one: SurveyedNode, target: string): boolean =>
     failuresOf(one)?.some((failure) => failure.target === target) === true;
   const cutOff = nodes.filter((one) => hasFailed(one, server));
-  // If a node's pods reach no API server at all, the fault is more likely that node's.
+  // Skip nodes whose pods reach no API server at all, because the fault is then more likely on that node than on this
+  // API server.
   const names = cutOff
     .filter((one) => ![api.service, ...api.servers].every((target) => hasFailed(one, target)))
     .map(({ node }) => node.metadata.name);
@@ -110,7 +123,7 @@ function apiServerFindings(server: string, { nodes, api }: NodeSurvey): readonly
   ];
 }
 
-/** Says whether the pods of a node have failed to reach the API's Service or the cluster's DNS. */
+/** Returns findings if the pods of a node cannot reach the `kubernetes` Service or the cluster DNS. */
 export function serviceFindings(
   node: string,
   failures: readonly ProbeFailure[],
@@ -139,7 +152,7 @@ function uncheckedFindings({ node: { metadata }, answer }: SurveyedNode): readon
   if (network?.type !== 'foreign' && network?.type !== 'failed') return [];
   const [why, remedy] =
     network.type === 'foreign'
-      ? ['Flotilla does not attach its pods', 'check that network with the tools of its CNI plugins']
+      ? ['its pod network is not managed by Flotilla', 'check that network with the tools of its CNI plugins']
       : [network.reason, `fix the other findings first, and see the log of the kubelet of ${metadata.name}`];
   const cause = `did not check the pod network and the rules of ${metadata.name}: ${why}`;
   return [{ code: 'not-checked', subject: `node/${metadata.name}`, cause, remedy }];

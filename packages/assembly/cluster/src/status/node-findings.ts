@@ -1,4 +1,4 @@
-/** Decides what is wrong with each node, from its conditions and its kubelet's report. */
+/** Derives findings about each node from its conditions and its kubelet's report. */
 import { type Finding, type FindingCode, type Node, findCondition, internalAddressOf, isReady } from '@flotilla/api';
 import { isStarved } from '@flotilla/api-client/renewal';
 import type { CheckContext } from './checks.ts';
@@ -11,13 +11,14 @@ type ClusterType = CheckContext['clusterType'];
 export function nodeFindings(survey: NodeSurvey, clusterType: ClusterType): readonly Finding[] {
   const isUp = ({ node }: SurveyedNode): boolean | undefined =>
     clusterType === 'machines' ? isMachineUp(node, survey) : undefined;
-  // For a few seconds, a machine that has died is still Ready.
+  // The probe results are checked too, because a Node stays Ready for a few seconds after its machine has died.
   const isGone = (one: SurveyedNode): boolean =>
     findCondition(one.node, 'Ready')?.status === 'Unknown' || (one.answer.type === 'failed' && isUp(one) === false);
   const alive = survey.nodes.filter((one) => !isGone(one));
   return [
     ...survey.nodes.filter(isGone).map((one) => silenceFinding(one.node, { isUp: isUp(one), clusterType })),
-    // A kubelet may answer although its node counts as silent, and its report then shows why.
+    // Include nodes that have stopped sending heartbeats, because their kubelet may still respond, and its report may
+    // show the cause.
     ...survey.nodes.flatMap(reportedDiskFindings),
     ...survey.nodes.filter((one) => one.answer.type === 'report' || isUp(one) !== false).flatMap(starvationFindings),
     ...alive.flatMap((one) => [...conditionFindings(one), ...kubeletFindings(one)]),
@@ -112,7 +113,7 @@ function kubeletFindings({ node, answer, portProblem }: SurveyedNode): readonly 
       return [
         ...blocked,
         unchecked(
-          'you may not ask its kubelet',
+          'you are not allowed to query its kubelet',
           "run `flotilla status` on a server, or with an administrator's kubeconfig",
         ),
       ];

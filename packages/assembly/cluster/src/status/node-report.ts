@@ -1,44 +1,50 @@
-/** The answer of a kubelet at `/flotilla/report`. The kubelet only measures; the one who asks decides what is wrong. */
+/**
+ * Defines the request and response of the kubelet's `/flotilla/report` endpoint. The kubelet only reports measurements;
+ * the caller decides what is a problem.
+ */
 import type { ProcessorReport } from '@flotilla/api-client/renewal';
 import { isRecord } from '@flotilla/base';
 import type { ProbeFailure, ProbeTargets } from '@flotilla/network';
 
-/** Bytes or inodes. */
+/** The free and total amount of one disk resource, counted in either bytes or inodes. */
 export interface DiskAmount {
   readonly available: number;
   readonly capacity: number;
-  /** The kubelet evicts pods when less than this is available. */
+  /** The eviction threshold: the kubelet evicts pods when `available` drops below this amount. */
   readonly evictsBelow: number;
 }
 
 export interface DiskReport {
-  /** A directory of the node on this file system. */
+  /** One of the node's directories that is on this file system. It identifies the disk in messages. */
   readonly path: string;
   readonly bytes: DiskAmount;
-  /** The capacity is 0 on a file system without a limit. */
+  /** The file system's inodes. The capacity is 0 if it has no inode limit. */
   readonly inodes: DiskAmount;
   readonly isReadOnly: boolean;
 }
 
 export type NetworkReport =
   | { readonly type: 'probed'; readonly failures: readonly ProbeFailure[]; readonly missingTables: readonly string[] }
-  /** With the process runtime, pods use the machine's own network. */
+  /** There is no pod network to probe, because pods of the process runtime use the machine's network. */
   | { readonly type: 'none' }
-  /** Flotilla does not attach this node's pods, so the node has no probe namespace. */
+  /** The pod network was not probed, because Flotilla does not manage it and so the node has no probe namespace. */
   | { readonly type: 'foreign' }
   | { readonly type: 'failed'; readonly reason: string };
 
 export interface NodeReport {
   readonly disks: readonly DiskReport[];
-  /** Absent in the kubelet's first seconds, and where the kernel does not tell. */
+  /**
+   * The kubelet's recent CPU use and CPU wait time. Absent in the first seconds after the kubelet starts, and if the
+   * kernel does not provide the data.
+   */
   readonly processor?: ProcessorReport | undefined;
   readonly network: NetworkReport;
 }
 
 export interface ReportRequest extends ProbeTargets {
-  /** Whether the cluster has a NetworkPolicy, so that the node needs their table. */
+  /** Whether the cluster has any NetworkPolicy. If so, the node must have the nftables table for NetworkPolicies. */
   readonly hasPolicies: boolean;
-  /** The time after which the kubelet gives up on the network, and answers with the rest. */
+  /** The timeout for the network probe. After it, the kubelet responds with the rest of the report. */
   readonly timeoutMs: number;
 }
 
@@ -49,7 +55,7 @@ export function formatReportRequest({ servers, peers, silentPeers, hasPolicies, 
   return `servers=${servers.join()}&peers=${peers.join()}&silentPeers=${silentPeers.join()}&hasPolicies=${hasPolicies}&timeoutMs=${Math.round(timeoutMs)}`;
 }
 
-/** Leaves out the targets that are not IPv4 addresses. */
+/** Parses the query of a report request. Probe targets that are not IPv4 addresses are dropped. */
 export function parseReportRequest(query: URLSearchParams): ReportRequest {
   const list = (name: string, pattern: RegExp): readonly string[] =>
     (query.get(name) ?? '').split(',', maxTargets).filter((target) => pattern.test(target));
@@ -63,7 +69,10 @@ export function parseReportRequest(query: URLSearchParams): ReportRequest {
   };
 }
 
-/** A node may have been taken over, and its answer must not break the checks of the others. */
+/**
+ * Validates the shape of a kubelet's report. A compromised node could send anything, and that must not break the checks
+ * of the other nodes.
+ */
 export function isNodeReport(value: unknown): value is NodeReport {
   if (!isRecord(value)) return false;
   const { disks, processor, network } = value;

@@ -1,10 +1,11 @@
-/** The client with which an API server checks its own cluster. */
+/** Opens the client with which an API server runs the health checks of its own cluster. */
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import type { CheckContext } from './checks.ts';
 
 /**
- * Connects with a kubeconfig's credential, but not to its server: that may be a load balancer or a virtual address, and be what is broken.
- * @param address `host:port` at which the API server listens
+ * Calls `use` with a client that has the kubeconfig's credential but connects directly to `address`. The kubeconfig's
+ * server is bypassed because it may be a load balancer or a virtual IP, which could be the broken part.
+ * @param address the `host:port` on which the API server listens
  */
 export async function withOwnServer<T>(
   { kubeconfig, address }: { readonly kubeconfig: string; readonly address: string },

@@ -1,4 +1,4 @@
-/** Asks every kubelet for its report, through the API server. */
+/** Collects the report of every kubelet through the API server's node proxy. */
 import {
   type Lease,
   type Node,
@@ -20,20 +20,28 @@ import { type NodeReport, type ReportRequest, formatReportRequest, isNodeReport 
 
 export type KubeletAnswer =
   | { readonly type: 'report'; readonly report: NodeReport }
-  /** The kubelet is not Flotilla's, or is of a version without reports, or this client may not ask it. */
+  /**
+   * No report is available. `foreign`: the kubelet is not Flotilla's. `older`: its version has no report endpoint.
+   * `forbidden`: this client may not query it.
+   */
   | { readonly type: 'foreign' | 'older' | 'forbidden' }
   | { readonly type: 'failed'; readonly reason: string };
 
 export interface SurveyedNode {
   readonly node: Node;
   readonly answer: KubeletAnswer;
-  /** Why this server can't connect to the kubelet's port. Undefined if it can, or has not tried. */
+  /**
+   * The reason why this server cannot connect to the kubelet's port. Undefined if the connection succeeded or was not
+   * attempted.
+   */
   readonly portProblem?: string | undefined;
-  /** If the kubelet did not answer, the lack of CPU time that it has lately noted on its Lease. */
+  /**
+   * The CPU starvation that the kubelet has recently recorded on its Lease. It is used if the kubelet did not respond.
+   */
   readonly notedStarvation?: ProcessorReport | undefined;
 }
 
-/** The addresses of the API, as `host:port`. */
+/** The addresses of the `kubernetes` Service and of each API server, as `host:port`. */
 export interface ApiAddresses {
   readonly service: string;
   readonly servers: readonly string[];
@@ -44,10 +52,16 @@ export interface NodeSurvey {
   readonly api: ApiAddresses;
 }
 
-/** A node that is not Ready has probably died, and must not delay the answer for long. */
+/**
+ * The short timeout for the report of a node that is not Ready. Such a node is probably down, and must not delay the
+ * whole check.
+ */
 const notReadyTimeoutMs = 2_500;
 const portTimeoutMs = 5_000;
-/** A kubelet that has noted its starvation longer ago may have been stopped since. */
+/**
+ * Maximum age of a CPU starvation record on a node's Lease. An older record is ignored, because the kubelet may have
+ * been stopped since.
+ */
 const starvationMaxAgeMs = 5 * 60_000;
 const reportMaxBytes = 256 << 10;
 const apiService = { namespace: 'default', name: 'kubernetes' };
@@ -61,11 +75,12 @@ export function kubeletPortOf({ status }: Node): number {
 }
 
 /**
- * Simulated nodes have no kubelet, and are left out.
- * @param deadlineMs the monotonic time at which the whole check counts as not made
+ * Collects the kubelets' reports for these nodes. Simulated nodes are skipped because they have no kubelet.
+ * @param deadlineMs the monotonic time at which the whole check times out
  */
 export async function surveyNodes(all: readonly Node[], given: CheckContext, deadlineMs: number): Promise<NodeSurvey> {
-  // The kubelets get only the time that a slow API server has left, so that one silent kubelet does not cost the findings of all nodes.
+  // Give the kubelets only the time that remains after the API requests. Otherwise one unresponsive kubelet could time
+  // out the whole check and lose the findings of all nodes.
   const withTimeLeft = (): CheckContext => ({
     ...given,
     timeoutMs: Math.max(1, deadlineMs - given.clock.monotonicMs()),
@@ -99,14 +114,17 @@ export async function surveyNodes(all: readonly Node[], given: CheckContext, dea
   return { nodes: await addNotedStarvation(await askAll(real, requestFor, context), context), api };
 }
 
-/** Reads the Leases after the kubelets have had their time, because a starved kubelet renews its Lease late. */
+/**
+ * Adds the CPU starvation recorded on each node's Lease, if any kubelet failed to respond. The Leases are read after
+ * the kubelets have been queried, because a starved kubelet renews its Lease late.
+ */
 async function addNotedStarvation(
   surveyed: readonly SurveyedNode[],
   { api, clock, timeoutMs, signal }: CheckContext,
 ): Promise<readonly SurveyedNode[]> {
   if (surveyed.every(({ answer }) => answer.type !== 'failed')) return surveyed;
   const limit = AbortSignal.any([signal, timeoutSignal(timeoutMs * 0.1)]);
-  // Each kubelet that did not answer is a finding already, which must not be lost if the Leases can't be read in time.
+  // Ignore a failure to read the Leases, so that the findings about the unresponsive kubelets are not lost.
   const [listed] = await Promise.allSettled([
     api.resource(leases).list({ namespace: 'kube-node-lease', resourceVersion: '0', signal: limit }),
   ]);
@@ -115,7 +133,10 @@ async function addNotedStarvation(
   return surveyed.map((one) => ({ ...one, notedStarvation: noted.get(one.node.metadata.name) }));
 }
 
-/** Returns the lack of CPU time that a node's Lease notes, unless that is too long ago. */
+/**
+ * Returns the CPU starvation recorded on a node's Lease, or undefined if there is none or the Lease was renewed too
+ * long ago.
+ */
 export function readStarvation({ metadata, spec }: Lease, nowMs: number): ProcessorReport | undefined {
   const isRecent = nowMs - Date.parse(spec?.renewTime ?? '') < starvationMaxAgeMs;
   return isRecent ? parseStarvation(metadata.annotations?.[starvationAnnotation]) : undefined;
@@ -146,7 +167,7 @@ function askAll(
   return withConnection(access, (connection) => {
     const survey = async (node: Node): Promise<SurveyedNode> => {
       const request = hasOwnKubelet(node) ? requestFor(node) : undefined;
-      // The limit leaves time to report on the other nodes.
+      // Use at most 85 % of the timeout for one kubelet, so that there is time left to report on the other nodes.
       const limitMs = Math.min(timeoutMs * 0.85, isReady(node) ? Infinity : notReadyTimeoutMs);
       const [answer, portProblem] = await Promise.all([
         request ? askKubelet(connection, { node, request, limitMs, signal }) : ({ type: 'foreign' } as const),
@@ -186,7 +207,10 @@ async function askKubelet(
   }
 }
 
-/** A node is Ready even if a firewall hides its kubelet from one server or from all. */
+/**
+ * Tries to connect to a kubelet's port, and returns the reason if that fails. The Ready condition cannot show this
+ * problem: a node stays Ready even if a firewall blocks the servers from its kubelet.
+ */
 async function tryPort(node: Node, limitMs: number): Promise<string | undefined> {
   const [host, signal] = [internalAddressOf(node), timeoutSignal(limitMs)];
   if (host === undefined) return undefined;

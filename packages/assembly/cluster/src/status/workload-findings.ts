@@ -1,4 +1,7 @@
-/** Finds the workloads that are down: those without a ready pod, and those that lack some because a pod is stuck. */
+/**
+ * Finds workloads that are down. A workload is down if it has no ready pod, or if it has too few ready pods and one of
+ * its pods is stuck.
+ */
 import {
   type Finding,
   type KubeObject,
@@ -20,7 +23,7 @@ export interface Workload {
   readonly metadata: KubeObject['metadata'];
   readonly ready: number;
   readonly wanted: number;
-  /** Why its controller can't create pods. */
+  /** The reason why the workload's controller cannot create pods, if any. */
   readonly failure?: string | undefined;
 }
 
@@ -64,7 +67,10 @@ async function listWorkloads(api: ApiClient, signal: AbortSignal): Promise<reado
   ];
 }
 
-/** Reads a page at a time, so that the ready pods of a large cluster are never all in memory. */
+/**
+ * Lists the pods that are neither ready nor finished. The list is paginated so that the pods of a large cluster are
+ * never all in memory.
+ */
 async function listUnreadyPods(api: ApiClient, signal: AbortSignal): Promise<readonly Pod[]> {
   const unready: Pod[] = [];
   const hasEnded = ({ status }: Pod): boolean => status?.phase === 'Succeeded' || status?.phase === 'Failed';
@@ -77,13 +83,16 @@ async function listUnreadyPods(api: ApiClient, signal: AbortSignal): Promise<rea
   return unready;
 }
 
-/** @param unready the pods that are neither ready nor have ended */
+/**
+ * Returns a finding for each workload that is down, and for stuck pods that belong to no listed workload.
+ * @param unready the pods that are neither ready nor finished
+ */
 export function workloadFindings(
   workloads: readonly Workload[],
   unready: readonly Pod[],
   nowMs: number,
 ): readonly Finding[] {
-  // Each owner is explained by one pod: a stuck one, if it has any.
+  // Pick one example pod per owner to explain its finding, preferring a pod that is stuck.
   const examples = new Map<string, Pod>();
   for (const pod of unready) {
     const owner = ownerSubject(pod);
@@ -112,7 +121,10 @@ export function workloadFindings(
   return limitFindings([...ofWorkloads, ...ofOthers], maxListed, 'workloads');
 }
 
-/** Returns the subject of the workload that a pod belongs to, or that of the pod if it has no controller. */
+/**
+ * Returns the finding subject (`KIND/NAMESPACE/NAME`) of the workload that owns a pod, or of the pod itself if it has
+ * no controller.
+ */
 function ownerSubject({ metadata }: Pod): string {
   const { kind = 'Pod', name = metadata.name } = metadata.ownerReferences?.find(({ controller }) => controller) ?? {};
   const suffix = `-${metadata.labels?.['pod-template-hash']}`;
@@ -125,7 +137,7 @@ function isStuck(pod: Pod, nowMs: number): boolean {
   const { metadata } = pod;
   if (metadata.deletionTimestamp !== undefined) return Date.parse(metadata.deletionTimestamp) < nowMs;
   const { status } = podSummary(pod);
-  // A gate is its owner's wish.
+  // A pod with a scheduling gate is not stuck, because its owner is holding it back on purpose.
   if (status === 'SchedulingGated') return false;
   if (!startingStatus.test(status) || findCondition(pod, 'PodScheduled')?.status === 'False') return true;
   const since = findCondition(pod, 'Ready')?.lastTransitionTime ?? metadata.creationTimestamp ?? '';

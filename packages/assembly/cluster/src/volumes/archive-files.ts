@@ -1,4 +1,7 @@
-/** `flotilla volume export` and `import`: between a claim and an archive on this machine, which may be compressed. */
+/**
+ * Implements `flotilla volume export` and `flotilla volume import`, which copy data between a PersistentVolumeClaim and
+ * a local, optionally compressed tar archive.
+ */
 import { once } from 'node:events';
 import { createReadStream, existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -13,11 +16,14 @@ import { type Replaced, type Replacement, replaceClaim } from './replace-claim.t
 import { withProgress } from './switch-copy.ts';
 
 interface ArchiveFile extends Pick<Replacement, 'node'> {
-  /** `-` is standard input or output. */
+  /** The path of the archive, or `-` for standard input or output. */
   readonly archive: string;
 }
 
-/** An export is compressed by the end of its name, and an import is recognized by its first bytes. */
+/**
+ * The supported compression programs. An export chooses one by the file name's suffix, and an import by the file's
+ * magic bytes.
+ */
 const compressors = [
   { program: 'gzip', suffix: /\.(gz|tgz)$/, magic: '1f8b' },
   { program: 'bzip2', suffix: /\.(bz2|tbz2?)$/, magic: '425a68' },
@@ -26,7 +32,11 @@ const compressors = [
 ] as const;
 const magicBytes = 6;
 
-/** An existing file is replaced only by a complete archive. @throws OperatingError `ARCHIVE_FAILED`; what `readClaim` throws */
+/**
+ * Writes a claim's data to an archive file. An existing file is replaced only once the new archive is complete. Errors
+ * from `readClaim` are rethrown.
+ * @throws OperatingError `ARCHIVE_FAILED` if the target directory is missing or compression fails
+ */
 export async function exportClaim(
   context: VolumeContext,
   claim: ClaimName,
@@ -43,7 +53,10 @@ export async function exportClaim(
   await writeOutputFile(target, compressor ? filter([compressor.program, '-c'], tar) : tar);
 }
 
-/** @throws OperatingError `ARCHIVE_FAILED`; what `replaceClaim` throws */
+/**
+ * Replaces a claim's data with the content of an archive file. Errors from `replaceClaim` are rethrown.
+ * @throws OperatingError `ARCHIVE_FAILED` if the file is missing or decompression fails
+ */
 export function importClaim(
   context: VolumeContext,
   claim: ClaimName,
@@ -72,7 +85,9 @@ async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerator<Uint8
   yield* compressor ? filter([compressor.program, '-dc'], all()) : all();
 }
 
-/** Pipes bytes through a program. The output ends normally only if the input did, and the program succeeded. */
+/**
+ * Pipes `input` through a program and yields its output. Throws if the input fails or the program exits with an error.
+ */
 async function* filter(
   [program = '', ...args]: readonly string[],
   input: AsyncIterable<Uint8Array>,

@@ -1,4 +1,7 @@
-/** Changes a PersistentVolume by compare-and-swap, and carries on through an election or the loss of a connection. */
+/**
+ * Updates a PersistentVolume with optimistic concurrency, and retries after conflicts, store leader elections and lost
+ * connections.
+ */
 import { ApiError, type PersistentVolume, persistentVolumes } from '@flotilla/api';
 import { isConflict, isTooManyRequests, isUnreachable } from '@flotilla/api-client';
 import { findLastingProblem } from '../wait-until.ts';
@@ -7,9 +10,10 @@ import type { QuietContext } from './context.ts';
 const retrying = { pollMs: 250, stallMs: 60_000, retries: isTransient };
 
 /**
- * A write whose answer was lost may have happened, so `change` must recognize its own result.
- * @param change returns the new volume, or undefined if there is nothing to write
- * @returns the volume afterwards
+ * Reads a PersistentVolume, applies `change` and writes the result, retrying on transient errors. A write whose
+ * response was lost may have succeeded, so `change` must detect that it has already been applied.
+ * @param change returns the updated volume, or undefined if nothing needs to be written
+ * @returns the volume after the change
  */
 export async function changeVolume(
   context: QuietContext,

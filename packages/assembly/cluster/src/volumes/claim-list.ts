@@ -1,4 +1,7 @@
-/** All claims with their state, for `flotilla volume list`, `status`, backups, and the commands that remove a node. */
+/**
+ * Lists PersistentVolumeClaims with the state of their data. It is used by `flotilla volume list`, `flotilla status`,
+ * backups, and the commands that remove a node.
+ */
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -18,35 +21,50 @@ import { type ClaimState, type Survey, findVolume, keepsVolumes, nodesWithData, 
 import type { ClaimName, QuietContext } from './context.ts';
 import { askKubelet } from './kubelet-calls.ts';
 
-/** On a claim: when its last complete backup was taken, in RFC 3339. */
+/** The claim annotation that records the time of the last complete backup, in RFC 3339 format. */
 const lastBackupAnnotation = 'flotilla.dev/last-backup';
 
 export interface ClaimInfo extends ClaimName {
   readonly uid: string;
   /** The name of the PersistentVolume. */
   readonly volume: string | undefined;
-  /** Undefined if all nodes share the directory, and for a claim that is unbound or external. */
+  /**
+   * The node that stores the claim's data. Undefined if all nodes share the directory, or if the claim is unbound or
+   * external.
+   */
   readonly node: string | undefined;
-  /** Such a claim is listed once for each node on which it has data. */
+  /**
+   * Whether the claim has a separate directory on each node. Such a claim is listed once for each node on which it has
+   * data.
+   */
   readonly isPerNode: boolean;
   readonly state: ClaimState;
-  /** Set for an external claim that leads to the directory of another Compose project's claim. */
+  /** Set for an external claim that points to the directory of another Compose project's claim. */
   readonly isLink?: true;
-  /** A sentence with the remedy, if the claim is missing, stranded or unreachable. */
+  /**
+   * A sentence that describes the problem and its remedy, if the claim's state is `missing`, `stranded` or
+   * `unreachable`.
+   */
   readonly problem: string | undefined;
-  /** Only with `measures`. */
+  /** The size of the claim's data. Set only if the `measures` option is true. */
   readonly usedBytes: number | undefined;
-  /** Earlier copies of the volume that are kept but never mounted. Only with `measures`. */
+  /**
+   * Earlier copies of the volume that are still on disk but are never mounted. Filled in only if the `measures` option
+   * is true.
+   */
   readonly unusedCopies: readonly { readonly node: string; readonly path: string }[];
   readonly lastBackupMs: number | undefined;
-  /** The purpose of the claim's hold. */
+  /** If a command currently holds (locks) the claim, the purpose of that hold, such as "a backup". */
   readonly heldFor: string | undefined;
 }
 
 export interface ListOptions {
-  /** Default: all namespaces. */
+  /** The namespace whose claims are listed. Default: all namespaces. */
   readonly namespace?: string | undefined;
-  /** Also finds the used size of each claim, which reads all its directories, and its unused copies. Default: false. */
+  /**
+   * Whether to also report each claim's used size and its unused copies. Measuring the size walks all of the claim's
+   * directories. Default: false.
+   */
   readonly measures?: boolean;
 }
 
@@ -59,7 +77,8 @@ export async function listClaims(
   if (claims.length === 0) return [];
   const { items } = await api.resource(persistentVolumes).list({ signal });
   const volumes = new Map(items.map((volume) => [volume.metadata.name, volume]));
-  // The directories are listed after the volumes, so a directory that is recorded has been created by then.
+  // List the nodes' directories after the PersistentVolumes. Any directory that a volume records then already exists,
+  // and is not falsely reported as missing.
   const survey = await surveyNodes(context);
   const describe = (claim: PersistentVolumeClaim): Promise<readonly ClaimInfo[]> => {
     const volume = volumes.get(claim.spec.volumeName ?? '');
@@ -67,7 +86,7 @@ export async function listClaims(
     return describeClaim(context, { claim, volume: isBound ? volume : undefined, survey, measures });
   };
   if (!measures) return (await Promise.all(claims.map(describe))).flat();
-  // One claim at a time, to spare the disks.
+  // Measure one claim at a time to limit the load on the disks.
   const rows: ClaimInfo[] = [];
   for (const claim of claims) rows.push(...(await describe(claim)));
   return rows;

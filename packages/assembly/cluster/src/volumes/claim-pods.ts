@@ -1,4 +1,7 @@
-/** The pods of a claim: whether they come back after they are deleted, and where they can run. */
+/**
+ * Finds the pods that use a PersistentVolumeClaim, and checks whether they would be recreated after deletion and could
+ * run on a given node.
+ */
 import {
   type Node,
   type Pod,
@@ -13,7 +16,7 @@ import { getClaim } from './claim-state.ts';
 import type { ClaimName, QuietContext } from './context.ts';
 import { listLinkedClaims } from './shared-claims.ts';
 
-/** The unfinished pods that name the claim. */
+/** Returns the pods that reference the claim and have not finished. */
 export async function listClaimPods(
   { api, signal }: QuietContext,
   { namespace, name }: ClaimName,
@@ -22,14 +25,20 @@ export async function listClaimPods(
   return items.filter((pod) => !isFinished(pod) && claimNamesOf(pod).includes(name));
 }
 
-/** The unfinished pods that have the claim's directory, also those of the Compose projects that share it. */
+/**
+ * Returns the unfinished pods that use the claim's directory, including pods of other Compose projects that share the
+ * directory.
+ */
 export async function listDirectoryPods(context: QuietContext, claim: ClaimName): Promise<readonly Pod[]> {
   const { volumeName } = (await getClaim(context, claim)).spec;
   const claims = [claim, ...(volumeName ? await listLinkedClaims(context, volumeName) : [])];
   return (await Promise.all(claims.map((one) => listClaimPods(context, one)))).flat();
 }
 
-/** Why a pod must not be deleted to free its claim, as the end of a sentence about the claim. Undefined if it will be recreated. */
+/**
+ * Returns the reason why a pod must not be deleted to free its claim, or undefined if deleting it is safe. The text
+ * completes a sentence that begins with the claim's name.
+ */
 export function whyNotReplaceable(pod: Pod, claimName: string): string | undefined {
   const { name, deletionTimestamp } = pod.metadata;
   const owner = controllerOf(pod);
@@ -43,13 +52,20 @@ export function whyNotReplaceable(pod: Pod, claimName: string): string | undefin
   return undefined;
 }
 
-/** A node keeps these for a moment after it has become Ready. */
+/**
+ * Taints that are ignored when checking whether a pod fits a node, because a node still has them for a moment after it
+ * becomes Ready.
+ */
 const readinessTaints = new Set(['node.kubernetes.io/not-ready', 'node.kubernetes.io/unreachable']);
 
-/** Why a pod like this one would not be scheduled to the node. Resources and other pods are not considered. */
+/**
+ * Returns the reason why a replacement for this pod could not be scheduled to the node, or undefined if it could.
+ * Resources and other pods are not considered.
+ */
 export function whyNotSchedulable({ metadata, spec }: Pod, node: Node): string | undefined {
   const about = `pod ${metadata.name} can't run on node ${node.metadata.name}`;
-  // The scheduler's binding is not among the managed fields, so the pod was created with this field.
+  // The scheduler's binding does not appear in `managedFields`. So if `nodeName` appears there, the pod was created
+  // with it set.
   const isPinned = JSON.stringify(metadata.managedFields ?? []).includes('"f:nodeName"');
   if (isPinned && spec.nodeName !== node.metadata.name) return `${about}: remove nodeName from its template first`;
   if (requiredNodeMatcher(spec)?.(node) === false) return `${about}: change its node selector or node affinity first`;

@@ -1,4 +1,7 @@
-/** Finds a claim's data. The cluster's records say where it should be; only a kubelet knows the rest. */
+/**
+ * Determines where a PersistentVolumeClaim's data is and whether it is intact. The PersistentVolume records where the
+ * data should be, and the node's kubelet reports whether the directory really exists.
+ */
 import {
   type Node,
   type PersistentVolume,
@@ -25,14 +28,20 @@ export type ClaimState = 'present' | 'unused' | 'missing' | 'stranded' | 'unreac
 /** The state of a volume's directory on one node. */
 export interface Finding extends Copy {
   readonly state: Exclude<ClaimState, 'external'>;
-  /** Completes a sentence that begins with the claim. Undefined if the state is `present` or `unused`. */
+  /**
+   * A description of the problem, which completes a sentence that begins with the claim's name. Undefined if the state
+   * is `present` or `unused`.
+   */
   readonly problem: string | undefined;
 }
 
-/** The directories of a node, or why they are not known. */
+/** The volume directories on a node, or a string with the reason why they could not be listed. */
 export type Listing = VolumeAnswers['list'] | string;
 
-/** Whether a person has said that the node's machine is off, by removing the node or with Kubernetes' taint for that. */
+/**
+ * Returns true if an administrator has declared the node's machine to be off, either by removing the Node or with the
+ * `out-of-service` taint.
+ */
 export function isDeclaredOff(node: Node | undefined): boolean {
   return (
     !node ||
@@ -40,20 +49,23 @@ export function isDeclaredOff(node: Node | undefined): boolean {
   );
 }
 
-/** Whether the node has a directory of its own for volumes. */
+/** Returns true if the node stores volumes in its own directory, instead of one shared by all nodes. */
 export function keepsVolumes({ metadata }: Node): boolean {
   return metadata.annotations?.[removedVolumesAnnotation] !== undefined;
 }
 
-/** The nodes, with the directories of each asked for at most once. */
+/** A snapshot of the cluster's nodes. Each node's volume directories are listed on demand, at most once. */
 export interface Survey {
   readonly nodes: ReadonlyMap<string, Node>;
-  /** The Ready nodes that have a kubelet. */
+  /** The names of the nodes that are Ready and not simulated. */
   readonly running: readonly string[];
   listing(node: string): Promise<Listing>;
 }
 
-/** A listing takes no time, and `status` must not hang on a machine that has just died. */
+/**
+ * Timeout for listing a node's volume directories. It is short because listing is fast, and `flotilla status` must not
+ * hang on a machine that has just died.
+ */
 const listingSilenceMs = 15_000;
 
 export async function surveyNodes(context: QuietContext): Promise<Survey> {
@@ -80,7 +92,9 @@ export async function surveyNodes(context: QuietContext): Promise<Survey> {
   };
 }
 
-/** The nodes on which a volume has, or had, data. Empty if all nodes share its directory. */
+/**
+ * Returns the nodes on which a volume has or had data. Returns an empty list if all nodes share the volume's directory.
+ */
 export function nodesWithData(volume: PersistentVolume, all: Iterable<Node>): readonly string[] {
   const home = nodeOfVolume(volume);
   if (home !== everyNode) return home === undefined ? [] : [home];
@@ -91,7 +105,7 @@ export function nodesWithData(volume: PersistentVolume, all: Iterable<Node>): re
 
 export interface Observation {
   readonly nodeName: string;
-  /** Undefined if it has been removed. */
+  /** The Node object. Undefined if the node has been removed. */
   readonly node: Node | undefined;
   readonly listing: Listing;
 }
@@ -112,14 +126,19 @@ export function judgeVolume(volume: PersistentVolume, { nodeName, node, listing 
     const declare = `. If the machine is gone for good, say so with \`flotilla node remove ${nodeName}\``;
     return found('unreachable', `can't be reached: ${listing}${home !== undefined && !isReady(node) ? declare : ''}`);
   }
-  // The directory counts even without a record: an older kubelet reports none, and a restored store may be older than the directory.
+  // An existing directory counts as present even if the volume does not record its creation. Older kubelets do not
+  // report that, and a restored store may be older than the directory.
   if (listing.directories.includes(directory)) return found('present');
   if (!wasCreated) return found('unused');
   const where = `${listing.path}/${directory} is missing${home === undefined ? '' : ` on node ${nodeName}`}`;
   return found('missing', `has lost its data: ${where}. If its disk is not mounted, mount it. Otherwise ${remedy}`);
 }
 
-/** @param node one of `nodesWithData`. Undefined for a directory that all nodes share: the first node that answers is used. */
+/**
+ * Returns the state of a volume's directory on a node.
+ * @param node one of the nodes from `nodesWithData`, or undefined if all nodes share the directory. The first node that
+ *   responds is then used.
+ */
 export async function findVolume(survey: Survey, volume: PersistentVolume, node: string | undefined): Promise<Finding> {
   let nodeName = node ?? '';
   for (const candidate of node === undefined ? survey.running : []) {
@@ -129,7 +148,10 @@ export async function findVolume(survey: Survey, volume: PersistentVolume, node:
   return judgeVolume(volume, { nodeName, node: survey.nodes.get(nodeName), listing: await survey.listing(nodeName) });
 }
 
-/** @throws OperatingError `VOLUME_UNUSABLE` */
+/**
+ * Returns the PersistentVolumeClaim with this name.
+ * @throws OperatingError `VOLUME_UNUSABLE` if it does not exist
+ */
 export async function getClaim({ api, signal }: QuietContext, claim: ClaimName): Promise<PersistentVolumeClaim> {
   const found = await unlessNotFound(api.resource(persistentVolumeClaims).get(claim, { signal }));
   if (!found)
@@ -140,13 +162,17 @@ export async function getClaim({ api, signal }: QuietContext, claim: ClaimName):
   return found;
 }
 
-/** The claim's volume, which must be of the built-in provisioner. @throws OperatingError `VOLUME_UNUSABLE` */
+/**
+ * Returns the PersistentVolume that a claim is bound to.
+ * @throws OperatingError `VOLUME_UNUSABLE` if the claim is missing or unbound, or the volume is not from the built-in
+ *   provisioner
+ */
 export async function getVolume(context: QuietContext, claim: ClaimName): Promise<PersistentVolume> {
   const { api, signal } = context;
   const { metadata, spec } = await getClaim(context, claim);
   if (!spec.volumeName) throw unusableClaimError(claim, 'has no volume yet');
   const volume = await unlessNotFound(api.resource(persistentVolumes).get({ name: spec.volumeName }, { signal }));
-  // Anyone who can create a claim can name another claim's volume in it.
+  // Verify `claimRef`, because anyone who can create a claim can set its `volumeName` to another claim's volume.
   if (!volume || volume.spec.claimRef?.uid !== metadata.uid)
     throw unusableClaimError(claim, `is not bound to its volume ${spec.volumeName}`);
   if (volumeDirectoryName(volume) === undefined)
@@ -158,9 +184,9 @@ export async function getVolume(context: QuietContext, claim: ClaimName): Promis
 }
 
 /**
- * The node whose directory an operation is about. Undefined if all nodes share the directory.
- * @param asked the user's choice, which a volume with a directory on every node needs
- * @throws OperatingError `VOLUME_UNUSABLE`
+ * Returns the node whose volume directory an operation should use, or undefined if all nodes share the directory.
+ * @param asked the node given by the user, which is required if the volume has a directory on every node
+ * @throws OperatingError `VOLUME_UNUSABLE` if a node is required but not given
  */
 export function sourceNode(claim: ClaimName, volume: PersistentVolume, asked: string | undefined): string | undefined {
   const home = nodeOfVolume(volume);

@@ -1,15 +1,18 @@
-/** The context of all operations on volumes. They work through the API alone, so an administrator's kubeconfig is enough. */
+/**
+ * Defines the context that is passed to all volume operations. They use only the Kubernetes API, so an administrator's
+ * kubeconfig is all they need.
+ */
 import { type ApiClient, nameKey } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import type { WaitContext } from '../wait-until.ts';
 
 export interface VolumeContext extends WaitContext {
   readonly api: ApiClient;
-  /** Shows progress or a warning: a sentence without a full stop. */
+  /** Shows a progress message or a warning, which is a sentence without a final period. */
   readonly report: (text: string) => void;
 }
 
-/** For operations that have nothing to report. */
+/** The context of operations that show no progress messages. */
 export type QuietContext = Omit<VolumeContext, 'report'>;
 
 export interface ClaimName {
@@ -17,7 +20,10 @@ export interface ClaimName {
   readonly name: string;
 }
 
-/** @param why completes a sentence that begins with the claim */
+/**
+ * Creates a `VOLUME_UNUSABLE` error about a claim.
+ * @param why completes a sentence that begins with "claim NAMESPACE/NAME"
+ */
 export function unusableClaimError(claim: ClaimName, why: string): OperatingError {
   return new OperatingError('VOLUME_UNUSABLE', `claim ${nameKey(claim)} ${why}`);
 }

@@ -1,10 +1,10 @@
 /**
- * Holds a claim, so that no pod uses it while it is copied or replaced.
+ * Places a hold (an exclusive lock) on a PersistentVolumeClaim, so that no pod uses it while it is copied or replaced.
  *
- * The hold is an annotation of the PersistentVolume, which the scheduler and the kubelets respect. The pods that have the volume are
- * deleted, and their replacements wait for the hold's end. Nothing else changes, so nothing has to be undone: if the holder dies, the
- * provisioner removes the annotation. Safety does not depend on that timeout, because a holder's result counts only if its hold is still
- * there afterwards.
+ * The hold is an annotation on the PersistentVolume, which the scheduler and the kubelets respect. Pods that use the
+ * volume are deleted, and their replacements wait until the hold ends. Nothing else is changed, so nothing needs to be
+ * undone: if the holder dies, the provisioner removes the annotation after a timeout. Safety does not depend on that
+ * timeout, because a holder's result is accepted only if its hold is still in place afterwards.
  */
 import { randomUUID } from 'node:crypto';
 import {
@@ -34,23 +34,27 @@ const pollMs = 250;
 const releaseTimeoutMs = 20_000;
 
 export interface Hold {
-  /** Its signal is also aborted when the hold is lost. */
+  /** The context for work done under the hold. Its signal is also aborted if the hold is lost. */
   readonly context: VolumeContext;
   /** The volume as it was when the hold began. */
   readonly volume: PersistentVolume;
   /**
-   * Stops the pods that use the volume, with their grace period.
-   * @param node only that node's pods, for a volume that has a directory on every node
-   * @throws OperatingError `VOLUME_UNUSABLE`, before any pod is stopped if one would not come back
+   * Deletes the pods that use the volume, respecting their grace period, and waits until they have stopped.
+   * @param node stop only the pods on this node, for a volume that has a directory on every node
+   * @throws OperatingError `VOLUME_UNUSABLE`, before any pod is deleted, if one of the pods would not be recreated
    */
   stopPods(node?: string): Promise<void>;
-  /** Checks that the hold has lasted until now. @throws OperatingError `VOLUME_HELD` */
+  /**
+   * Checks that the hold is still in place.
+   * @throws OperatingError `VOLUME_HELD` if the hold was lost
+   */
   confirm(): Promise<void>;
   /** Ends the hold and changes the volume in one write. @throws OperatingError `VOLUME_HELD` if the hold was lost */
   commit(changed: Change): Promise<void>;
   /**
-   * Ends the hold, also after the user's interrupt. No commit can take effect afterwards.
-   * @returns the volume after that; undefined if the API server could not be told
+   * Releases the hold. This works even after the user has interrupted the command. No commit can take effect
+   * afterwards.
+   * @returns the volume after the release, or undefined if the update failed
    */
   release(): Promise<PersistentVolume | undefined>;
 }
@@ -61,9 +65,11 @@ interface Change {
 }
 
 /**
- * Runs `use` while no pod uses the claim, or a claim of another Compose project that shares its directory. The pods start again afterwards, also after a failure or the death of this process.
- * @param purpose completes "the claim is held for", as in "a backup"
- * @throws OperatingError `VOLUME_UNUSABLE`; `VOLUME_HELD` if another command has the claim, or the hold was lost during `use`
+ * Runs `use` while no pod uses the claim, or any claim of another Compose project that shares its directory. The pods
+ * start again afterwards, even if `use` fails or this process dies.
+ * @param purpose completes the message "the claim is held for", as in "a backup"
+ * @throws OperatingError `VOLUME_UNUSABLE` if the claim cannot be held or its pods cannot be stopped, or `VOLUME_HELD`
+ *   if another command holds the claim or the hold was lost during `use`
  */
 export async function holdClaim<T>(
   context: VolumeContext,
@@ -76,7 +82,8 @@ export async function holdClaim<T>(
   try {
     const listLinks = () => listLinkedClaims(own.context, own.volume.metadata.name);
     let held = own.context;
-    // A kubelet may read only the volumes of its own pods, so each link needs a hold of its own.
+    // Also hold each linked volume that shares the directory. A kubelet can read only the PersistentVolumes of its own
+    // pods, so it would not see the hold on the original.
     for (const link of await listLinks()) {
       const hold = await holdVolume(held, { claim: link, name: link.volume.metadata.name, purpose });
       holds.push(hold);
@@ -97,12 +104,19 @@ export async function holdClaim<T>(
   }
 }
 
-/** The caller must release the hold. @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_HELD` */
+/**
+ * Places a hold on a claim. The caller must release the hold.
+ * @throws OperatingError `VOLUME_UNUSABLE` if the claim has no usable volume, or `VOLUME_HELD` if another command holds
+ *   it
+ */
 export async function acquireHold(context: VolumeContext, claim: ClaimName, purpose: string): Promise<Hold> {
   return holdVolume(context, { claim, name: (await getVolume(context, claim)).metadata.name, purpose });
 }
 
-/** @param name that of the claim's PersistentVolume */
+/**
+ * Places a hold on a PersistentVolume, and renews it until it is committed or released.
+ * @param name the name of the claim's PersistentVolume
+ */
 async function holdVolume(
   context: VolumeContext,
   { claim, name, purpose }: { readonly claim: ClaimName; readonly name: string; readonly purpose: string },
@@ -172,7 +186,10 @@ function withHold(volume: PersistentVolume, hold: VolumeHold): PersistentVolume 
   return withAnnotations(volume, { [holdAnnotation]: JSON.stringify(hold) });
 }
 
-/** Waits for another hold to expire, but not for one whose holder renews it. */
+/**
+ * Writes the hold annotation. If another hold exists, waits for it to expire, but fails as soon as its holder renews
+ * it.
+ */
 async function takeHold(
   context: VolumeContext,
   { claim, name, hold }: { readonly claim: ClaimName; readonly name: string; readonly hold: VolumeHold },
@@ -201,7 +218,10 @@ interface Stopping {
   readonly node: string | undefined;
 }
 
-/** Only a kubelet knows whether a pod has the volume: the pod may be about to start, or still run although it was deleted by force. */
+/**
+ * Deletes the pods that use the volume and waits until they have stopped. The kubelets are asked which pods those are,
+ * because the API cannot show it: a pod may be about to start, or may still run after a forced deletion.
+ */
 async function stopPods(context: VolumeContext, stopping: Stopping): Promise<void> {
   const { api, clock, signal, report } = context;
   const { claim } = stopping;
@@ -235,7 +255,9 @@ async function stopPods(context: VolumeContext, stopping: Stopping): Promise<voi
   if (problem !== undefined) throw new OperatingError('VOLUME_UNUSABLE', problem);
 }
 
-/** The nodes on which a pod may have the volume, except those whose machine a person has declared off. */
+/**
+ * Returns the nodes on which a pod may be using the volume, except nodes that were removed or marked out of service.
+ */
 async function nodesToAsk(context: VolumeContext, { claim, volume, node }: Stopping): Promise<readonly string[]> {
   const survey = await surveyNodes(context);
   const isShared = nodeOfVolume(volume) === undefined;

@@ -1,4 +1,7 @@
-/** `@flotilla/cluster/volumes`: lists, reads, replaces and moves the data of claims. */
+/**
+ * The entry point `@flotilla/cluster/volumes`. It exports the functions that list, read, replace and move the data of
+ * PersistentVolumeClaims.
+ */
 export { exportClaim, importClaim } from './archive-files.ts';
 export { type ClaimInfo, listClaims, recordBackup } from './claim-list.ts';
 export { listDirectoryPods } from './claim-pods.ts';

@@ -1,10 +1,13 @@
-/** Calls a kubelet's volume operations through the API server. A call succeeds only if the kubelet has sent its result. */
+/**
+ * Calls a kubelet's volume operations through the API server's node proxy. A call counts as successful only if the
+ * kubelet's final result frame has arrived.
+ */
 import { createHash } from 'node:crypto';
 import { type VolumeAnswers, decodeVolumeFrames, isForbidden, maxPieceBytes, postOver } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import type { QuietContext } from './context.ts';
 
-/** A directory among the volumes of a node. */
+/** Identifies one copy of a volume's data by its node and its directory name. */
 export interface Copy {
   readonly node: string;
   readonly directory: string;
@@ -15,11 +18,17 @@ interface KubeletCall<Operation> {
   readonly operation: Operation;
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
-  /** How long the kubelet may be silent. Default: 60 s. It sends a keepalive every 5 s. */
+  /**
+   * How long the kubelet may send nothing before the call times out. Default: 60 s. A working kubelet sends a keepalive
+   * every 5 s.
+   */
   readonly silenceMs?: number;
 }
 
-/** Yields the data of the response, and returns its result. @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason */
+/**
+ * Calls a kubelet's volume operation, yields the data frames of the response, and returns its result.
+ * @throws OperatingError `VOLUME_TRANSFER_FAILED` if the call fails, or the abort reason if the signal is aborted
+ */
 async function* stream<Operation extends keyof VolumeAnswers>(
   { api, clock, signal }: QuietContext,
   { node, operation, query = {}, body = new Uint8Array(), silenceMs = 60_000 }: KubeletCall<Operation>,
@@ -32,9 +41,10 @@ async function* stream<Operation extends keyof VolumeAnswers>(
   let silence = clock.after(silenceMs, abort);
   try {
     let result: VolumeAnswers[Operation] | undefined;
-    // The response is read to its end, so that its connection can be reused.
+    // Keep reading after the result frame until the response ends, so that the connection can be reused.
     for await (const { type, content } of decodeVolumeFrames(postOver(api.transport, path, body, call))) {
-      // The time that our reader takes is not the kubelet's silence.
+      // Pause the idle timeout while the consumer handles the frame, because a slow consumer is not the kubelet's
+      // fault.
       silence.cancel();
       if (type === 'error') throw new Error(content.toString());
       if (type === 'result') result = JSON.parse(content.toString()) as VolumeAnswers[Operation];
@@ -54,7 +64,10 @@ async function* stream<Operation extends keyof VolumeAnswers>(
   }
 }
 
-/** @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason */
+/**
+ * Calls a kubelet's volume operation and returns its result.
+ * @throws OperatingError `VOLUME_TRANSFER_FAILED` if the call fails, or the abort reason if the signal is aborted
+ */
 export async function askKubelet<Operation extends Exclude<keyof VolumeAnswers, 'read'>>(
   context: QuietContext,
   call: KubeletCall<Operation>,
@@ -66,14 +79,15 @@ export async function askKubelet<Operation extends Exclude<keyof VolumeAnswers, 
   }
 }
 
-/** The most that the end of a tar archive takes: two blocks of zeros, and the padding of a record. */
+/** Maximum size of a tar archive's trailer: two zero blocks plus the padding to a full record. */
 const trailerBytes = 1024 + 10_240;
 
 /**
- * Yields a directory as a tar archive, and ends normally only if all of it has arrived unchanged. The archive's end is withheld until
- * then, so that a program at the other end of a pipe can't take a failed archive for a whole one either.
+ * Downloads a volume directory as a tar archive, and throws unless its checksum matches. The archive's trailer is held
+ * back until the checksum is verified, so that a program reading from a pipe cannot mistake a failed download for a
+ * complete archive.
  * @param changed called at the end with a description of the files that changed while they were read, if any did
- * @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason
+ * @throws OperatingError `VOLUME_TRANSFER_FAILED` if the download fails, or the abort reason if the signal is aborted
  */
 export async function* downloadVolume(
   context: QuietContext,
@@ -106,19 +120,24 @@ export async function* downloadVolume(
 
 export interface Upload extends Copy {
   readonly archive: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
-  /** The directory that the archive was downloaded from, if the kubelet must verify that the unpacked files are an exact copy of it. */
+  /**
+   * The directory that the archive was downloaded from. If set, the receiving kubelet verifies that the unpacked files
+   * are an exact copy of that directory.
+   */
   readonly original?: Copy | undefined;
 }
 
 /**
- * Unpacks a tar archive into a new directory, and resolves when that is on the disk.
- * @throws OperatingError `VOLUME_TRANSFER_FAILED`; the signal's reason; what the archive throws
+ * Uploads a tar archive and unpacks it into a new directory on a node. Resolves when the data has been written to disk.
+ * Errors from reading `archive` are rethrown.
+ * @throws OperatingError `VOLUME_TRANSFER_FAILED` if the upload fails, or the abort reason if the signal is aborted
  */
 export async function uploadVolume(
   context: QuietContext,
   { node, directory, archive, original }: Upload,
 ): Promise<VolumeAnswers['finish']> {
-  // This comes first, because the target discards an upload that is idle for as long as a large checksum takes.
+  // Compute the source's checksum before the upload starts. For a large volume it takes so long that the target kubelet
+  // would discard the upload as idle.
   const expected =
     original &&
     (await askKubelet(context, {
@@ -138,7 +157,10 @@ export async function uploadVolume(
   return askKubelet(context, { node, operation: 'finish', query });
 }
 
-/** Each piece is valid until the next one is asked for. */
+/**
+ * Regroups the chunks into pieces of at most `maxPieceBytes`. The buffer is reused, so each piece is valid only until
+ * the next one is requested.
+ */
 async function* inPieces(chunks: Upload['archive']): AsyncGenerator<Buffer, void> {
   const piece = Buffer.allocUnsafe(maxPieceBytes);
   let size = 0;

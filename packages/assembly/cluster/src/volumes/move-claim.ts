@@ -1,4 +1,7 @@
-/** `flotilla volume move`: copies a claim's data to another node while its pods are stopped. It can be repeated after any interruption. */
+/**
+ * Implements `flotilla volume move`, which copies a claim's data to another node while the claim's pods are stopped.
+ * The command can safely be rerun after any interruption.
+ */
 import { type PersistentVolume, claimNamesOf, everyNode, nodeOfVolume } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
@@ -18,14 +21,17 @@ interface Move {
 }
 
 /**
- * @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_HELD`, `VOLUME_TRANSFER_FAILED`, and the claim is where it was; `VOLUME_UNCERTAIN`;
- * `VOLUME_COPY_LEFT` if it has moved, but its old copy could not be deleted
+ * Moves a claim's data to the node `to`, and deletes the old copy.
+ * @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_HELD` or `VOLUME_TRANSFER_FAILED` if the move failed and the data
+ *   is still on the old node
+ * @throws OperatingError `VOLUME_UNCERTAIN` if it is unknown whether the claim has moved
+ * @throws OperatingError `VOLUME_COPY_LEFT` if the claim has moved but its old copy could not be deleted
  */
 export async function moveClaim(context: VolumeContext, claim: ClaimName, to: string): Promise<void> {
   const move = { claim, to };
   const volume = await getVolume(context, claim);
   if (nodeOfVolume(volume) !== to) {
-    // A refusal must not stop any pod.
+    // Run all checks before taking the hold, so that a rejected move does not stop any pod.
     await findSource(context, move, volume);
     await checkPods(context, move);
     await copyAndSwitch(context, move);
@@ -46,7 +52,7 @@ async function findSource(context: VolumeContext, { claim, to }: Move, volume: P
   return source;
 }
 
-/** Refuses a move after which the claim's pods would not run again. */
+/** Throws if the claim's pods could not run again after the move, and warns if they also use claims on other nodes. */
 async function checkPods(context: VolumeContext, { claim, to }: Move): Promise<void> {
   const [claimPods, survey] = await Promise.all([listClaimPods(context, claim), surveyNodes(context)]);
   const target = requireTarget(claim, to, survey);
@@ -71,7 +77,7 @@ async function copyAndSwitch(context: VolumeContext, move: Move): Promise<void> 
   await checkNotShared(context, claim, (await getVolume(context, claim)).metadata.name);
   const hold = await acquireHold(context, claim, `a move to node ${to}`);
   try {
-    // The command that we have waited for may have done the same.
+    // Another command that held the claim while we waited may already have moved it to the same node.
     if (nodeOfVolume(hold.volume) === to) return;
     const source = await findSource(hold.context, move, hold.volume);
     await hold.stopPods();
@@ -91,7 +97,7 @@ async function copyAndSwitch(context: VolumeContext, move: Move): Promise<void> 
   }
 }
 
-/** The old copy goes only while the new one is known to exist. */
+/** Deletes the old copy of a moved volume, but only after confirming that the new copy exists. */
 async function deleteSource(context: VolumeContext, { claim, to }: Move): Promise<void> {
   const volume = await getVolume(context, claim);
   const survey = await surveyNodes(context);

@@ -1,4 +1,4 @@
-/** Reads a claim's files as a tar stream. Export and backup are built on it. */
+/** Reads the files of a PersistentVolumeClaim as a tar stream. Exports and backups both use this. */
 import { everyNode, nodeOfVolume } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import { findVolume, getVolume, sourceNode, surveyNodes } from './claim-state.ts';
@@ -6,11 +6,14 @@ import { type ClaimName, type VolumeContext, unusableClaimError } from './contex
 import { downloadVolume } from './kubelet-calls.ts';
 
 /**
- * Yields an uncompressed tar archive with the owners that pods see. Unchanged files give the same bytes. The iteration ends normally only after
- * the kubelet has confirmed the archive's end and its checksum. Files that changed while they were read are reported as a warning.
- * @param node needed for a claim that has a directory on every node
- * @param subdirectory a directory at the top of the volume, which is archived in its place. Its files must not change meanwhile.
- * @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_TRANSFER_FAILED`
+ * Yields a claim's files as an uncompressed tar archive, with the file owners that pods see. Unchanged files always
+ * produce the same bytes. The iteration throws unless the kubelet confirms the archive's end and its checksum. Files
+ * that changed while they were read are reported as a warning.
+ * @param node required for a claim that has a directory on every node
+ * @param subdirectory a top-level directory of the volume to archive instead of the whole volume. It is an error if its
+ *   files change while they are read.
+ * @throws OperatingError `VOLUME_UNUSABLE` if the claim has no readable data, or `VOLUME_TRANSFER_FAILED` if the
+ *   download fails
  */
 export async function* readClaim(
   context: VolumeContext,

@@ -1,4 +1,7 @@
-/** Replaces a claim's data by an archive, or by nothing. It also gives a claim whose node is gone a new one. */
+/**
+ * Replaces a PersistentVolumeClaim's data with the content of an archive, or with an empty directory. If the claim's
+ * node has been removed, the claim is also assigned to a new node.
+ */
 import {
   type Node,
   type PersistentVolume,
@@ -43,24 +46,29 @@ export interface Replacement {
    * nothing is replaced.
    */
   readonly archive: (signal: AbortSignal) => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
-  /** Default: the claim's node. For a claim that is stranded or unbound, a Ready node on which its pods can run. */
+  /**
+   * The node that receives the data. Default: the claim's current node or, for a stranded or unbound claim, a Ready
+   * node on which its pods can run.
+   */
   readonly node?: string | undefined;
-  /** Allows discarding the files that the claim has. */
+  /** Whether the claim's existing files may be discarded. */
   readonly replace: boolean;
 }
 
 export interface Replaced {
-  /** Undefined if all nodes share the directory. */
+  /** The node that now has the claim's data. Undefined if all nodes share the directory. */
   readonly node: string | undefined;
 }
 
-/** Two blocks of zeros are a tar archive without files. */
+/** Returns an empty tar archive, which consists of two zero blocks. */
 export const emptyArchive = (): readonly Uint8Array[] => [new Uint8Array(1024)];
 
 /**
- * Stops the claim's pods, gives the claim the files of an archive, and lets the pods start again. The copy of a claim that is missing or
- * stranded is never deleted, and never mounted again.
- * @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_HELD`, `VOLUME_TRANSFER_FAILED`, and the claim is unchanged; `VOLUME_UNCERTAIN`
+ * Stops the claim's pods, replaces its files with those of an archive, and lets the pods start again. If the old copy
+ * is missing or stranded on a removed node, it is never deleted and never mounted again.
+ * @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_HELD` or `VOLUME_TRANSFER_FAILED` if the replacement failed and the
+ *   claim is unchanged
+ * @throws OperatingError `VOLUME_UNCERTAIN` if it is unknown whether the data was replaced
  */
 export async function replaceClaim(
   context: VolumeContext,
@@ -68,7 +76,7 @@ export async function replaceClaim(
   replacement: Replacement,
 ): Promise<Replaced> {
   await provision(context, claim, replacement.node);
-  // A refusal must not stop any pod.
+  // Run all checks before taking the hold, so that a rejected replacement does not stop any pod.
   const before = await getVolume(context, claim);
   await checkNotShared(context, claim, before.metadata.name);
   await planReplacement(context, { claim, volume: before, replacement });
@@ -78,7 +86,7 @@ export async function replaceClaim(
   let plan: Plan;
   try {
     await hold.stopPods(home === everyNode ? replacement.node : undefined);
-    // The pods may have written files in the meantime.
+    // Plan again, because the pods may have written files since the first check.
     plan = await planReplacement(hold.context, { claim, volume, replacement });
     await switchCopy(hold, { ...plan, claim, archive: replacement.archive(hold.context.signal) });
   } finally {
@@ -95,8 +103,9 @@ export async function replaceClaim(
 }
 
 /**
- * Lets a claim whose data is missing or stranded start empty. It deletes nothing.
- * @throws OperatingError `VOLUME_UNUSABLE` for any other claim; what `replaceClaim` throws
+ * Gives an empty directory to a claim whose data is missing or stranded on a removed node. No data is deleted. Errors
+ * from `replaceClaim` are rethrown.
+ * @throws OperatingError `VOLUME_UNUSABLE` if the claim's data is neither missing nor stranded
  */
 export async function resetClaim(
   context: VolumeContext,
@@ -109,7 +118,8 @@ export async function resetClaim(
     throw unusableClaimError(claim, found.problem ?? 'has not lost its data, so there is nothing to reset');
   if (found.state === 'missing' || nodeOfVolume(volume) !== everyNode)
     return replaceClaim(context, claim, { archive: emptyArchive, node, replace: false });
-  // The other nodes have directories of their own. This node's is only forgotten.
+  // The volume has a directory on every node, so it is enough to remove the stranded node's directory from the volume's
+  // record.
   await changeVolume(context, volume.metadata.name, (current) => {
     const kept = [...(recordedDirectories(current) ?? [])].filter(([name]) => name !== node);
     return withAnnotations(current, { [directoriesAnnotation]: JSON.stringify(Object.fromEntries(kept)) });
@@ -153,7 +163,10 @@ async function planReplacement(context: VolumeContext, { claim, volume, replacem
   return { ...plan, node };
 }
 
-/** @throws OperatingError `VOLUME_UNUSABLE` unless the node can take a volume */
+/**
+ * Returns the Node that should receive a claim's data.
+ * @throws OperatingError `VOLUME_UNUSABLE` if the node does not exist, is not Ready, or stores no volumes
+ */
 export function requireTarget(claim: ClaimName, name: string, survey: Survey): Node {
   const node = survey.nodes.get(name);
   if (node && isReady(node) && keepsVolumes(node)) return node;
@@ -161,7 +174,10 @@ export function requireTarget(claim: ClaimName, name: string, survey: Survey): N
   throw unusableClaimError(claim, `can't go to node ${name}, which ${why}`);
 }
 
-/** Prefers a node that suits the claim's pods, then one with their other claims, then the one with the fewest claims. */
+/**
+ * Chooses a node for a claim. It prefers a node on which the claim's pods can run, then one that has those pods' other
+ * claims, then an uncordoned one, then the one with the fewest claims.
+ */
 async function chooseNode(context: VolumeContext, claim: ClaimName, survey: Survey): Promise<string> {
   const running = survey.running.flatMap((name) => survey.nodes.get(name) ?? []);
   const candidates = running.some(keepsVolumes) ? running.filter(keepsVolumes) : running;
@@ -191,7 +207,10 @@ async function chooseNode(context: VolumeContext, claim: ClaimName, survey: Surv
   return best.name;
 }
 
-/** Selects a node for a claim that waits for its first pod, as the scheduler would. */
+/**
+ * Triggers provisioning for an unbound claim that is waiting for its first pod, by selecting a node as the scheduler
+ * would. Waits until the claim has a volume.
+ */
 async function provision(context: VolumeContext, claim: ClaimName, asked: string | undefined): Promise<void> {
   const { api, signal, report } = context;
   const found = await getClaim(context, claim);

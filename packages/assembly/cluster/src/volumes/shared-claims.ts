@@ -1,8 +1,11 @@
-/** Claims whose directory other Compose projects use too, through PersistentVolumes of their own (`sharedVolumeLabel`). */
+/**
+ * Finds the claims of other Compose projects that share a claim's directory. Each of them has a separate
+ * PersistentVolume with the label `sharedVolumeLabel`.
+ */
 import { type PersistentVolume, isTerminating, persistentVolumes, sharedVolumeLabel } from '@flotilla/api';
 import { type ClaimName, type QuietContext, unusableClaimError } from './context.ts';
 
-/** Another project's claim, with the volume that leads it to the shared directory. */
+/** A claim of another Compose project, with its PersistentVolume, which points to the shared directory. */
 export interface LinkedClaim extends ClaimName {
   readonly volume: PersistentVolume;
 }
@@ -24,8 +27,8 @@ export async function listLinkedClaims(
 }
 
 /**
- * Refuses to give a claim another directory while others point to its present one.
- * @throws OperatingError `VOLUME_UNUSABLE`
+ * Checks that no other Compose project shares the claim's directory, before the claim is switched to a new directory.
+ * @throws OperatingError `VOLUME_UNUSABLE` if the directory is shared
  */
 export async function checkNotShared(context: QuietContext, claim: ClaimName, volumeName: string) {
   const users = (await listLinkedClaims(context, volumeName)).map(({ namespace }) => namespace);

@@ -1,12 +1,18 @@
-/** Asks before a node with volumes is removed. */
+/** Asks the user for confirmation before removing a node that stores the data of PersistentVolumeClaims. */
 import { type PersistentVolume, directoryOnNode, everyNode, nodeOfVolume, persistentVolumes } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import type { QuietContext } from './context.ts';
 
-/** Asks the user. @param warning sentences that say what would happen @throws OperatingError `NOT_CONFIRMED` */
+/**
+ * Shows a warning and asks the user whether to continue.
+ * @param warning sentences that describe what would happen
+ * @throws OperatingError `NOT_CONFIRMED` if the user does not confirm
+ */
 export type Confirm = (warning: string) => Promise<void>;
 
-/** The bound claims that have data on the node, as `namespace/name`. A node's own credential is enough. */
+/**
+ * Returns the bound claims that have data on the node, as `namespace/name`. This works with a node's own credential.
+ */
 export async function claimsOnNode(
   { api, signal }: Omit<QuietContext, 'clock'>,
   node: string,
@@ -22,7 +28,10 @@ export async function claimsOnNode(
     .sort();
 }
 
-/** Asks only if there are claims. */
+/**
+ * Warns that these claims would lose access to their data on the node, and asks for confirmation. Does nothing if
+ * `claims` is empty.
+ */
 export async function confirmStranding(confirm: Confirm, node: string, claims: readonly string[]): Promise<void> {
   if (claims.length === 0) return;
   await confirm(

@@ -1,9 +1,10 @@
 /**
- * Gives a held volume new data. Import, restore, reset and move all end here.
+ * Switches a held volume to a new copy of its data. This is the last step of import, restore, reset and move.
  *
- * The data goes into a new directory with a name that is never used again. One write of the PersistentVolume then switches to it, and
- * ends the hold. Before that write pods get the old directory, and after it the new one, so an interruption leaves one complete copy in
- * use. The old directory is deleted last. If it can't be, it stays where it is, and nothing names it any more.
+ * The data is written to a new directory whose name is never reused. A single update of the PersistentVolume then
+ * switches to that directory and releases the hold. Pods mount the old directory before that update and the new one
+ * after it, so an interruption always leaves one complete copy in use. The old directory is deleted last. If that
+ * fails, it stays on disk but is never mounted again.
  */
 import { randomBytes } from 'node:crypto';
 import {
@@ -26,7 +27,10 @@ import { type ClaimName, type VolumeContext, unusableClaimError } from './contex
 import type { Hold } from './hold-claim.ts';
 import { type Copy, type Upload, askKubelet, uploadVolume } from './kubelet-calls.ts';
 
-/** `NODE/DIRECTORY`: the copy that the last switch has replaced, until it is deleted. */
+/**
+ * The PersistentVolume annotation that records, as `NODE/DIRECTORY`, the old copy that the last switch replaced. It is
+ * removed once that copy has been deleted.
+ */
 const replacedAnnotation = 'flotilla.dev/volume-replaced-copy';
 const cleanupTimeoutMs = 20_000;
 const progressMs = 5_000;
@@ -35,13 +39,16 @@ export interface Switch extends Pick<Upload, 'archive' | 'original'> {
   readonly claim: ClaimName;
   /** The node that gets the data. */
   readonly node: string;
-  /** The copy to delete afterwards. Undefined if it is missing or stranded: it is then kept, in case it returns. */
+  /**
+   * The old copy to delete after the switch. Undefined if that copy is missing or stranded; it is then kept in case its
+   * disk or node comes back.
+   */
   readonly replaced: Copy | undefined;
-  /** Refuses an archive without files. */
+  /** If true, an archive that contains no files is rejected. */
   readonly needsFiles: boolean;
 }
 
-/** The volume with its data in `copy`. */
+/** Returns the PersistentVolume updated to point to `copy`. */
 function switchedTo(volume: PersistentVolume, copy: Copy, replaced: Copy | undefined): PersistentVolume {
   const { metadata, spec } = volume;
   const home = nodeOfVolume(volume);
@@ -63,13 +70,17 @@ function switchedTo(volume: PersistentVolume, copy: Copy, replaced: Copy | undef
   return withAnnotations(moved, { ...note, ...record([]), ...(home !== copy.node && { [movedFromAnnotation]: home }) });
 }
 
-/** @throws what `uploadVolume` and `Hold.commit` throw; the volume is then unchanged. OperatingError `VOLUME_UNCERTAIN` if that is not known. */
+/**
+ * Uploads the archive to a new directory and switches the volume to it. Errors from `uploadVolume` and `Hold.commit`
+ * are rethrown, and mean that the volume is unchanged.
+ * @throws OperatingError `VOLUME_UNCERTAIN` if it is unknown whether the switch took effect
+ */
 export async function switchCopy(
   hold: Hold,
   { claim, node, archive, original, replaced, needsFiles }: Switch,
 ): Promise<void> {
   const { context, volume } = hold;
-  // A file name has at most 255 bytes.
+  // Truncate the directory name, because a file name can have at most 255 bytes.
   const directory = `${volume.metadata.name}_${randomBytes(6).toString('hex')}_${claim.namespace}_${claim.name}`.slice(
     0,
     255,
@@ -107,13 +118,16 @@ export async function switchCopy(
   }
 }
 
-/** The copy that the last switch has replaced, unless it has been deleted. */
+/** Returns the old copy that the volume's last switch replaced, or undefined if it has already been deleted. */
 export function replacedCopy({ metadata }: PersistentVolume): Copy | undefined {
   const [node, directory] = metadata.annotations?.[replacedAnnotation]?.split('/') ?? [];
   return node !== undefined && directory?.startsWith(`${metadata.name}_`) === true ? { node, directory } : undefined;
 }
 
-/** Deletes a copy that a switch has replaced. @throws OperatingError `VOLUME_TRANSFER_FAILED` */
+/**
+ * Deletes an old copy that a switch has replaced, and removes the annotation that records it.
+ * @throws OperatingError `VOLUME_TRANSFER_FAILED` if the kubelet fails to delete it
+ */
 export async function deleteReplacedCopy(
   context: VolumeContext,
   volumeName: string,

@@ -1,4 +1,4 @@
-/** The findings about claims that `flotilla status` shows. */
+/** Derives the findings about PersistentVolumeClaims that `flotilla status` shows. */
 import {
   type Finding,
   directoryOnNode,
@@ -35,13 +35,17 @@ function claimFindings(claim: ClaimProblem): readonly Finding[] {
   }
   if (problem === undefined) return [];
   const code = state === 'stranded' || state === 'missing' ? (`claim-${state}` as const) : 'claim-unreachable';
-  // The sentences that begin with a condition are the remedy.
+  // Split the problem text at the first sentence that begins with "If". The part before it is the cause, and the rest
+  // is the remedy.
   const [, cause = problem, condition] = /^(.*?)\. If (.*)$/s.exec(problem) ?? [];
   const remedy = condition === undefined ? 'see `flotilla volume list -A`' : `if ${condition}`;
   return [{ code, subject, cause, remedy }];
 }
 
-/** A worker may neither list claims nor ask other kubelets, so it goes by what they have reported. */
+/**
+ * Derives the claims' problems from PersistentVolumes and Node annotations. This is the fallback on a worker, which may
+ * neither list claims nor query other kubelets.
+ */
 async function reportedProblems({ api, signal }: QuietContext): Promise<readonly ClaimProblem[]> {
   const [{ items: volumes }, { items: allNodes }] = await Promise.all([
     api.resource(persistentVolumes).list({ signal }),

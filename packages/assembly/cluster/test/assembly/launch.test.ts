@@ -1,4 +1,6 @@
-/** A component that is launched in this process: its states, its retries, its log and its end. */
+/**
+ * Tests `launch` for a component that runs in the current process: its states, start retries, log file and shutdown.
+ */
 import { readFileSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { devNull } from 'node:os';
@@ -44,37 +46,43 @@ function failingTimes(failures: number) {
   return { start, attempts: () => attempts };
 }
 
-void t.test('a component lends its results once it has started, and takes connections while it is ready', async (t) => {
-  const outputs = { apiServerAddress: 'a:1' };
-  const { instance, reports } = launchToy(() => Promise.resolve({ outputs, accept: () => true }));
-  const read = () => [instance.state, instance.outputs, instance.acceptor !== undefined];
-  t.strictSame(read(), ['starting', undefined, false]);
-  t.strictSame([instance.renewed, instance.followAddons, instance.shared], [undefined, undefined, undefined]);
-  await instance.ready;
-  t.strictSame(read(), ['ready', outputs, true]);
-  t.strictSame(reports, [{ type: 'ready', name: 'one', restarts: 0 }]);
-  t.equal(await instance.acceptor?.accept(new Socket(), {} as never), true);
-  await instance.close(0);
-  t.strictSame(read(), ['stopped', outputs, false]);
-});
+void t.test(
+  'a launched component exposes its outputs once it has started, and accepts connections only while it is ready',
+  async (t) => {
+    const outputs = { apiServerAddress: 'a:1' };
+    const { instance, reports } = launchToy(() => Promise.resolve({ outputs, accept: () => true }));
+    const read = () => [instance.state, instance.outputs, instance.acceptor !== undefined];
+    t.strictSame(read(), ['starting', undefined, false]);
+    t.strictSame([instance.renewed, instance.followAddons, instance.shared], [undefined, undefined, undefined]);
+    await instance.ready;
+    t.strictSame(read(), ['ready', outputs, true]);
+    t.strictSame(reports, [{ type: 'ready', name: 'one', restarts: 0 }]);
+    t.equal(await instance.acceptor?.accept(new Socket(), {} as never), true);
+    await instance.close(0);
+    t.strictSame(read(), ['stopped', outputs, false]);
+  },
+);
 
-void t.test('a component that is no daemon is not announced, and refuses connections', async (t) => {
+void t.test('a launched component that is not a daemon emits no ready event, and refuses connections', async (t) => {
   const { instance, reports } = launchToy(() => Promise.resolve({}), { isDaemon: false });
   await instance.ready;
   t.strictSame([reports, await instance.acceptor?.accept(new Socket(), {} as never)], [[], false]);
 });
 
-void t.test("only a daemon's operating error is prefixed with its name", async (t) => {
-  const inUse = new OperatingError('PORT', 'the port is in use');
-  for (const [isDaemon, error, expected] of [
-    [true, inUse, { code: 'COMPONENT_FAILED', message: 'one: the port is in use', cause: inUse }],
-    [false, inUse, { code: 'PORT', message: /^the port/ }],
-    [true, new TypeError('a bug'), { name: 'TypeError', message: /^a bug/ }],
-  ] as const)
-    await t.rejects(launchToy(() => Promise.reject(error), { isDaemon }).instance.ready, expected);
-});
+void t.test(
+  "launch prefixes a start error with the component's name only if it is an OperatingError from a daemon",
+  async (t) => {
+    const inUse = new OperatingError('PORT', 'the port is in use');
+    for (const [isDaemon, error, expected] of [
+      [true, inUse, { code: 'COMPONENT_FAILED', message: 'one: the port is in use', cause: inUse }],
+      [false, inUse, { code: 'PORT', message: /^the port/ }],
+      [true, new TypeError('a bug'), { name: 'TypeError', message: /^a bug/ }],
+    ] as const)
+      await t.rejects(launchToy(() => Promise.reject(error), { isDaemon }).instance.ready, expected);
+  },
+);
 
-void t.test('a failure after the start is reported', async (t) => {
+void t.test('launch calls onFailure when a component fails after it has started', async (t) => {
   const { instance, reports } = launchToy(() => Promise.resolve({ stopped: Promise.reject(new Error('no disk')) }), {
     isDaemon: false,
   });
@@ -83,7 +91,7 @@ void t.test('a failure after the start is reported', async (t) => {
   t.strictSame(reports, ['COMPONENT_FAILED: one stopped: no disk']);
 });
 
-void t.test('a failed start is retried after growing pauses, also when nobody listens for problems', async (t) => {
+void t.test('launch retries a failed start with growing backoff, even without an onProblem callback', async (t) => {
   const { start, attempts } = failingTimes(2);
   const { instance, clock } = launchToy(start, {}, { retriesStart: true });
   const counts = [];
@@ -96,33 +104,40 @@ void t.test('a failed start is retried after growing pauses, also when nobody li
   t.strictSame([counts, instance.state], [[1, 2, 2, 3], 'ready']);
 });
 
-void t.test('a problem is shown and logged until a retry succeeds', async (t) => {
-  const busy = "one can't start: busy";
-  for (const [failures, expected] of [
-    [0, []],
-    [1, [busy, undefined]],
-  ] as const) {
-    const problems: unknown[] = [];
-    const logFile = join(createDirectory(t), 'log');
-    const onProblem = (problem: unknown): void => void problems.push(problem);
-    const { instance, clock } = launchToy(failingTimes(failures).start, { logFile }, { retriesStart: true, onProblem });
-    await setImmediate();
-    await clock.advance(200);
-    await instance.ready;
-    t.strictSame(problems, expected);
-    await instance.close(0);
-    const log = readFileSync(logFile, 'utf8');
-    t.equal(
-      log.includes('a component failed to start; retrying') && log.includes('busy'),
-      failures > 0,
-      'the log names the failure',
-      { log },
-    );
-    t.equal(statSync(logFile).mode & 0o777, 0o600);
-  }
-});
+void t.test(
+  'launch reports and logs a failed start as a problem, and clears the problem when a retry succeeds',
+  async (t) => {
+    const busy = "one can't start: busy";
+    for (const [failures, expected] of [
+      [0, []],
+      [1, [busy, undefined]],
+    ] as const) {
+      const problems: unknown[] = [];
+      const logFile = join(createDirectory(t), 'log');
+      const onProblem = (problem: unknown): void => void problems.push(problem);
+      const { instance, clock } = launchToy(
+        failingTimes(failures).start,
+        { logFile },
+        { retriesStart: true, onProblem },
+      );
+      await setImmediate();
+      await clock.advance(200);
+      await instance.ready;
+      t.strictSame(problems, expected);
+      await instance.close(0);
+      const log = readFileSync(logFile, 'utf8');
+      t.equal(
+        log.includes('a component failed to start; retrying') && log.includes('busy'),
+        failures > 0,
+        'the log names the failure',
+        { log },
+      );
+      t.equal(statSync(logFile).mode & 0o777, 0o600);
+    }
+  },
+);
 
-void t.test('closing ends the retries and withdraws the problem', async (t) => {
+void t.test('closing a launched component stops its start retries and clears its reported problem', async (t) => {
   const problems: unknown[] = [];
   const { start, attempts } = failingTimes(Infinity);
   const { instance } = launchToy(start, {}, { retriesStart: true, onProblem: (one) => void problems.push(one) });
@@ -133,27 +148,33 @@ void t.test('closing ends the retries and withdraws the problem', async (t) => {
   t.strictSame([attempts(), problems], [1, ["one can't start: busy", undefined]]);
 });
 
-void t.test('a start that outlasts the grace period is closed when it ends, and never becomes ready', async (t) => {
-  let finish: ((started: Started) => void) | undefined;
-  const { instance, clock, reports } = launchToy(() => new Promise((resolve) => (finish = resolve)));
-  await setImmediate();
-  const closed = instance.close(500).then(() => reports.push('given up'));
-  await clock.advance(499);
-  t.strictSame(reports, []);
-  await clock.advance(1);
-  await closed;
-  finish?.({ close: () => Promise.resolve(void reports.push('closed')) });
-  await setImmediate();
-  t.strictSame([reports, instance.state], [['given up', 'closed'], 'stopped']);
-});
+void t.test(
+  'a component still starting when its grace period ends is closed once it has started, and never becomes ready',
+  async (t) => {
+    let finish: ((started: Started) => void) | undefined;
+    const { instance, clock, reports } = launchToy(() => new Promise((resolve) => (finish = resolve)));
+    await setImmediate();
+    const closed = instance.close(500).then(() => reports.push('given up'));
+    await clock.advance(499);
+    t.strictSame(reports, []);
+    await clock.advance(1);
+    await closed;
+    finish?.({ close: () => Promise.resolve(void reports.push('closed')) });
+    await setImmediate();
+    t.strictSame([reports, instance.state], [['given up', 'closed'], 'stopped']);
+  },
+);
 
-void t.test('daemons that call only the cluster get an empty file of root certificates', async (t) => {
-  for (const kind of ['apiserver', 'kubelet', 'control-plane', 'agent'])
-    t.strictSame(daemonEnvironment(kind, {}), {}, kind);
-  t.strictSame(daemonEnvironment('proxy', { HOME: '/h' }), {
-    HOME: '/h',
-    NODE_EXTRA_CA_CERTS: undefined,
-    NODE_OPTIONS: '--use-openssl-ca',
-    SSL_CERT_FILE: devNull,
-  });
-});
+void t.test(
+  'daemonEnvironment gives an empty root certificate file to daemons that connect only to the cluster',
+  async (t) => {
+    for (const kind of ['apiserver', 'kubelet', 'control-plane', 'agent'])
+      t.strictSame(daemonEnvironment(kind, {}), {}, kind);
+    t.strictSame(daemonEnvironment('proxy', { HOME: '/h' }), {
+      HOME: '/h',
+      NODE_EXTRA_CA_CERTS: undefined,
+      NODE_OPTIONS: '--use-openssl-ca',
+      SSL_CERT_FILE: devNull,
+    });
+  },
+);

@@ -1,4 +1,7 @@
-/** One real cluster in this process, with every standard component and add-on. Its ports are fixed, so it has a network of its own. */
+/**
+ * Tests a real in-process cluster with every standard component and add-on. The cluster uses fixed ports, so the test
+ * runs in a separate network namespace.
+ */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { Resolver } from 'node:dns/promises';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -277,23 +280,35 @@ async function checkAddons(t: Test, { admin: { api } }: Cluster): Promise<void> 
   await eventually(async () => (await hubServices()) === 0);
 }
 
-void t.test('a cluster of the standard components', onOwnMachine('ss'), async (t) => {
-  const running = await startCluster(t);
-  await t.test('its control plane schedules pods, and can be observed', (t) => checkControlPlane(t, running));
-  await t.test('daemons serve health and metrics to those who may read them', (t) => checkMonitoring(t, running));
-  await t.test('kubelet, proxy and ingress controller serve until they are closed', (t) => checkNode(t, running));
-  await t.test('add-ons install their objects and lead, and the hub is unregistered when it is disabled', (t) =>
-    checkAddons(t, running),
-  );
-});
+void t.test(
+  'an in-process cluster built from the standard components runs its control plane, node daemons and add-ons',
+  onOwnMachine('ss'),
+  async (t) => {
+    const running = await startCluster(t);
+    await t.test('the control plane of the standard components schedules pods, and its state can be observed', (t) =>
+      checkControlPlane(t, running),
+    );
+    await t.test('daemons serve health checks and metrics to authorized clients', (t) => checkMonitoring(t, running));
+    await t.test('the kubelet, the proxy and the ingress controller listen on their ports until they are closed', (t) =>
+      checkNode(t, running),
+    );
+    await t.test(
+      "enabled add-ons install their objects and win their elections, and disabling multicluster deletes the hub's APIServices",
+      (t) => checkAddons(t, running),
+    );
+  },
+);
 
-void t.test('a cluster for tests needs no files once it has started', async (t) => {
-  const { admin, kubeconfig, close } = await startEphemeralCluster({
-    store: { type: 'memory' },
-    controllers: ['namespace'],
-    nodes: 2,
-  });
-  t.teardown(close);
-  t.equal((await admin.api.resource(nodes).list({})).items.length, 2);
-  t.match(kubeconfig, /"token": "[\da-f]{48}"/);
-});
+void t.test(
+  'startEphemeralCluster registers its simulated nodes and returns a kubeconfig with an embedded token',
+  async (t) => {
+    const { admin, kubeconfig, close } = await startEphemeralCluster({
+      store: { type: 'memory' },
+      controllers: ['namespace'],
+      nodes: 2,
+    });
+    t.teardown(close);
+    t.equal((await admin.api.resource(nodes).list({})).items.length, 2);
+    t.match(kubeconfig, /"token": "[\da-f]{48}"/);
+  },
+);

@@ -1,4 +1,4 @@
-/** These tests check what the daemons make of their flags and config files, before they connect to anything. */
+/** Tests how the daemons parse and validate their flags and config files before they connect to anything. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { silentLogger } from '@flotilla/base';
@@ -55,56 +55,59 @@ void t.test('each flag of each daemon has a help text, and a placeholder if it t
   );
 });
 
-void t.test('a daemon says which flag is wrong', async (t) => {
-  const noKubeconfig = '--kubeconfig is required: it has the API server and the credentials';
-  const required = 'is required: the kubelet serves HTTPS, to known clients only';
-  for (const [line, problem] of [
-    ['scheduler --api-transport=soap', '"soap" is not one of auto, grpc, rest'],
-    ['scheduler --grpc-engine=c', '"c" is neither grpc-js nor builtin'],
-    ['scheduler --leader-elect-lease-duration=1999ms', '"1999ms" is not a duration of at least 2s, like 15s'],
-    [
-      'scheduler --leader-elect-lease-duration=2s --grpc-engine=grpc-js --api-transport=rest --health-address=host:80 --log-level=warn',
-      noKubeconfig,
-    ],
-    ['dns --health-address=host:80x', '"host:80x" is not an address like 127.0.0.1:10257'],
-    ['dns --log-level=loud', '"loud" is not one of debug, info'],
-    ['nodes', '--simulate N is required: how many nodes'],
-    ['controllers --root-ca-file=/none', '--root-ca-file: ENOENT'],
-    [
-      'controllers --cluster-signing-key-file=/dev/null',
-      '--cluster-signing-cert-file and --cluster-signing-key-file must be set together',
-    ],
-    [
-      'controllers --cluster-signing-kubelet-serving-cert-file=/dev/null',
-      '--cluster-signing-kubelet-serving-cert-file and --cluster-signing-kubelet-serving-key-file must be set together',
-    ],
-    ['kubelet --node-labels=a=b,c,d', '--node-labels: c, d is not of the form key=value'],
-    ['kubelet --kube-reserved=x', 'kube-reserved'],
-    ['kubelet --system-reserved=x', 'system-reserved'],
-    [
-      'kubelet',
-      `INVALID_OPTIONS: --tls-cert-file ${required}\n--tls-private-key-file ${required}\n--client-ca-file ${required}`,
-    ],
-    ['kubelet --rotate-server-certificates --client-ca-file=/none', 'INVALID_OPTIONS: --client-ca-file: ENOENT'],
-    [
-      'kubelet --rotate-server-certificates --tls-cert-file=/dev/null',
-      `INVALID_OPTIONS: --tls-private-key-file ${required}`,
-    ],
-    [
-      'kubelet --rotate-server-certificates --tls-private-key-file=/dev/null',
-      `INVALID_OPTIONS: --tls-cert-file ${required}`,
-    ],
-  ] as const) {
-    const [kind = '', ...argv] = words(line);
-    const failure = await describeFailure(
-      startComponent(await loadComponent(catalog, kind), { argv }, componentContext()),
-    );
-    t.ok(failure.startsWith('INVALID_OPTIONS: ') && failure.includes(problem), line, { failure });
-  }
-});
+void t.test(
+  'a daemon that gets an invalid or missing flag fails with INVALID_OPTIONS and describes the problem',
+  async (t) => {
+    const noKubeconfig = '--kubeconfig is required: it has the API server and the credentials';
+    const required = 'is required: the kubelet serves HTTPS, to known clients only';
+    for (const [line, problem] of [
+      ['scheduler --api-transport=soap', '"soap" is not one of auto, grpc, rest'],
+      ['scheduler --grpc-engine=c', '"c" is neither grpc-js nor builtin'],
+      ['scheduler --leader-elect-lease-duration=1999ms', '"1999ms" is not a duration of at least 2s, like 15s'],
+      [
+        'scheduler --leader-elect-lease-duration=2s --grpc-engine=grpc-js --api-transport=rest --health-address=host:80 --log-level=warn',
+        noKubeconfig,
+      ],
+      ['dns --health-address=host:80x', '"host:80x" is not an address like 127.0.0.1:10257'],
+      ['dns --log-level=loud', '"loud" is not one of debug, info'],
+      ['nodes', '--simulate N is required: how many nodes'],
+      ['controllers --root-ca-file=/none', '--root-ca-file: ENOENT'],
+      [
+        'controllers --cluster-signing-key-file=/dev/null',
+        '--cluster-signing-cert-file and --cluster-signing-key-file must be set together',
+      ],
+      [
+        'controllers --cluster-signing-kubelet-serving-cert-file=/dev/null',
+        '--cluster-signing-kubelet-serving-cert-file and --cluster-signing-kubelet-serving-key-file must be set together',
+      ],
+      ['kubelet --node-labels=a=b,c,d', '--node-labels: c, d is not of the form key=value'],
+      ['kubelet --kube-reserved=x', 'kube-reserved'],
+      ['kubelet --system-reserved=x', 'system-reserved'],
+      [
+        'kubelet',
+        `INVALID_OPTIONS: --tls-cert-file ${required}\n--tls-private-key-file ${required}\n--client-ca-file ${required}`,
+      ],
+      ['kubelet --rotate-server-certificates --client-ca-file=/none', 'INVALID_OPTIONS: --client-ca-file: ENOENT'],
+      [
+        'kubelet --rotate-server-certificates --tls-cert-file=/dev/null',
+        `INVALID_OPTIONS: --tls-private-key-file ${required}`,
+      ],
+      [
+        'kubelet --rotate-server-certificates --tls-private-key-file=/dev/null',
+        `INVALID_OPTIONS: --tls-cert-file ${required}`,
+      ],
+    ] as const) {
+      const [kind = '', ...argv] = words(line);
+      const failure = await describeFailure(
+        startComponent(await loadComponent(catalog, kind), { argv }, componentContext()),
+      );
+      t.ok(failure.startsWith('INVALID_OPTIONS: ') && failure.includes(problem), line, { failure });
+    }
+  },
+);
 
 void t.test(
-  "the kubelet's flags choose its runtime's addresses, and the paths that pods must not see",
+  "chooseRuntime derives the runtime's addresses, and the paths hidden from pods, from the kubelet's flags",
   onLinux,
   async (t) => {
     override(t, process.env, 'XDG_STATE_HOME', '/xdg');
@@ -175,7 +178,7 @@ void t.test(
     ])
       t.equal(
         await describeFailure(() => choose(line)),
-        'INVALID_OPTIONS: a dual-stack node needs --node-ip and --pod-cidr each of IPv4 and then of IPv6, with a comma between them',
+        'INVALID_OPTIONS: a dual-stack node needs an IPv4 value and then an IPv6 value, separated by a comma, in both --node-ip and --pod-cidr',
       );
     t.equal(
       await describeFailure(openRuntime(choose(dualStack))),
@@ -185,100 +188,106 @@ void t.test(
   },
 );
 
-/** Turns `a.b` into nested mappings. */
+/** Wraps `value` in nested objects along a dotted path: `nested('a.b', 1)` returns `{ a: { b: 1 } }`. */
 const nested = (path: string, value: unknown): unknown =>
   path.split('.').reduceRight((inner, key) => ({ [key]: inner }), value);
 
-void t.test('each supported field of a KubeletConfiguration sets the flag that Kubernetes has for it', async (t) => {
-  const directory = createDirectory(t);
-  const file = join(directory, 'config');
-  const defaultFlags = [
-    '--address=0.0.0.0',
-    '--healthz-port=10248',
-    '--runtime=containerd',
-    '--node-log-dir=/var/log',
-    '--device-plugin-dir=/var/lib/kubelet/device-plugins',
-  ];
-  const read = (field: string, value: unknown) => {
-    writeFileSync(
-      file,
-      JSON.stringify({
-        apiVersion: 'kubelet.config.k8s.io/v1beta1',
-        kind: 'KubeletConfiguration',
-        ...(nested(field, value) as object),
-      }),
-    );
-    const { flags, unsupported } = readKubeletConfig(file);
-    return [...flags.slice(defaultFlags.length), ...unsupported].join().replace(directory, '.');
-  };
-  const pairs = `address:address authentication.anonymous.enabled:anonymous-auth authorization.mode:authorization-mode clusterDNS:cluster-dns clusterDomain:cluster-domain
+void t.test(
+  'readKubeletConfig converts each supported KubeletConfiguration field to the corresponding Kubernetes kubelet flag',
+  async (t) => {
+    const directory = createDirectory(t);
+    const file = join(directory, 'config');
+    const defaultFlags = [
+      '--address=0.0.0.0',
+      '--healthz-port=10248',
+      '--runtime=containerd',
+      '--node-log-dir=/var/log',
+      '--device-plugin-dir=/var/lib/kubelet/device-plugins',
+    ];
+    const read = (field: string, value: unknown) => {
+      writeFileSync(
+        file,
+        JSON.stringify({
+          apiVersion: 'kubelet.config.k8s.io/v1beta1',
+          kind: 'KubeletConfiguration',
+          ...(nested(field, value) as object),
+        }),
+      );
+      const { flags, unsupported } = readKubeletConfig(file);
+      return [...flags.slice(defaultFlags.length), ...unsupported].join().replace(directory, '.');
+    };
+    const pairs = `address:address authentication.anonymous.enabled:anonymous-auth authorization.mode:authorization-mode clusterDNS:cluster-dns clusterDomain:cluster-domain
     containerRuntimeEndpoint:container-runtime-endpoint evictionMaxPodGracePeriod:eviction-max-pod-grace-period evictionMinimumReclaim:eviction-minimum-reclaim
     evictionPressureTransitionPeriod:eviction-pressure-transition-period evictionSoftGracePeriod:eviction-soft-grace-period healthzBindAddress:healthz-bind-address healthzPort:healthz-port
     imageGCHighThresholdPercent:image-gc-high-threshold imageGCLowThresholdPercent:image-gc-low-threshold imageMaximumGCAge:maximum-image-ttl-duration imageMinimumGCAge:minimum-image-ttl-duration
     kubeReserved:kube-reserved maxPods:max-pods nodeLeaseDurationSeconds:node-lease-duration-seconds podCIDR:pod-cidr podPidsLimit:pod-max-pids port:port rotateCertificates:rotate-certificates
     seccompDefault:seccomp-default serverTLSBootstrap:rotate-server-certificates shutdownGracePeriod:shutdown-grace-period shutdownGracePeriodCriticalPods:shutdown-grace-period-critical-pods systemReserved:system-reserved`;
-  for (const [field = '', flag] of pairs.split(/\s+/).map((pair) => pair.split(':')))
-    t.equal(read(field, 'x'), `--${flag}=x`);
-  for (const [field, value, result] of [
-    ['authentication.x509.clientCAFile', 'x', '--client-ca-file=./x'],
-    ['resolvConf', 'x', '--resolv-conf=./x'],
-    ['resolvConf', '', '--resolv-conf='],
-    ['staticPodPath', 'x', '--pod-manifest-path=./x'],
-    ['tlsCertFile', '/x', '--tls-cert-file=/x'],
-    ['tlsPrivateKeyFile', 'x', '--tls-private-key-file=./x'],
-    ['evictionHard', { a: 1, b: 2 }, '--eviction-hard=a<1,b<2'],
-    ['evictionSoft', { a: 1 }, '--eviction-soft=a<1'],
-    ['kubeReserved', { cpu: 1 }, '--kube-reserved=cpu=1'],
-    ['port', null, ''],
-    ['shutdownGracePeriod', '0s', ''],
-    ['other', 0, ''],
-    ['other', '0', ''],
-    ['other', '', ''],
-    ['other.inner', 1, 'other.inner'],
-    ['authentication.webhook.enabled', true, ''],
-    ['authentication.webhook.enabled', false, 'authentication.webhook.enabled'],
-  ] as const)
-    t.equal(read(field, value), result, field);
-  t.strictSame(readKubeletConfig(file).flags, defaultFlags);
-  for (const field of ['kind', 'apiVersion'])
-    t.equal(
-      await describeFailure(() => read(field, 'x')),
-      `CONFIG_INVALID: --config ${file} is not a KubeletConfiguration of kubelet.config.k8s.io/v1beta1`,
-    );
-  t.match(await describeFailure(() => readKubeletConfig('/none')), 'CONFIG_UNREADABLE: --config /none: ENOENT');
-});
+    for (const [field = '', flag] of pairs.split(/\s+/).map((pair) => pair.split(':')))
+      t.equal(read(field, 'x'), `--${flag}=x`);
+    for (const [field, value, result] of [
+      ['authentication.x509.clientCAFile', 'x', '--client-ca-file=./x'],
+      ['resolvConf', 'x', '--resolv-conf=./x'],
+      ['resolvConf', '', '--resolv-conf='],
+      ['staticPodPath', 'x', '--pod-manifest-path=./x'],
+      ['tlsCertFile', '/x', '--tls-cert-file=/x'],
+      ['tlsPrivateKeyFile', 'x', '--tls-private-key-file=./x'],
+      ['evictionHard', { a: 1, b: 2 }, '--eviction-hard=a<1,b<2'],
+      ['evictionSoft', { a: 1 }, '--eviction-soft=a<1'],
+      ['kubeReserved', { cpu: 1 }, '--kube-reserved=cpu=1'],
+      ['port', null, ''],
+      ['shutdownGracePeriod', '0s', ''],
+      ['other', 0, ''],
+      ['other', '0', ''],
+      ['other', '', ''],
+      ['other.inner', 1, 'other.inner'],
+      ['authentication.webhook.enabled', true, ''],
+      ['authentication.webhook.enabled', false, 'authentication.webhook.enabled'],
+    ] as const)
+      t.equal(read(field, value), result, field);
+    t.strictSame(readKubeletConfig(file).flags, defaultFlags);
+    for (const field of ['kind', 'apiVersion'])
+      t.equal(
+        await describeFailure(() => read(field, 'x')),
+        `CONFIG_INVALID: --config ${file} is not a KubeletConfiguration of kubelet.config.k8s.io/v1beta1`,
+      );
+    t.match(await describeFailure(() => readKubeletConfig('/none')), 'CONFIG_UNREADABLE: --config /none: ENOENT');
+  },
+);
 
-void t.test("each key in the sections of etcd's config file sets its flag, and retired keys are ignored", async (t) => {
-  const file = join(createDirectory(t), 'config');
-  const read = (path: string) => {
-    writeFileSync(file, JSON.stringify(nested(path, 'x')));
-    return flagsOfConfigFile(file, brain.flags).join();
-  };
-  const tls = 'cert-file key-file client-cert-auth trusted-ca-file auto-tls';
-  for (const [section, prefix, keys] of [
-    ['client-transport-security', '', tls],
-    ['client-transport-security', 'client-cert-', 'allowed-hostname'],
-    ['peer-transport-security', 'peer-', `${tls} client-cert-file client-key-file skip-client-san-verification`],
-    ['peer-transport-security', 'peer-cert-', 'allowed-cn allowed-hostname'],
-    ['discovery-config', 'discovery-', 'token'],
-    [
-      'discovery-config.client',
-      'discovery-',
-      'endpoints dial-timeout request-timeout keepalive-time keepalive-timeout',
-    ],
-    ['discovery-config.client.secure', 'discovery-', 'cert key cacert insecure-transport insecure-skip-tls-verify'],
-    ['discovery-config.client.auth', 'discovery-', 'password'],
-  ] as const)
-    for (const key of words(keys)) t.equal(read(`${section}.${key}`), `--${prefix}${key}=x`);
-  t.equal(read('discovery-config.client.auth.username'), '--discovery-user=x');
-  for (const key of words(
-    'discovery discovery-fallback discovery-proxy enable-v2 proxy proxy-dial-timeout proxy-failure-wait proxy-read-timeout proxy-refresh-interval proxy-write-timeout',
-  ))
-    t.equal(read(key), '');
-  t.match(
-    await describeFailure(
-      startComponent(brain, { argv: [] }, componentContext(undefined, { env: { ETCD_CONFIG_FILE: '/none' } })),
-    ),
-    "CONFIG_UNREADABLE: can't read the configuration /none: ENOENT",
-  );
-});
+void t.test(
+  "flagsOfConfigFile converts each key in the sections of etcd's config file to its flag, and ignores obsolete keys",
+  async (t) => {
+    const file = join(createDirectory(t), 'config');
+    const read = (path: string) => {
+      writeFileSync(file, JSON.stringify(nested(path, 'x')));
+      return flagsOfConfigFile(file, brain.flags).join();
+    };
+    const tls = 'cert-file key-file client-cert-auth trusted-ca-file auto-tls';
+    for (const [section, prefix, keys] of [
+      ['client-transport-security', '', tls],
+      ['client-transport-security', 'client-cert-', 'allowed-hostname'],
+      ['peer-transport-security', 'peer-', `${tls} client-cert-file client-key-file skip-client-san-verification`],
+      ['peer-transport-security', 'peer-cert-', 'allowed-cn allowed-hostname'],
+      ['discovery-config', 'discovery-', 'token'],
+      [
+        'discovery-config.client',
+        'discovery-',
+        'endpoints dial-timeout request-timeout keepalive-time keepalive-timeout',
+      ],
+      ['discovery-config.client.secure', 'discovery-', 'cert key cacert insecure-transport insecure-skip-tls-verify'],
+      ['discovery-config.client.auth', 'discovery-', 'password'],
+    ] as const)
+      for (const key of words(keys)) t.equal(read(`${section}.${key}`), `--${prefix}${key}=x`);
+    t.equal(read('discovery-config.client.auth.username'), '--discovery-user=x');
+    for (const key of words(
+      'discovery discovery-fallback discovery-proxy enable-v2 proxy proxy-dial-timeout proxy-failure-wait proxy-read-timeout proxy-refresh-interval proxy-write-timeout',
+    ))
+      t.equal(read(key), '');
+    t.match(
+      await describeFailure(
+        startComponent(brain, { argv: [] }, componentContext(undefined, { env: { ETCD_CONFIG_FILE: '/none' } })),
+      ),
+      "CONFIG_UNREADABLE: can't read the configuration /none: ENOENT",
+    );
+  },
+);

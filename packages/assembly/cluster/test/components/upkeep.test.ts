@@ -1,4 +1,7 @@
-/** The components that keep objects, annotations and logs in order. */
+/**
+ * Tests the background maintenance code: reconciling the cluster's own API objects, watching add-on settings, reporting
+ * network problems, and rotating logs.
+ */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { addonSettings, configMaps, nodes } from '@flotilla/api';
@@ -24,7 +27,7 @@ import { apiError, componentContext, createReadyNode, mergePatch } from '../supp
 const metadata = { namespace: 'default', name: 'own' };
 
 void t.test(
-  'an object is written only if it lacks a wanted field, and recreated only for an immutable one',
+  'ensureObject patches an object only if a desired field differs, and recreates it only if an immutable field differs',
   async (t) => {
     const server = createMemoryServer();
     const [api, verbs] = [server.client(), [] as string[]];
@@ -59,74 +62,80 @@ void t.test(
   },
 );
 
-void t.test('failed writes are retried with a backoff of up to 8 s, and good ones after a minute', async (t) => {
-  const [clock, times] = [createManualClock(), [] as number[]];
-  const running = await keepReconciled(
-    () => (times.push(clock.monotonicMs()) === 8 ? Promise.resolve() : Promise.reject(new Error('x'))),
-    componentContext(undefined, { clock }),
-  );
-  await clock.advance(84_000);
-  await running.close();
-  t.strictSame(times, [0, 250, 750, 1_750, 3_750, 7_750, 15_750, 23_750, 83_750, 84_000]);
-});
+void t.test(
+  'keepReconciled retries failures with a backoff of up to 8 s, and reconciles again a minute after a success',
+  async (t) => {
+    const [clock, times] = [createManualClock(), [] as number[]];
+    const running = await keepReconciled(
+      () => (times.push(clock.monotonicMs()) === 8 ? Promise.resolve() : Promise.reject(new Error('x'))),
+      componentContext(undefined, { clock }),
+    );
+    await clock.advance(84_000);
+    await running.close();
+    t.strictSame(times, [0, 250, 750, 1_750, 3_750, 7_750, 15_750, 23_750, 83_750, 84_000]);
+  },
+);
 
-void t.test("an add-on's controller may hold only its own election, and users gain rights on its kind", async (t) => {
-  const apiGroup = 'rbac.authorization.k8s.io';
-  const [subjects, leases, inKubeSystem] = [
-    [{ apiGroup, kind: 'User', name: 'c' }],
-    { apiGroups: ['coordination.k8s.io'], resources: ['leases'] },
-    { namespace: 'kube-system', name: 'c' },
-  ];
-  const aggregated = (role: string, verbs: string) => ({
-    metadata: { name: `c:${role}`, labels: { [`${apiGroup}/aggregate-to-${role}`]: 'true' } },
-    rules: [{ verbs: verbs.split(' '), apiGroups: ['g'], resources: ['things'] }],
-  });
-  const rights = { name: 'c', electionName: 'e', controllerRules: [{ verbs: ['own'] }] };
-  t.strictSame(
-    addonRights({ ...rights, kind: { group: 'g', plural: 'things' } }).map(({ object }) => object),
-    [
-      {
-        metadata: { name: 'c' },
-        rules: [
-          { verbs: ['own'] },
-          { verbs: ['get', 'lease'], nonResourceURLs: ['/flotilla/elections'] },
-          { verbs: ['campaign'], nonResourceURLs: ['/flotilla/elections/e'] },
-        ],
+void t.test(
+  "addonRights limits an add-on's controller to its own leader election, and extends the view and edit roles to its kind",
+  async (t) => {
+    const apiGroup = 'rbac.authorization.k8s.io';
+    const [subjects, leases, inKubeSystem] = [
+      [{ apiGroup, kind: 'User', name: 'c' }],
+      { apiGroups: ['coordination.k8s.io'], resources: ['leases'] },
+      { namespace: 'kube-system', name: 'c' },
+    ];
+    const aggregated = (role: string, verbs: string) => ({
+      metadata: { name: `c:${role}`, labels: { [`${apiGroup}/aggregate-to-${role}`]: 'true' } },
+      rules: [{ verbs: verbs.split(' '), apiGroups: ['g'], resources: ['things'] }],
+    });
+    const rights = { name: 'c', electionName: 'e', controllerRules: [{ verbs: ['own'] }] };
+    t.strictSame(
+      addonRights({ ...rights, kind: { group: 'g', plural: 'things' } }).map(({ object }) => object),
+      [
+        {
+          metadata: { name: 'c' },
+          rules: [
+            { verbs: ['own'] },
+            { verbs: ['get', 'lease'], nonResourceURLs: ['/flotilla/elections'] },
+            { verbs: ['campaign'], nonResourceURLs: ['/flotilla/elections/e'] },
+          ],
+        },
+        { metadata: { name: 'c' }, roleRef: { apiGroup, kind: 'ClusterRole', name: 'c' }, subjects },
+        {
+          metadata: inKubeSystem,
+          rules: [
+            { verbs: ['create'], ...leases },
+            { verbs: ['get', 'update'], ...leases, resourceNames: ['e'] },
+          ],
+        },
+        { metadata: inKubeSystem, roleRef: { apiGroup, kind: 'Role', name: 'c' }, subjects },
+        aggregated('view', 'get list watch'),
+        aggregated('edit', 'create update patch delete deletecollection'),
+      ],
+    );
+    t.equal(addonRights(rights).length, 4);
+    t.strictSame(groupSubject('g'), { apiGroup, kind: 'Group', name: 'g' });
+    t.hasStrict(defaultStorageClass, {
+      isEditable: true,
+      object: {
+        metadata: { name: 'standard', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } },
+        reclaimPolicy: 'Delete',
+        volumeBindingMode: 'WaitForFirstConsumer',
+        allowVolumeExpansion: true,
       },
-      { metadata: { name: 'c' }, roleRef: { apiGroup, kind: 'ClusterRole', name: 'c' }, subjects },
-      {
-        metadata: inKubeSystem,
-        rules: [
-          { verbs: ['create'], ...leases },
-          { verbs: ['get', 'update'], ...leases, resourceNames: ['e'] },
-        ],
+    });
+    t.hasStrict(defaultIngressClass, {
+      isEditable: true,
+      object: {
+        metadata: { name: 'flotilla', annotations: { 'ingressclass.kubernetes.io/is-default-class': 'true' } },
+        spec: { controller: 'flotilla.dev/ingress-controller' },
       },
-      { metadata: inKubeSystem, roleRef: { apiGroup, kind: 'Role', name: 'c' }, subjects },
-      aggregated('view', 'get list watch'),
-      aggregated('edit', 'create update patch delete deletecollection'),
-    ],
-  );
-  t.equal(addonRights(rights).length, 4);
-  t.strictSame(groupSubject('g'), { apiGroup, kind: 'Group', name: 'g' });
-  t.hasStrict(defaultStorageClass, {
-    isEditable: true,
-    object: {
-      metadata: { name: 'standard', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } },
-      reclaimPolicy: 'Delete',
-      volumeBindingMode: 'WaitForFirstConsumer',
-      allowVolumeExpansion: true,
-    },
-  });
-  t.hasStrict(defaultIngressClass, {
-    isEditable: true,
-    object: {
-      metadata: { name: 'flotilla', annotations: { 'ingressclass.kubernetes.io/is-default-class': 'true' } },
-      spec: { controller: 'flotilla.dev/ingress-controller' },
-    },
-  });
-});
+    });
+  },
+);
 
-void t.test('the add-on watch tells the settings at first, and after each change', async (t) => {
+void t.test('addonWatch reports the add-on settings once at startup and again after each change', async (t) => {
   const [api, clock, seen] = [createMemoryServer().client(), createManualClock(), [] as boolean[]];
   const maps = api.resource(configMaps);
   const watch = await addonWatch.start({}, componentContext(api));
@@ -143,7 +152,7 @@ void t.test('the add-on watch tells the settings at first, and after each change
 });
 
 void t.test(
-  'a network problem is noted on the Node until it is gone, and a failure to note it is logged once',
+  'startNetworkReport annotates the Node with the current network problem, and logs a failed update only once',
   async (t) => {
     const [server, clock, logger] = [createMemoryServer(), createManualClock(), createRecordingLogger()];
     const [client, key] = [server.client(), 'flotilla.dev/proxy-problem'];
@@ -173,7 +182,7 @@ void t.test(
   },
 );
 
-void t.test('a log above the limit is rotated every 30 s, and two old files are kept', async (t) => {
+void t.test('logRotation rotates log files above the size limit every 30 s, and keeps two rotated files', async (t) => {
   const [directory, clock, logger] = [
     createDirectory(t, { 'a.log': 'first', 'b.log': 'four', 'c.txt': 'no log' }),
     createManualClock(),

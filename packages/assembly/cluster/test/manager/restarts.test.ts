@@ -1,4 +1,7 @@
-/** When a supervised process is restarted. Its children are shell scripts, which write their messages to the IPC channel. */
+/**
+ * Tests when a supervised process is restarted. The child processes are shell scripts that write their messages
+ * directly to the IPC channel.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createManualClock, systemRandomness } from '@flotilla/base';
@@ -31,53 +34,62 @@ function supervise(t: Test, script: string, more: Partial<SupervisedProcessOptio
 }
 const ended = (how: string, againInMs: number | undefined) => ({ type: 'ended', name: 'sh', how, againInMs });
 
-void t.test('the pause before a restart doubles, until the process has run for 10 s', async (t) => {
-  const { child, clock, events } = supervise(t, ready + idle);
-  await clock.advance(0);
-  for (const [livesMs, pauseMs] of [
-    [0, 100],
-    [9_999, 200],
-    [0, 400],
-    [10_000, 100],
-  ] as const) {
-    await until(() => child.state === 'ready');
-    await clock.advance(livesMs);
-    t.ok(child.acceptor);
-    process.kill(Number(child.pid), 'SIGKILL');
-    await until(() => child.state === 'waiting');
-    t.strictSame(
-      [events.at(-1), child.pid, child.acceptor],
-      [ended('was killed (SIGKILL)', pauseMs), undefined, undefined],
-    );
-    await clock.advance(pauseMs);
-  }
-  t.equal(child.restarts, 4);
-});
-
-void t.test('a process that exits without a word before it is ready has failed for good', async (t) => {
-  const { child, logFile } = supervise(t, 'echo why >&2; exit 4');
-  t.equal(await describeFailure(child.ready), `COMPONENT_FAILED: sh: ended with code 4; see ${logFile}`);
-  await child.close(0);
-  t.strictSame([child.state, readFileSync(logFile, 'utf8')], ['failed', 'why\n']);
-});
-
-void t.test('a start is retried after a signal, or if the options say so', async (t) => {
-  for (const [script, retriesStart, how] of [
-    ['kill -9 $$', false, 'was killed (SIGKILL)'],
-    ['exit 4', true, 'ended with code 4'],
-  ] as const) {
-    const { child, clock, events } = supervise(t, script, { retriesStart });
-    await until(() => child.state !== 'starting');
-    t.strictSame(events, [ended(how, 100)]);
-    await child.close(0);
-    await clock.advance(100);
-    t.equal(child.state, 'stopped');
-    t.equal(await describeFailure(child.ready), 'COMPONENT_STOPPED: sh was stopped before it was ready');
-  }
-});
+void t.test(
+  'the restart delay of a supervised process doubles each time, and is reset once the process has run for 10 s',
+  async (t) => {
+    const { child, clock, events } = supervise(t, ready + idle);
+    await clock.advance(0);
+    for (const [livesMs, pauseMs] of [
+      [0, 100],
+      [9_999, 200],
+      [0, 400],
+      [10_000, 100],
+    ] as const) {
+      await until(() => child.state === 'ready');
+      await clock.advance(livesMs);
+      t.ok(child.acceptor);
+      process.kill(Number(child.pid), 'SIGKILL');
+      await until(() => child.state === 'waiting');
+      t.strictSame(
+        [events.at(-1), child.pid, child.acceptor],
+        [ended('was killed (SIGKILL)', pauseMs), undefined, undefined],
+      );
+      await clock.advance(pauseMs);
+    }
+    t.equal(child.restarts, 4);
+  },
+);
 
 void t.test(
-  'a process is ready only once, unknown messages are ignored, and its reason is part of its end',
+  'a supervised process that exits without a message before it is ready fails permanently, and the error names its log file',
+  async (t) => {
+    const { child, logFile } = supervise(t, 'echo why >&2; exit 4');
+    t.equal(await describeFailure(child.ready), `COMPONENT_FAILED: sh: ended with code 4; see ${logFile}`);
+    await child.close(0);
+    t.strictSame([child.state, readFileSync(logFile, 'utf8')], ['failed', 'why\n']);
+  },
+);
+
+void t.test(
+  'a supervised process that exits before it is ready is restarted if a signal killed it or retriesStart is set',
+  async (t) => {
+    for (const [script, retriesStart, how] of [
+      ['kill -9 $$', false, 'was killed (SIGKILL)'],
+      ['exit 4', true, 'ended with code 4'],
+    ] as const) {
+      const { child, clock, events } = supervise(t, script, { retriesStart });
+      await until(() => child.state !== 'starting');
+      t.strictSame(events, [ended(how, 100)]);
+      await child.close(0);
+      await clock.advance(100);
+      t.equal(child.state, 'stopped');
+      t.equal(await describeFailure(child.ready), 'COMPONENT_STOPPED: sh was stopped before it was ready');
+    }
+  },
+);
+
+void t.test(
+  "the supervisor ignores unknown and repeated ready messages, and adds a child's failure message to its exit event",
   async (t) => {
     const failed = send({ type: 'failed', message: 'no disk' });
     const { child, events } = supervise(t, `${send(null)}${send({ type: 'other' })}${failed}${ready}${ready}${idle}`, {
@@ -92,42 +104,48 @@ void t.test(
   },
 );
 
-void t.test('killing cancels a pending restart, and a restart on request reports its failure', async (t) => {
-  const { child, clock } = supervise(t, 'exit 4', { retriesStart: true });
-  await until(() => child.state === 'waiting');
-  t.equal(await describeFailure(child.control.restart()), 'COMPONENT_RUNNING: sh is not down: kill it first');
-  await child.control.kill();
-  await clock.advance(100);
-  t.equal(child.state, 'ended');
-  t.equal(await describeFailure(child.control.restart()), 'COMPONENT_FAILED: sh ended with code 4');
-  t.equal(child.state, 'waiting');
-});
+void t.test(
+  'control.kill cancels the pending restart of a supervised process, and control.restart rejects if the process exits again',
+  async (t) => {
+    const { child, clock } = supervise(t, 'exit 4', { retriesStart: true });
+    await until(() => child.state === 'waiting');
+    t.equal(await describeFailure(child.control.restart()), 'COMPONENT_RUNNING: sh is not down: kill it first');
+    await child.control.kill();
+    await clock.advance(100);
+    t.equal(child.state, 'ended');
+    t.equal(await describeFailure(child.control.restart()), 'COMPONENT_FAILED: sh ended with code 4');
+    t.equal(child.state, 'waiting');
+  },
+);
 
-void t.test('a process is told that it is being closed', async (t) => {
+void t.test('the supervisor sends a close message to a child process when it stops it', async (t) => {
   const { child, logFile } = supervise(t, `trap '' TERM; ${ready}${idle}; echo "$line"`);
   await child.ready;
   await child.close(1_000);
   t.equal(readFileSync(logFile, 'utf8'), '{"type":"close"}\n');
 });
 
-void t.test('a process sends messages only to a supervisor that is connected', async (t) => {
+void t.test('tellSupervisor sends a message only if the process has a connected IPC channel', async (t) => {
   for (const [hasChannel, isConnected, count] of [
     [false, true, 0],
     [true, false, 0],
     [true, true, 1],
   ] as const)
-    await t.test(`with a channel: ${hasChannel}, connected: ${isConnected}`, async (t) => {
-      const sent: unknown[] = [];
-      const record = (...args: unknown[]): void => {
-        sent.push(args[0]);
-        (args.at(-1) as () => void)();
-      };
-      override(t, process, 'send', hasChannel ? record : undefined);
-      override(t, process, 'connected', isConnected);
-      await tellSupervisor({ type: 'ready' });
-      t.strictSame(
-        sent,
-        Array.from({ length: count }, () => ({ type: 'ready' })),
-      );
-    });
+    await t.test(
+      `tellSupervisor sends only over a connected IPC channel (has a channel: ${hasChannel}, connected: ${isConnected})`,
+      async (t) => {
+        const sent: unknown[] = [];
+        const record = (...args: unknown[]): void => {
+          sent.push(args[0]);
+          (args.at(-1) as () => void)();
+        };
+        override(t, process, 'send', hasChannel ? record : undefined);
+        override(t, process, 'connected', isConnected);
+        await tellSupervisor({ type: 'ready' });
+        t.strictSame(
+          sent,
+          Array.from({ length: count }, () => ({ type: 'ready' })),
+        );
+      },
+    );
 });

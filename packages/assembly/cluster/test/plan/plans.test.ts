@@ -1,4 +1,4 @@
-/** The options and dependencies that the standard components are planned with. */
+/** Tests the options and dependencies that the planner gives to the standard components. */
 import t from 'tap';
 import { runningRecord } from '../../dist/assembly/running-record.js';
 import { addonEntries, addons } from '../../dist/plan/addons.js';
@@ -33,7 +33,7 @@ const base: ClusterSpec = {
   supervision: { processes: 'separate', restart: true, logFiles: true },
 };
 const plans = (change: Partial<ClusterSpec> = {}) => planComponents({ ...base, ...change }, catalog, { renewals: 1 });
-/** The options as a process gets them: as JSON. */
+/** Returns the planned options of a component after a JSON round trip, as a child process would receive them. */
 const optionsFor = (name: string, change?: Partial<ClusterSpec>): unknown =>
   JSON.parse(JSON.stringify(plans(change).find((plan) => plan.name === name)?.options ?? null));
 const client = (id: string, commonName: string, more: object = {}) => ({
@@ -45,7 +45,7 @@ const client = (id: string, commonName: string, more: object = {}) => ({
 const pair = (path: string) => ({ certificate: `/s/pki/${path}.crt`, key: `/s/pki/${path}.key` });
 
 void t.test(
-  'each component waits for what it needs, and those that read certificates once restart on a renewal',
+  'planComponents sets the dependencies of each standard component, and restarts those that cannot reload renewed certificates',
   async (t) => {
     const apiClient = 'kubeconfigs,api-load-balancer | apiserver';
     const adminClient = 'admin,apiserver,api-load-balancer |  | 0';
@@ -337,9 +337,12 @@ const whole: readonly (readonly [name: string, change: Partial<ClusterSpec>, opt
     },
   ],
 ];
-void t.test('each component gets its files, addresses and timings from the spec', async (t) => {
-  for (const [name, change, options] of whole) t.strictSame(optionsFor(name, change), options, name);
-});
+void t.test(
+  "planComponents derives each component's file paths, addresses and timings from the cluster spec",
+  async (t) => {
+    for (const [name, change, options] of whole) t.strictSame(optionsFor(name, change), options, name);
+  },
+);
 
 const second = {
   name: 'two',
@@ -369,7 +372,7 @@ const one = { supervision: { ...base.supervision, processes: 'one' } } as const;
 const names = { contextName: 'x', clusterName: 'y', user: 'z' };
 const variations: readonly (readonly [title: string, name: string, change: Partial<ClusterSpec>, options: object])[] = [
   [
-    'members demand certificates of clients and peers',
+    'a planned store member requires certificates from its clients and peers',
     'm1',
     {},
     {
@@ -381,7 +384,7 @@ const variations: readonly (readonly [title: string, name: string, change: Parti
     },
   ],
   [
-    'members keep the peer URLs and the name with which they began',
+    'a planned store member keeps the peer URLs and the cluster name of its first start',
     'm1',
     {
       firstName: 'old',
@@ -402,19 +405,19 @@ const variations: readonly (readonly [title: string, name: string, change: Parti
     },
   ],
   [
-    'a member can join a running store',
+    'a store member is planned to join an existing store if the spec sets joins',
     'm1',
     { store: { ...store, joins: 'a=b' } },
     { 'initial-cluster': 'a=b', 'initial-cluster-state': 'existing' },
   ],
   [
-    'a scheduler has a config, metrics and replicas',
+    'a planned scheduler gets its config file, gRPC engine, metrics port and replica settings from the spec',
     's1',
     { schedulerConfig: '/c', grpcEngine: 'builtin', metricsPorts: { s1: 9 }, machines: [first, second] },
     { config: '/c', 'grpc-engine': 'builtin', ...servedMetrics, 'leader-elect-sole-replica': false },
   ],
   [
-    'a controller manager has ranges, metrics and replicas',
+    'a planned controller manager gets its CIDRs, metrics port and replica settings from the spec',
     'c1',
     {
       grpcEngine: 'builtin',
@@ -433,19 +436,19 @@ const variations: readonly (readonly [title: string, name: string, change: Parti
     },
   ],
   [
-    'servers that come and go find their replicas in the state directory',
+    'with discoversReplicas, a planned scheduler looks up its replicas in the state directory',
     's1',
     { discoversReplicas: true },
     { 'leader-elect-server-state-dir': '/s' },
   ],
   [
-    'tokens replace client certificates',
+    'with token authentication, the API server is planned with a token file and the shared certificate',
     'api',
     tokens,
     { 'token-auth-file': '/s/pki/tokens.csv', 'tls-cert-file': '/s/pki/shared.crt' },
   ],
   [
-    'one certificate serves all with tokens',
+    'with token authentication, a single certificate is planned for all components',
     'tokens',
     tokens,
     {
@@ -461,13 +464,13 @@ const variations: readonly (readonly [title: string, name: string, change: Parti
     },
   ],
   [
-    'a dual-stack kubelet has both families',
+    'a planned dual-stack kubelet gets an IPv4 and an IPv6 node IP and pod CIDR',
     'w',
     dualStack,
     { 'node-ip': '10.0.0.2,fd::2', 'pod-cidr': '10.1.0.0/24,fd:1::/64' },
   ],
   [
-    'a proxy of plain processes runs in user space',
+    'with the process runtime, the proxy is planned in userspace mode',
     'w-proxy',
     {
       ...dualStack,
@@ -484,19 +487,19 @@ const variations: readonly (readonly [title: string, name: string, change: Parti
     },
   ],
   [
-    'pods end with a cluster in one process',
+    'in a single-process cluster, the kubelet is planned to end its pods when it is killed',
     'w',
     { ...one, images: { fallback: true, registries: '/r' } },
     { 'end-pods-when-killed': true, 'image-fallback': true, registries: '/r' },
   ],
   [
-    'kept pods outlive their kubelet',
+    'with keepPods, the kubelet is planned to leave its pods running when it exits or is killed',
     'w',
     { ...one, runtime: { type: 'sandbox', keepPods: true } },
     { 'end-pods-when-killed': false, 'stop-pods-on-exit': false },
   ],
   [
-    'machines keep their CAs and encrypt Secrets',
+    "the spec's pki settings make the certificates job keep existing CAs and generate an encryption key",
     'certificates',
     { pki: { keepsAuthorities: true, extraAuthorities: ['x'], hasEncryptionKey: true } },
     {
@@ -505,7 +508,7 @@ const variations: readonly (readonly [title: string, name: string, change: Parti
     },
   ],
   [
-    "only the administrator's certificates are permanent",
+    "adminKubeconfig.isPermanent makes only the administrator's certificates permanent",
     'certificates',
     { adminKubeconfig: { isPermanent: true } },
     {
@@ -516,7 +519,7 @@ const variations: readonly (readonly [title: string, name: string, change: Parti
     },
   ],
   [
-    'components verify the server by the name of its Service',
+    "the components' planned kubeconfigs verify the API server by the name kubernetes.default.svc",
     'certificate-renewal',
     {},
     {
@@ -535,7 +538,7 @@ const variations: readonly (readonly [title: string, name: string, change: Parti
     },
   ],
   [
-    "the administrator's entries can be renamed",
+    "adminKubeconfig.names renames the entries of the administrator's kubeconfig",
     'kubeconfigs',
     { adminKubeconfig: { names, usesServiceName: true }, apiLoadBalancer: { port: 7, nodeAddress: 'n:1' } },
     {
@@ -550,32 +553,35 @@ const variations: readonly (readonly [title: string, name: string, change: Parti
 for (const [title, name, change, options] of variations)
   void t.test(title, async (t) => void t.hasStrict(optionsFor(name, change), options));
 
-void t.test("users' flags, the nodes' URL and the running record follow the spec", async (t) => {
-  t.strictSame(
-    plans({ apiServer: { certSans: [], flags: ['--log={name}.log'] } }).flatMap(({ argv }) => argv),
-    ['--log=api.log'],
-  );
-  const input = {
-    spec: { ...base, apiLoadBalancer: { port: 7, nodeAddress: 'n:1' } },
-    state: stateDirectoryAt('/s'),
-    outputs: {},
-  };
-  t.equal(apiUrl(input, { onNode: true }), 'https://n:1');
-  const { identity, ...record } = runningRecord(input, 'c.yaml');
-  t.match(identity, `${process.pid}:`);
-  t.strictSame(record, {
-    cluster: 'shop',
-    configFile: 'c.yaml',
-    schedulerConfig: undefined,
-    pid: process.pid,
-    server: 'https://127.0.0.1:7',
-    kubeconfig: '/s/kubeconfig',
-    registries: undefined,
-    brainEndpoints: ['https://10.0.0.1:2379'],
-    storeCredential: { authority: '/s/pki/store/ca.crt', ...pair('store/admin') },
-    apiServers: [{ name: 'api', endpoint: '10.0.0.1:6443' }],
-    ready: false,
-    pods: '',
-    processes: [],
-  });
-});
+void t.test(
+  "the API server's extra flags, the API URL for nodes and the content of running.json are derived from the cluster spec",
+  async (t) => {
+    t.strictSame(
+      plans({ apiServer: { certSans: [], flags: ['--log={name}.log'] } }).flatMap(({ argv }) => argv),
+      ['--log=api.log'],
+    );
+    const input = {
+      spec: { ...base, apiLoadBalancer: { port: 7, nodeAddress: 'n:1' } },
+      state: stateDirectoryAt('/s'),
+      outputs: {},
+    };
+    t.equal(apiUrl(input, { onNode: true }), 'https://n:1');
+    const { identity, ...record } = runningRecord(input, 'c.yaml');
+    t.match(identity, `${process.pid}:`);
+    t.strictSame(record, {
+      cluster: 'shop',
+      configFile: 'c.yaml',
+      schedulerConfig: undefined,
+      pid: process.pid,
+      server: 'https://127.0.0.1:7',
+      kubeconfig: '/s/kubeconfig',
+      registries: undefined,
+      brainEndpoints: ['https://10.0.0.1:2379'],
+      storeCredential: { authority: '/s/pki/store/ca.crt', ...pair('store/admin') },
+      apiServers: [{ name: 'api', endpoint: '10.0.0.1:6443' }],
+      ready: false,
+      pods: '',
+      processes: [],
+    });
+  },
+);

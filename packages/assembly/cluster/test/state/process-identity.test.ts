@@ -1,4 +1,4 @@
-/** Processes are told apart through /proc on Linux, and through `ps` elsewhere. */
+/** Tests how processes are identified, using /proc on Linux and `ps` on other systems. */
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { createDirectory, onLinux, override } from '@flotilla/linux/test/support/bench';
@@ -13,23 +13,26 @@ import {
 
 const missing = 2 ** 30;
 
-void t.test('an identity has the pid, the start time and the boot', onLinux, async (t) => {
+void t.test('on Linux, processIdentity combines the PID, the start time and the boot ID', onLinux, async (t) => {
   t.match(processIdentity(process.pid), new RegExp(`^${process.pid}:\\d+:[\\da-f-]{36}$`));
   t.strictSame([isPaused(missing), childProcess({ pid: missing, parent: 1 })], [false, undefined]);
 });
 
-void t.test('a process that ends just before the signal is not signalled, and other errors are thrown', async (t) => {
-  const own = { pid: process.pid, identity: processIdentity(process.pid) ?? '' };
-  let code = 'ESRCH';
-  override(t, process, 'kill', () => {
-    throw Object.assign(new Error('kill failed'), { code });
-  });
-  t.equal(signalProcess(own, 'SIGCONT'), false);
-  code = 'EPERM';
-  t.throws(() => signalProcess(own, 'SIGCONT'), { code: 'EPERM' });
-});
+void t.test(
+  'signalProcess returns false if the process exits just before the signal, and throws other errors',
+  async (t) => {
+    const own = { pid: process.pid, identity: processIdentity(process.pid) ?? '' };
+    let code = 'ESRCH';
+    override(t, process, 'kill', () => {
+      throw Object.assign(new Error('kill failed'), { code });
+    });
+    t.equal(signalProcess(own, 'SIGCONT'), false);
+    code = 'EPERM';
+    t.throws(() => signalProcess(own, 'SIGCONT'), { code: 'EPERM' });
+  },
+);
 
-void t.test('without /proc, ps is asked', async (t) => {
+void t.test('on systems without /proc, the identity, owner and state of a process are read from ps', async (t) => {
   const directory = createDirectory(t, {
     ps: `#!/bin/sh
 case "$*" in

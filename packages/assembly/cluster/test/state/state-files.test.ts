@@ -1,4 +1,7 @@
-/** The files of a state directory, who may own them, and the processes that they name. */
+/**
+ * Tests the files of a state directory, the checks of their ownership, and the identification of the processes recorded
+ * in them.
+ */
 import {
   chmodSync,
   chownSync,
@@ -31,7 +34,7 @@ const modeBits = (path: string): string => (statSync(path).mode & 0o777).toStrin
 const uid = process.getuid?.() ?? 0;
 const asRoot = { skip: uid !== 0 && 'needs root' };
 
-void t.test('the files keep the names under which earlier versions wrote them', async (t) => {
+void t.test('the files in a state directory have the same names as in earlier Flotilla versions', async (t) => {
   const state = stateDirectory('c', '/b');
   const paths = [
     ...Object.values(state).filter((path) => typeof path === 'string'),
@@ -63,50 +66,53 @@ void t.test('the files keep the names under which earlier versions wrote them', 
   }
 });
 
-void t.test('a state directory is private, ignored by Git, and refused if others can get in', async (t) => {
-  const base = join(createDirectory(t), 'new/base');
-  const state = stateDirectory('c', base);
-  const prepare = () => describeFailure(() => prepareStateDirectory(state));
-  t.notOk(cluster.isLocalCluster(state));
-  await prepare();
-  t.strictSame(
-    [
-      modeBits(base),
-      modeBits(state.storePki),
-      readFileSync(join(state.root, '.gitignore'), 'utf8'),
-      cluster.isLocalCluster(state),
-    ],
-    ['700', '700', '*\n', true],
-  );
-  for (const [path, mode, change] of [
-    [base, 0o707, 'o-w'],
-    [base, 0o1777],
-    [base, 0o775],
-    [state.root, 0o710, 'go-rwx'],
-    [state.storePki, 0o704, 'go-rwx'],
-    [join(state.root, 'kubeconfigs'), 0o740, 'go-rwx'],
-  ] as const) {
-    chmodSync(path, mode);
-    t.equal(
-      await prepare(),
-      change
-        ? `STATE_NOT_OURS: ${path} is open to other users: if nobody has changed anything there, \`chmod ${change} ${path}\`, else remove it`
-        : 'no failure',
+void t.test(
+  'prepareStateDirectory creates a private directory that Git ignores, and rejects one that other users can access',
+  async (t) => {
+    const base = join(createDirectory(t), 'new/base');
+    const state = stateDirectory('c', base);
+    const prepare = () => describeFailure(() => prepareStateDirectory(state));
+    t.notOk(cluster.isLocalCluster(state));
+    await prepare();
+    t.strictSame(
+      [
+        modeBits(base),
+        modeBits(state.storePki),
+        readFileSync(join(state.root, '.gitignore'), 'utf8'),
+        cluster.isLocalCluster(state),
+      ],
+      ['700', '700', '*\n', true],
     );
-    chmodSync(path, 0o700);
-  }
-  writeFileSync(state.lastStart, '');
-  rmSync(state.logs, { recursive: true });
-  t.ok(cluster.isLocalCluster(state), 'a cluster whose logs were deleted is still found');
-  writeFileSync(state.machine, '');
-  t.notOk(cluster.isLocalCluster(state));
-  t.match(
-    await describeFailure(() => prepareStateDirectory(stateDirectory('c', state.machine))),
-    /^STATE_UNUSABLE: the state can't be kept in \S+ \(ENOTDIR.*\): choose another --state-dir$/,
-  );
-});
+    for (const [path, mode, change] of [
+      [base, 0o707, 'o-w'],
+      [base, 0o1777],
+      [base, 0o775],
+      [state.root, 0o710, 'go-rwx'],
+      [state.storePki, 0o704, 'go-rwx'],
+      [join(state.root, 'kubeconfigs'), 0o740, 'go-rwx'],
+    ] as const) {
+      chmodSync(path, mode);
+      t.equal(
+        await prepare(),
+        change
+          ? `STATE_NOT_OURS: ${path} is open to other users: if nobody has changed anything there, \`chmod ${change} ${path}\`, else remove it`
+          : 'no failure',
+      );
+      chmodSync(path, 0o700);
+    }
+    writeFileSync(state.lastStart, '');
+    rmSync(state.logs, { recursive: true });
+    t.ok(cluster.isLocalCluster(state), 'a cluster whose logs were deleted is still found');
+    writeFileSync(state.machine, '');
+    t.notOk(cluster.isLocalCluster(state));
+    t.match(
+      await describeFailure(() => prepareStateDirectory(stateDirectory('c', state.machine))),
+      /^STATE_UNUSABLE: the state can't be kept in \S+ \(ENOTDIR.*\): choose another --state-dir$/,
+    );
+  },
+);
 
-void t.test("another user's files are not trusted", asRoot, async (t) => {
+void t.test('prepareStateDirectory and readRunning reject files that belong to another user', asRoot, async (t) => {
   const base = createDirectory(t);
   const state = stateDirectory('c', base);
   prepareStateDirectory(state);
@@ -125,7 +131,7 @@ void t.test("another user's files are not trusted", asRoot, async (t) => {
   );
 });
 
-void t.test('a file is replaced only if its content or its mode differs', async (t) => {
+void t.test('replaceFile rewrites a file only if its content or its mode differs', async (t) => {
   const file = join(createDirectory(t), 'file');
   cluster.replaceFile(file, 'a');
   const { ino } = statSync(file);
@@ -137,43 +143,50 @@ void t.test('a file is replaced only if its content or its mode differs', async 
   t.equal(readFileSync(file, 'utf8'), 'b');
 });
 
-void t.test('a cluster runs while its process lives, also after a rename, but not in a copy', async (t) => {
-  const base = createDirectory(t, { 'c/': '' });
-  const [state, copy, moved] = [stateDirectory('c', base), stateDirectory('copy', base), stateDirectory('moved', base)];
-  const record = {
-    pid: process.pid,
-    identity: processIdentity(process.pid),
-    kubeconfig: state.kubeconfig,
-  } as cluster.RunningCluster;
-  t.strictSame([readRunning(state.running), cluster.isCopy(state)], [undefined, false]);
-  writeRunning(state.running, record);
-  cluster.markAsOriginal(state);
-  cpSync(state.root, copy.root, { recursive: true });
-  t.strictSame(
-    [readRunning(state.running)?.pid, readRunning(copy.running), cluster.isCopy(state), cluster.isCopy(copy)],
-    [process.pid, undefined, false, true],
-  );
-  renameSync(state.root, moved.root);
-  t.equal(readRunning(copy.running)?.pid, process.pid, 'a move to another file system leaves no original');
-  mkdirSync(state.root);
-  cluster.markAsOriginal(copy);
-  t.strictSame(
-    [readRunning(moved.running)?.pid, cluster.isCopy(moved), cluster.isCopy(copy)],
-    [process.pid, false, false],
-  );
-  writeRunning(moved.running, { ...record, identity: 'earlier' });
-  writeFileSync(copy.running, '{"pi');
-  t.strictSame([readRunning(moved.running), readRunning(copy.running)], [undefined, undefined]);
-  for (let i = 0; i < 2; i++) cluster.removeRunning(copy.running);
-  t.notOk(existsSync(copy.running));
-  mkdirSync(copy.running);
-  t.equal(
-    await describeFailure(() => readRunning(copy.running)),
-    `STATE_BROKEN: ${copy.running} can't be read: remove it if no such cluster runs`,
-  );
-});
+void t.test(
+  'readRunning finds a cluster whose process is alive, even after its state directory is renamed, but not in a copy of it',
+  async (t) => {
+    const base = createDirectory(t, { 'c/': '' });
+    const [state, copy, moved] = [
+      stateDirectory('c', base),
+      stateDirectory('copy', base),
+      stateDirectory('moved', base),
+    ];
+    const record = {
+      pid: process.pid,
+      identity: processIdentity(process.pid),
+      kubeconfig: state.kubeconfig,
+    } as cluster.RunningCluster;
+    t.strictSame([readRunning(state.running), cluster.isCopy(state)], [undefined, false]);
+    writeRunning(state.running, record);
+    cluster.markAsOriginal(state);
+    cpSync(state.root, copy.root, { recursive: true });
+    t.strictSame(
+      [readRunning(state.running)?.pid, readRunning(copy.running), cluster.isCopy(state), cluster.isCopy(copy)],
+      [process.pid, undefined, false, true],
+    );
+    renameSync(state.root, moved.root);
+    t.equal(readRunning(copy.running)?.pid, process.pid, 'a move to another file system leaves no original');
+    mkdirSync(state.root);
+    cluster.markAsOriginal(copy);
+    t.strictSame(
+      [readRunning(moved.running)?.pid, cluster.isCopy(moved), cluster.isCopy(copy)],
+      [process.pid, false, false],
+    );
+    writeRunning(moved.running, { ...record, identity: 'earlier' });
+    writeFileSync(copy.running, '{"pi');
+    t.strictSame([readRunning(moved.running), readRunning(copy.running)], [undefined, undefined]);
+    for (let i = 0; i < 2; i++) cluster.removeRunning(copy.running);
+    t.notOk(existsSync(copy.running));
+    mkdirSync(copy.running);
+    t.equal(
+      await describeFailure(() => readRunning(copy.running)),
+      `STATE_BROKEN: ${copy.running} can't be read: remove it if no such cluster runs`,
+    );
+  },
+);
 
-void t.test("etcdctl's variables are quoted, and unset if they have no value", async (t) => {
+void t.test('etcdctlEnvironment shell-quotes each value, and unsets variables that have no value', async (t) => {
   t.equal(
     cluster.etcdctlEnvironment(['a', 'b'], { authority: "it's", certificate: 'c', key: undefined }),
     "export ETCDCTL_ENDPOINTS='a,b'\nexport ETCDCTL_CACERT='it'\\''s'\nexport ETCDCTL_CERT='c'\nunset ETCDCTL_KEY\n",
@@ -193,32 +206,35 @@ const machine = {
   settings: { podCidr: 'p', serviceCidr: 's' },
 } as const;
 
-void t.test("a machine's record is read back, unless it is damaged or newer", async (t) => {
-  const state = stateDirectoryAt(createDirectory(t));
-  t.notOk(cluster.isServer(state));
-  cluster.writeMachineRecord(state, { ...machine, role: 'worker' });
-  t.notOk(cluster.isServer(state));
-  cluster.writeMachineRecord(state, machine);
-  t.strictSame([cluster.readMachineRecord(state), cluster.isServer(state)], [machine, true]);
-  const damaged = (why: string) =>
-    `STATE_BROKEN: ${state.machine} is damaged (${why}): repair it, or choose another --state-dir`;
-  for (const [content, failure] of [
-    ['', damaged('Unexpected end of JSON input')],
-    ['null', damaged('it has no format version')],
-    ['{}', damaged('it has no format version')],
-    ['{"format":1,"role":"server"}', damaged('a field is missing')],
-    [
-      '{"format":2}',
-      `STATE_TOO_NEW: ${state.root} was written by a newer Flotilla (format 2; this one reads format 1): install that version again`,
-    ],
-  ] as const) {
-    writeFileSync(state.machine, content);
-    t.equal(await describeFailure(() => cluster.readMachineRecord(state)), failure);
-  }
-});
+void t.test(
+  'readMachineRecord returns the record that was written, and rejects a damaged file or a newer format',
+  async (t) => {
+    const state = stateDirectoryAt(createDirectory(t));
+    t.notOk(cluster.isServer(state));
+    cluster.writeMachineRecord(state, { ...machine, role: 'worker' });
+    t.notOk(cluster.isServer(state));
+    cluster.writeMachineRecord(state, machine);
+    t.strictSame([cluster.readMachineRecord(state), cluster.isServer(state)], [machine, true]);
+    const damaged = (why: string) =>
+      `STATE_BROKEN: ${state.machine} is damaged (${why}): repair it, or choose another --state-dir`;
+    for (const [content, failure] of [
+      ['', damaged('Unexpected end of JSON input')],
+      ['null', damaged('it has no format version')],
+      ['{}', damaged('it has no format version')],
+      ['{"format":1,"role":"server"}', damaged('a field is missing')],
+      [
+        '{"format":2}',
+        `STATE_TOO_NEW: ${state.root} was written by a newer Flotilla (format 2; this one reads format 1): install that version again`,
+      ],
+    ] as const) {
+      writeFileSync(state.machine, content);
+      t.equal(await describeFailure(() => cluster.readMachineRecord(state)), failure);
+    }
+  },
+);
 
 void t.test(
-  'a machine remembers the 16 latest API servers, and is the sole replica until it knows another',
+  'a machine remembers the 16 most recent API servers, and counts as the sole replica until it learns of another server',
   async (t) => {
     const state = stateDirectoryAt(createDirectory(t));
     const replication = () => createReplication({ 'leader-elect-server-state-dir': state.root });
@@ -252,49 +268,56 @@ void t.test(
 );
 
 for (const platform of ['linux', 'darwin']) {
-  void t.test(`on ${platform}, a process is signaled only while its pid is its own`, onLinux, async (t) => {
-    const { pid } = await startScript(t, idleScript);
-    override(t, process, 'platform', platform);
-    const known = { pid, identity: processIdentity(pid) ?? '' };
-    t.match(known.identity, platform === 'linux' ? /^\d+:\d+:[\da-f-]{36}$/ : /^\d+:.*\d\d:\d\d.*\d$/);
-    t.strictSame(
-      [
-        cluster.childProcess({ pid, parent: process.pid }),
-        cluster.childProcess({ pid, parent: pid }),
-        processOwner(pid),
-      ],
-      [known, undefined, uid],
-    );
-    t.strictSame(
-      [
-        cluster.isPaused(pid),
-        cluster.signalProcess({ pid, identity: 'other' }, 'SIGKILL'),
-        cluster.signalProcess(known, 'SIGSTOP'),
-      ],
-      [false, false, true],
-    );
-    await until(() => cluster.isPaused(pid));
-    cluster.signalProcess(known, 'SIGKILL');
-    await until(() => !existsSync(`/proc/${pid}`));
-    t.strictSame(
-      [processIdentity(pid), cluster.isPaused(pid), cluster.childProcess({ pid, parent: process.pid })],
-      [undefined, false, undefined],
-    );
-  });
+  void t.test(
+    `on ${platform}, signalProcess signals a process only if its PID still has the recorded identity`,
+    onLinux,
+    async (t) => {
+      const { pid } = await startScript(t, idleScript);
+      override(t, process, 'platform', platform);
+      const known = { pid, identity: processIdentity(pid) ?? '' };
+      t.match(known.identity, platform === 'linux' ? /^\d+:\d+:[\da-f-]{36}$/ : /^\d+:.*\d\d:\d\d.*\d$/);
+      t.strictSame(
+        [
+          cluster.childProcess({ pid, parent: process.pid }),
+          cluster.childProcess({ pid, parent: pid }),
+          processOwner(pid),
+        ],
+        [known, undefined, uid],
+      );
+      t.strictSame(
+        [
+          cluster.isPaused(pid),
+          cluster.signalProcess({ pid, identity: 'other' }, 'SIGKILL'),
+          cluster.signalProcess(known, 'SIGSTOP'),
+        ],
+        [false, false, true],
+      );
+      await until(() => cluster.isPaused(pid));
+      cluster.signalProcess(known, 'SIGKILL');
+      await until(() => !existsSync(`/proc/${pid}`));
+      t.strictSame(
+        [processIdentity(pid), cluster.isPaused(pid), cluster.childProcess({ pid, parent: process.pid })],
+        [undefined, false, undefined],
+      );
+    },
+  );
 }
 
-void t.test('a plain word names a shipped config, unless there is such a file', async (t) => {
-  const [directory, before] = [createDirectory(t, { cell: '', 'single/': '' }), process.cwd()];
-  process.chdir(directory);
-  t.teardown(() => process.chdir(before));
-  t.strictSame(['cell', 'nothing', './single', 'schedulers/packing'].map(cluster.resolveConfigFile), [
-    'cell',
-    'nothing',
-    './single',
-    'schedulers/packing',
-  ]);
-  t.match(cluster.resolveConfigFile(cluster.defaultConfigName), /\/cluster-configs\/single\.yaml$/);
-  t.match(cluster.resolveSchedulerConfigFile('packing'), /\/cluster-configs\/schedulers\/packing\.yaml$/);
-  rmSync('cell');
-  t.ok(existsSync(cluster.resolveConfigFile('cell')));
-});
+void t.test(
+  'resolveConfigFile resolves a plain name to a config shipped with Flotilla, unless a file with that name exists',
+  async (t) => {
+    const [directory, before] = [createDirectory(t, { cell: '', 'single/': '' }), process.cwd()];
+    process.chdir(directory);
+    t.teardown(() => process.chdir(before));
+    t.strictSame(['cell', 'nothing', './single', 'schedulers/packing'].map(cluster.resolveConfigFile), [
+      'cell',
+      'nothing',
+      './single',
+      'schedulers/packing',
+    ]);
+    t.match(cluster.resolveConfigFile(cluster.defaultConfigName), /\/cluster-configs\/single\.yaml$/);
+    t.match(cluster.resolveSchedulerConfigFile('packing'), /\/cluster-configs\/schedulers\/packing\.yaml$/);
+    rmSync('cell');
+    t.ok(existsSync(cluster.resolveConfigFile('cell')));
+  },
+);

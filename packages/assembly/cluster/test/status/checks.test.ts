@@ -1,4 +1,6 @@
-/** These tests check how checks are run, and what is concluded from elections and workloads. */
+/**
+ * Tests how health checks are run, and which findings are derived from leader elections, store members and workloads.
+ */
 import type { ElectionStatus, Finding, Pod } from '@flotilla/api';
 import { createManualClock } from '@flotilla/base';
 import t from 'tap';
@@ -9,35 +11,38 @@ import { type Workload, workloadFindings } from '../../dist/status/workload-find
 const describe = (findings: readonly Finding[]): readonly string[] =>
   findings.map(({ code, cause }) => `${code}: ${cause}`);
 
-void t.test('a check that fails or hangs is reported, and causes come first', async (t) => {
-  const [clock, interrupt] = [createManualClock(), new AbortController()];
-  const finding = (code: Finding['code'], cause = 'x') =>
-    Promise.resolve([{ code, subject: 'cluster', cause, remedy: '' }]);
-  const hang = () => new Promise<never>(() => undefined);
-  const limits = { timeoutMs: 2_000, clock, signal: interrupt.signal };
-  const running = runChecks(
-    {
-      one: () => Promise.reject(new Error('refused')),
-      two: hang,
-      three: () => finding('workload-down', 'y'.repeat(5_000)),
-      four: () => finding('disk-full'),
-    },
-    limits,
-  );
-  await clock.advance(1);
-  await clock.advance(2_000);
-  t.strictSame(describe(await running), [
-    'disk-full: x',
-    `workload-down: ${'y'.repeat(1_000)}…`,
-    'not-checked: did not check one: refused',
-    'not-checked: did not check two: no answer within 2 s',
-  ]);
-  const interrupted = runChecks({ hang }, limits);
-  interrupt.abort(new Error('interrupted'));
-  await t.rejects(interrupted, { message: 'interrupted' });
-});
+void t.test(
+  'runChecks reports a check that fails or hangs as not-checked, and sorts root causes before their symptoms',
+  async (t) => {
+    const [clock, interrupt] = [createManualClock(), new AbortController()];
+    const finding = (code: Finding['code'], cause = 'x') =>
+      Promise.resolve([{ code, subject: 'cluster', cause, remedy: '' }]);
+    const hang = () => new Promise<never>(() => undefined);
+    const limits = { timeoutMs: 2_000, clock, signal: interrupt.signal };
+    const running = runChecks(
+      {
+        one: () => Promise.reject(new Error('refused')),
+        two: hang,
+        three: () => finding('workload-down', 'y'.repeat(5_000)),
+        four: () => finding('disk-full'),
+      },
+      limits,
+    );
+    await clock.advance(1);
+    await clock.advance(2_000);
+    t.strictSame(describe(await running), [
+      'disk-full: x',
+      `workload-down: ${'y'.repeat(1_000)}…`,
+      'not-checked: did not check one: refused',
+      'not-checked: did not check two: no answer within 2 s',
+    ]);
+    const interrupted = runChecks({ hang }, limits);
+    interrupt.abort(new Error('interrupted'));
+    await t.rejects(interrupted, { message: 'interrupted' });
+  },
+);
 
-void t.test('the controllers and the scheduler need live leaders', async (t) => {
+void t.test('electionFindings reports a scheduler or controller manager that has no working leader', async (t) => {
   const election = (name: string, state: ElectionStatus['state']) => ({ name, holder: 'a', state }) as ElectionStatus;
   const [scheduler, controllers] = [
     election('kube-scheduler', 'leading'),
@@ -61,7 +66,7 @@ void t.test('the controllers and the scheduler need live leaders', async (t) => 
   for (const [elections, expected] of cases) t.strictSame(describe(electionFindings(elections)), expected);
 });
 
-void t.test('members that are down or have an alarm are reported', async (t) => {
+void t.test('storeFindings reports store members that are down or have an alarm', async (t) => {
   const members = [
     { name: 'a', endpoint: ':1', role: 'leader' },
     { name: '', endpoint: ':2', role: 'down', problem: 'refused' },
@@ -73,62 +78,65 @@ void t.test('members that are down or have an alarm are reported', async (t) => 
   ]);
 });
 
-void t.test('a workload is down if no pod is ready, or if it lacks one that is stuck', async (t) => {
-  const nowMs = Date.parse('2026-01-01T00:10:00Z');
-  const web = (ready: number, wanted: number, failure?: string): Workload => ({
-    kind: 'Deployment',
-    metadata: { namespace: 'shop', name: 'web' },
-    ready,
-    wanted,
-    failure,
-  });
-  const pod = (reason: string, { minute = 9, owner = ['ReplicaSet', 'web-5f'] } = {}): Pod => {
-    const [kind, name] = owner;
-    const metadata = {
-      namespace: 'shop',
-      name: 'p',
-      creationTimestamp: `2026-01-01T00:0${minute}:00Z`,
-      labels: { 'pod-template-hash': '5f' },
-      ownerReferences: kind === undefined ? [] : [{ kind, name, controller: true }],
+void t.test(
+  'workloadFindings reports a workload that has no ready pod, or too few ready pods and one that is stuck',
+  async (t) => {
+    const nowMs = Date.parse('2026-01-01T00:10:00Z');
+    const web = (ready: number, wanted: number, failure?: string): Workload => ({
+      kind: 'Deployment',
+      metadata: { namespace: 'shop', name: 'web' },
+      ready,
+      wanted,
+      failure,
+    });
+    const pod = (reason: string, { minute = 9, owner = ['ReplicaSet', 'web-5f'] } = {}): Pod => {
+      const [kind, name] = owner;
+      const metadata = {
+        namespace: 'shop',
+        name: 'p',
+        creationTimestamp: `2026-01-01T00:0${minute}:00Z`,
+        labels: { 'pod-template-hash': '5f' },
+        ownerReferences: kind === undefined ? [] : [{ kind, name, controller: true }],
+      };
+      const isPlaced = !['Unschedulable', 'SchedulingGated'].includes(reason);
+      const status = isPlaced
+        ? { containerStatuses: [{ name: 'c', restartCount: 0, state: { waiting: { reason } } }] }
+        : { conditions: [{ type: 'PodScheduled', status: 'False', reason, message: 'no room.' }] };
+      const spec = { containers: [{ name: 'c' }], ...(isPlaced && { nodeName: 'w' }) };
+      return { metadata, spec, status: { phase: 'Pending', ...status } } as unknown as Pod;
     };
-    const isPlaced = !['Unschedulable', 'SchedulingGated'].includes(reason);
-    const status = isPlaced
-      ? { containerStatuses: [{ name: 'c', restartCount: 0, state: { waiting: { reason } } }] }
-      : { conditions: [{ type: 'PodScheduled', status: 'False', reason, message: 'no room.' }] };
-    const spec = { containers: [{ name: 'c' }], ...(isPlaced && { nodeName: 'w' }) };
-    return { metadata, spec, status: { phase: 'Pending', ...status } } as unknown as Pod;
-  };
-  const cases: readonly (readonly [readonly Workload[], readonly Pod[], string])[] = [
-    [[web(2, 2), web(0, 0)], [], ''],
-    [[web(2, 2)], [pod('ImagePullBackOff')], ''],
-    [[web(1, 2)], [pod('ContainerCreating')], ''],
-    [[web(0, 2)], [], 'Deployment shop/web has 0 of 2 pods ready'],
-    [[web(1, 2, 'over quota')], [], 'Deployment shop/web has 1 of 2 pods ready: over quota'],
-    [
-      [web(1, 2)],
-      [pod('ContainerCreating', { minute: 7 })],
-      'Deployment shop/web has 1 of 2 pods ready: pod p is ContainerCreating on w',
-    ],
-    [
-      [web(1, 3)],
-      [pod('CrashLoopBackOff'), pod('ContainerCreating')],
-      'Deployment shop/web has 1 of 3 pods ready: pod p is CrashLoopBackOff on w',
-    ],
-    [[], [pod('Unschedulable', { owner: [] })], 'in namespace shop, pod p is Pending (no room)'],
-    [[], [pod('ErrImagePull', { owner: ['Job', 'j'] })], 'in namespace shop, pod p is ErrImagePull on w'],
-    [[], [pod('SchedulingGated', { owner: [] }), pod('ContainerCreating')], ''],
-  ];
-  for (const [workloads, unready, expected] of cases)
-    t.equal(
-      workloadFindings(workloads, unready, nowMs)
-        .map(({ cause }) => cause)
-        .join(),
-      expected,
+    const cases: readonly (readonly [readonly Workload[], readonly Pod[], string])[] = [
+      [[web(2, 2), web(0, 0)], [], ''],
+      [[web(2, 2)], [pod('ImagePullBackOff')], ''],
+      [[web(1, 2)], [pod('ContainerCreating')], ''],
+      [[web(0, 2)], [], 'Deployment shop/web has 0 of 2 pods ready'],
+      [[web(1, 2, 'over quota')], [], 'Deployment shop/web has 1 of 2 pods ready: over quota'],
+      [
+        [web(1, 2)],
+        [pod('ContainerCreating', { minute: 7 })],
+        'Deployment shop/web has 1 of 2 pods ready: pod p is ContainerCreating on w',
+      ],
+      [
+        [web(1, 3)],
+        [pod('CrashLoopBackOff'), pod('ContainerCreating')],
+        'Deployment shop/web has 1 of 3 pods ready: pod p is CrashLoopBackOff on w',
+      ],
+      [[], [pod('Unschedulable', { owner: [] })], 'in namespace shop, pod p is Pending (no room)'],
+      [[], [pod('ErrImagePull', { owner: ['Job', 'j'] })], 'in namespace shop, pod p is ErrImagePull on w'],
+      [[], [pod('SchedulingGated', { owner: [] }), pod('ContainerCreating')], ''],
+    ];
+    for (const [workloads, unready, expected] of cases)
+      t.equal(
+        workloadFindings(workloads, unready, nowMs)
+          .map(({ cause }) => cause)
+          .join(),
+        expected,
+      );
+    const many = workloadFindings(
+      Array.from({ length: 1_000 }, () => web(0, 1)),
+      [],
+      nowMs,
     );
-  const many = workloadFindings(
-    Array.from({ length: 1_000 }, () => web(0, 1)),
-    [],
-    nowMs,
-  );
-  t.strictSame([many.length, many.at(-1)?.cause], [21, 'there are 980 more findings about workloads']);
-});
+    t.strictSame([many.length, many.at(-1)?.cause], [21, 'there are 980 more findings about workloads']);
+  },
+);

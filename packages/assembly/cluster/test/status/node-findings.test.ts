@@ -1,4 +1,4 @@
-/** These tests check what is concluded from the nodes' conditions and their kubelets' reports. */
+/** Tests which findings are derived from the nodes' conditions and from their kubelets' reports. */
 import { writeFileSync } from 'node:fs';
 import type { Lease, Node } from '@flotilla/api';
 import { formatStarvation, startProcessorMeter } from '@flotilla/api-client/renewal';
@@ -69,7 +69,7 @@ type Cluster = Partial<Record<(typeof names)[number], Facts>>;
 const judge = (cluster: Cluster, type: 'machines' | 'local' = 'machines') =>
   sortFindings(nodeFindings({ nodes: names.map((name, index) => surveyed(name, index, cluster[name])), api }, type));
 
-void t.test('each fault is found once, and named after the node that has it', async (t) => {
+void t.test('nodeFindings reports each fault once, and attributes it to the node that has the fault', async (t) => {
   const failed: KubeletAnswer = { type: 'failed', reason: 'no answer' };
   const missW = { failed: [probeOf.w] };
   const silent = { conditions: { Ready: 'Unknown' }, answer: failed };
@@ -149,7 +149,7 @@ void t.test('each fault is found once, and named after the node that has it', as
   t.match(judge({ w: { failed: ['dns'] } }, 'local')[0]?.remedy, '`flotilla down`');
 });
 
-void t.test('a kubelet notes its starvation for as long as it lasts', async (t) => {
+void t.test("the kubelet's CPU meter reports CPU starvation only for as long as the starvation lasts", async (t) => {
   const [clock, file] = [createManualClock(), `${createDirectory(t)}/schedstat`];
   writeFileSync(file, '0 0 0');
   const meter = startProcessorMeter(clock, file);
@@ -162,73 +162,85 @@ void t.test('a kubelet notes its starvation for as long as it lasts', async (t) 
   t.equal(formatStarvation(meter.read()), undefined, 'it forgets a starvation that is over');
 });
 
-void t.test("the starvation that a node's Lease notes counts for five minutes", async (t) => {
-  const read = (note: string, ageMs: number) => {
-    const metadata = { name: 'w', annotations: { 'flotilla.dev/cpu-starvation': note } };
-    const lease = { metadata, spec: { renewTime: '1970-01-01T00:00:00.000000Z' } };
-    return readStarvation(lease as unknown as Lease, ageMs);
-  };
-  const note = 'period=12000ms ran=40ms waited=9000ms';
-  t.strictSame(read(note, 299_000), { periodMs: 12_000, ranMs: 40, waitedMs: 9_000 });
-  t.equal(read(note, 301_000), undefined);
-  t.equal(read('period=NaNms', 0), undefined);
-});
+void t.test(
+  "readStarvation accepts the CPU starvation recorded on a node's Lease for five minutes after the Lease was renewed",
+  async (t) => {
+    const read = (note: string, ageMs: number) => {
+      const metadata = { name: 'w', annotations: { 'flotilla.dev/cpu-starvation': note } };
+      const lease = { metadata, spec: { renewTime: '1970-01-01T00:00:00.000000Z' } };
+      return readStarvation(lease as unknown as Lease, ageMs);
+    };
+    const note = 'period=12000ms ran=40ms waited=9000ms';
+    t.strictSame(read(note, 299_000), { periodMs: 12_000, ranMs: 40, waitedMs: 9_000 });
+    t.equal(read(note, 301_000), undefined);
+    t.equal(read('period=NaNms', 0), undefined);
+  },
+);
 
-void t.test('a disk is reported well before pods are evicted from it', async (t) => {
-  const cases: readonly (readonly [DiskReport, string])[] = [
-    [disk(15 * gibibyte, 100 * gibibyte, 10 * gibibyte), ''],
-    [disk(14 * gibibyte, 100 * gibibyte, 10 * gibibyte), 'disk-low'],
-    [disk(9 * gibibyte, 100 * gibibyte, 10 * gibibyte), 'disk-full'],
-    [disk(2 * gibibyte, 500 * gibibyte, 100 * mebibyte), ''],
-    [disk(gibibyte, 500 * gibibyte, 100 * mebibyte), 'disk-low'],
-    [disk(31 * mebibyte, gibibyte), 'disk-full'],
-    [{ ...disk(gibibyte, gibibyte), inodes: { available: 3, capacity: 1e6, evictsBelow: 0 } }, 'disk-full'],
-    [{ ...disk(gibibyte, gibibyte), inodes: { available: 0, capacity: 0, evictsBelow: 0 } }, ''],
-    [{ ...disk(gibibyte, gibibyte), isReadOnly: true }, 'disk-read-only'],
-  ];
-  for (const [report, expected] of cases)
+void t.test(
+  "diskFindings warns about low disk space well before the kubelet's eviction threshold is reached",
+  async (t) => {
+    const cases: readonly (readonly [DiskReport, string])[] = [
+      [disk(15 * gibibyte, 100 * gibibyte, 10 * gibibyte), ''],
+      [disk(14 * gibibyte, 100 * gibibyte, 10 * gibibyte), 'disk-low'],
+      [disk(9 * gibibyte, 100 * gibibyte, 10 * gibibyte), 'disk-full'],
+      [disk(2 * gibibyte, 500 * gibibyte, 100 * mebibyte), ''],
+      [disk(gibibyte, 500 * gibibyte, 100 * mebibyte), 'disk-low'],
+      [disk(31 * mebibyte, gibibyte), 'disk-full'],
+      [{ ...disk(gibibyte, gibibyte), inodes: { available: 3, capacity: 1e6, evictsBelow: 0 } }, 'disk-full'],
+      [{ ...disk(gibibyte, gibibyte), inodes: { available: 0, capacity: 0, evictsBelow: 0 } }, ''],
+      [{ ...disk(gibibyte, gibibyte), isReadOnly: true }, 'disk-read-only'],
+    ];
+    for (const [report, expected] of cases)
+      t.equal(
+        diskFindings('w', report)
+          .map(({ code }) => code)
+          .join(),
+        expected,
+        JSON.stringify(report),
+      );
     t.equal(
-      diskFindings('w', report)
-        .map(({ code }) => code)
-        .join(),
-      expected,
-      JSON.stringify(report),
+      diskFindings('w', disk(900 * mebibyte, 100 * gibibyte, 10 * gibibyte))[0]?.cause,
+      'the disk of w at /state is full: 900 MiB of 100.0 GiB are free, and pods are evicted below 10.0 GiB',
     );
-  t.equal(
-    diskFindings('w', disk(900 * mebibyte, 100 * gibibyte, 10 * gibibyte))[0]?.cause,
-    'the disk of w at /state is full: 900 MiB of 100.0 GiB are free, and pods are evicted below 10.0 GiB',
-  );
-});
+  },
+);
 
-void t.test('a file system is measured once, with the highest threshold of its directories', async (t) => {
-  const [first, second] = [createDirectory(t), createDirectory(t)];
-  const disks = await measureDisks([
-    { path: `${first}/absent` },
-    { path: first },
-    { path: second, evictsBelow: () => 7 },
-  ]);
-  t.equal(disks.length, 1);
-  t.hasStrict(disks[0], { path: first, bytes: { evictsBelow: 7 }, isReadOnly: false });
-});
+void t.test(
+  'measureDisks reports each file system once, with the highest eviction threshold of its directories',
+  async (t) => {
+    const [first, second] = [createDirectory(t), createDirectory(t)];
+    const disks = await measureDisks([
+      { path: `${first}/absent` },
+      { path: first },
+      { path: second, evictsBelow: () => 7 },
+    ]);
+    t.equal(disks.length, 1);
+    t.hasStrict(disks[0], { path: first, bytes: { evictsBelow: 7 }, isReadOnly: false });
+  },
+);
 
-void t.test('a kubelet probes only addresses, and a malformed report is refused', async (t) => {
-  const request = { servers: [api.service], peers: [probeOf.a], silentPeers: [], hasPolicies: true, timeoutMs: 5 };
-  t.strictSame(parseReportRequest(new URLSearchParams(formatReportRequest(request))), request);
-  t.strictSame(parseReportRequest(new URLSearchParams('servers=1.1.1.1:65536,a:1&peers=/run/x&timeoutMs=x')), {
-    servers: [],
-    peers: [],
-    silentPeers: [],
-    hasPolicies: false,
-    timeoutMs: 10_000,
-  });
-  const good = { disks: [disk(1, 2)], network: { type: 'none' } };
-  t.ok(isNodeReport(good));
-  const bad = [
-    { disks: [null] },
-    { disks: [{ path: '/' }] },
-    { processor: 1 },
-    { network: { type: 'probed' } },
-    { network: {} },
-  ];
-  for (const fields of bad) t.notOk(isNodeReport({ ...good, ...fields }), JSON.stringify(fields));
-});
+void t.test(
+  'parseReportRequest drops probe targets that are not IP addresses, and isNodeReport rejects a malformed report',
+  async (t) => {
+    const request = { servers: [api.service], peers: [probeOf.a], silentPeers: [], hasPolicies: true, timeoutMs: 5 };
+    t.strictSame(parseReportRequest(new URLSearchParams(formatReportRequest(request))), request);
+    t.strictSame(parseReportRequest(new URLSearchParams('servers=1.1.1.1:65536,a:1&peers=/run/x&timeoutMs=x')), {
+      servers: [],
+      peers: [],
+      silentPeers: [],
+      hasPolicies: false,
+      timeoutMs: 10_000,
+    });
+    const good = { disks: [disk(1, 2)], network: { type: 'none' } };
+    t.ok(isNodeReport(good));
+    const bad = [
+      { disks: [null] },
+      { disks: [{ path: '/' }] },
+      { processor: 1 },
+      { network: { type: 'probed' } },
+      { network: {} },
+    ];
+    for (const fields of bad) t.notOk(isNodeReport({ ...good, ...fields }), JSON.stringify(fields));
+  },
+);

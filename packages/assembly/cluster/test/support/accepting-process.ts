@@ -1,4 +1,7 @@
-/** A daemon that answers each line of a connection with `<name>:<line>`. Its first argument is the name. */
+/**
+ * A test daemon that accepts connections from its supervisor and replies to each line with `<name>:<line>`. Its first
+ * argument is the name.
+ */
 import { createServer } from 'node:net';
 import { limitConnections } from '@flotilla/base';
 import { acceptFromSupervisor } from '../../dist/manager/hand-over.js';

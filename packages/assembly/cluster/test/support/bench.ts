@@ -1,11 +1,16 @@
-/** A clock, waits and API objects for the tests of the packages that assemble clusters. */
+/**
+ * Test helpers for the packages that assemble clusters: a fast-forwarding clock, polling, and builders for API objects.
+ */
 import { setTimeout } from 'node:timers/promises';
 import { ApiError, type Node, type Pod, nodes, pods } from '@flotilla/api';
 import type { ApiClient, ObjectName, ResourceType } from '@flotilla/api-client';
 import { type Clock, type ManualClock, createManualClock, silentLogger, systemClock } from '@flotilla/base';
 import type { AdminClients, ComponentContext } from '../../dist/manager/component.js';
 
-/** A manual clock that jumps ahead whenever something waits for up to 2 s, so that a polling loop reaches its deadline at once. */
+/**
+ * Returns a manual clock that automatically jumps ahead for every timer of up to 2 s, so that a polling loop reaches
+ * its deadline without real waiting.
+ */
 export function createHurriedClock(): ManualClock {
   const manual = createManualClock(undefined, () => Promise.resolve());
   let last = Promise.resolve();
@@ -26,7 +31,7 @@ export function createHurriedClock(): ManualClock {
   return Object.assign(Object.create(manual) as ManualClock, { after });
 }
 
-/** Resolves to the first truthy result. Only the file's timeout limits the wait. */
+/** Polls `read` and resolves to its first truthy result. It has no timeout other than that of the test file. */
 export async function eventually<T>(read: () => T | Promise<T>): Promise<NonNullable<T>> {
   for (;;) {
     const value = await read();
@@ -41,7 +46,7 @@ export function apiError(code: number, reason: string, message = reason): ApiErr
 
 export const mergePatch = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
 
-/** The context of a component whose administrator has only this API client. */
+/** Returns a minimal component context. If `api` is given, it is shared as the administrator's API client. */
 export function componentContext(api?: ApiClient, more: Partial<ComponentContext> = {}): ComponentContext {
   const shared = api ? { admin: { api } as AdminClients } : {};
   return { env: {}, clock: systemClock, logger: () => silentLogger, shared, ...more };

@@ -1,4 +1,4 @@
-/** Runs a daemon whose `--mode` says how it behaves. It prints what is done to it. */
+/** Runs a test daemon whose behavior is selected with `--mode`. It prints each lifecycle call that it receives. */
 import { OperatingError } from '@flotilla/base';
 import { type Daemon, runDaemon } from '../../dist/assembly/daemon.js';
 

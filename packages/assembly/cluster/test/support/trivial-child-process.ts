@@ -1,7 +1,7 @@
 /**
- * A child for the supervisor's tests. Its first argument says how it behaves:
- * `ready` says so and runs until told; `fail` reports a reason and ends; `stubborn` is ready and ignores SIGTERM;
- * `crash` is ready, then ends by itself with code 3 when it gets SIGUSR2.
+ * A child process for the supervisor's tests. Its first argument selects its behavior. `ready` reports that it is ready
+ * and runs until it is stopped. `fail` reports an error and exits. `stubborn` becomes ready and ignores SIGTERM. A
+ * ready child exits with code 3 on SIGUSR2, which simulates a crash.
  */
 const behaviour = process.argv[2];
 const keepRunning = setInterval(() => undefined, 1000);

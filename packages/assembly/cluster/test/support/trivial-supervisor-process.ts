@@ -1,4 +1,7 @@
-/** Supervises one child (argument 1, with the log file as argument 2) and prints its pid when it is ready. */
+/**
+ * A minimal supervisor for tests. It runs one child (the script in argument 1, with the log file in argument 2) and
+ * prints the child's PID when the child is ready.
+ */
 import { systemClock, systemRandomness } from '@flotilla/base';
 import { startSupervisedProcess } from '../../dist/manager/supervised-process.js';
 

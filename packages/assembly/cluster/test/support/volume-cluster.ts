@@ -1,4 +1,7 @@
-/** An API server in memory with the nodes `a` and `b`, whose kubelets keep each directory as the bytes of its archive. */
+/**
+ * A fake cluster for volume tests: an in-memory API server with the nodes `a` and `b`. Their fake kubelets store each
+ * volume directory as the bytes of its archive.
+ */
 import { createHash } from 'node:crypto';
 import {
   type PersistentVolume,
@@ -53,11 +56,14 @@ function volumeObject(name: string, place: Place, uid: string, recorded: readonl
 function createKubelets(users: (node: string, query: URLSearchParams) => Promise<readonly string[]>) {
   const drafts = new Map<string, string>();
   const kubelets = {
-    /** `NODE/DIRECTORY` → content. */
+    /** The content of each volume directory, keyed by `NODE/DIRECTORY`. */
     disk: new Map<string, string>(),
-    /** `OPERATION on NODE` for each call. */
+    /** A log of all kubelet calls, each as `OPERATION on NODE`. */
     calls: [] as string[],
-    /** Runs before an operation. It may throw, or return fields that replace those of the answer. */
+    /**
+     * Hooks that run before an operation, keyed by operation name. A hook may throw, or return fields that override
+     * those of the response.
+     */
     before: {} as Record<string, (node: string, signal: AbortSignal | undefined) => unknown>,
     async *post(path: string, body: Uint8Array, { signal }: { readonly signal?: AbortSignal | undefined }) {
       const { pathname, searchParams: query } = new URL(path, 'http://api');
@@ -103,7 +109,11 @@ function createKubelets(users: (node: string, query: URLSearchParams) => Promise
   return kubelets;
 }
 
-/** @param place where the claim `data` is. Its directories have the content `old`. */
+/**
+ * Creates the fake cluster.
+ * @param place where the data of the claim `data` is stored. Its directories initially contain `old`. If omitted, the
+ *   claim is not created.
+ */
 export async function createVolumeCluster(place?: Place) {
   const [server, clock, interrupt] = [createMemoryServer(), createHurriedClock(), new AbortController()];
   const client = server.client();
@@ -163,7 +173,10 @@ export async function createVolumeCluster(place?: Place) {
         { name: 'pv-data' },
         mergePatch({ metadata: { annotations: { [key]: value === null ? null : JSON.stringify(value) } } }),
       ),
-    /** The content of the disks, with `new` in place of the random part of a directory's name. */
+    /**
+     * Lists the directories of all nodes with their content. The random part of a new directory's name is replaced with
+     * `new`.
+     */
     files: () =>
       [...kubelets.disk]
         .map(
@@ -171,7 +184,7 @@ export async function createVolumeCluster(place?: Place) {
             `${key.replace(/_[0-9a-f]{12}_default_data$/, '_new')}: ${hasFiles(content) ? content : 'empty'}`,
         )
         .sort(),
-    /** Creates a pod that is bound as by the scheduler. */
+    /** Creates a pod that uses the given claims, and binds it to `node` the way the scheduler would. */
     async addUser(name: string, node: string | undefined, { owner = 'StatefulSet', uses = ['data'], spec = {} } = {}) {
       const mounts = uses.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } }));
       await createPod(api, name, { volumes: mounts, ...spec }, owner === '' ? {} : ownedBy(owner));

@@ -1,4 +1,7 @@
-/** The add-on `capacity`. The administrator's client installs its objects; the controller runs as a user of its own. */
+/**
+ * Starts the `capacity` add-on. Its API objects are installed with the administrator's client, and its controller runs
+ * as a dedicated user.
+ */
 import {
   customResourceDefinitions,
   mutatingAdmissionPolicies,
@@ -19,7 +22,7 @@ import { type ReplicaSettings, createReplication } from '../replication.ts';
 
 export interface CapacityOptions extends Pick<addon.CapacityControllerOptions, 'identity' | 'leaseTtlSeconds'> {
   readonly kubeconfig: string;
-  /** The user of that kubeconfig. */
+  /** The name of the user that `kubeconfig` authenticates as. */
   readonly userName: string;
   readonly replicas: ReplicaSettings;
 }
@@ -50,12 +53,18 @@ export const capacity: Component<CapacityOptions> = {
   },
 };
 
-/** Without the controller, nobody would take lent resources back. */
+/**
+ * Withdraws the batch resources offered on nodes if the add-on has been disabled. Without the controller, nothing else
+ * would reclaim them.
+ */
 async function withdrawIfDisabled(admin: ApiClient): Promise<void> {
   if (await isAddonOff(admin, 'capacity')) await addon.withdrawOffers(admin);
 }
 
-/** The definition comes last, so whoever waits for it has the policies too. */
+/**
+ * Returns the objects that the add-on installs, in order. The CustomResourceDefinition is last, so a client that waits
+ * for it can rely on the admission policies being installed too.
+ */
 function installation(name: string): readonly WantedObject[] {
   const { electionName, controllerRules, verticalPodAutoscalers: kind } = addon;
   return [

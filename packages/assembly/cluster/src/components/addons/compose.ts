@@ -1,4 +1,7 @@
-/** The add-on `compose`. The administrator's client installs its objects; the controller runs as a user of its own. */
+/**
+ * Starts the `compose` add-on. Its API objects are installed with the administrator's client, and its controller runs
+ * as a dedicated user.
+ */
 import {
   customResourceDefinitions,
   validatingAdmissionPolicies,
@@ -22,7 +25,7 @@ import { type ReplicaSettings, createReplication } from '../replication.ts';
 
 export interface ComposeOptions extends Pick<ComposeControllerOptions, 'identity' | 'leaseTtlSeconds' | 'host'> {
   readonly kubeconfig: string;
-  /** The user of that kubeconfig. */
+  /** The name of the user that `kubeconfig` authenticates as. */
   readonly userName: string;
   readonly replicas: ReplicaSettings;
 }
@@ -43,7 +46,10 @@ export const compose: Component<ComposeOptions> = {
   },
 };
 
-/** The definition comes last: nobody can write a StackService before the policy is there. */
+/**
+ * Returns the objects that the add-on installs, in order. The CustomResourceDefinition is last, so nobody can create a
+ * StackService before the admission policy exists.
+ */
 function installation(name: string): readonly WantedObject[] {
   const binding = { policyName: writersPolicy.metadata.name, validationActions: ['Deny'] };
   return [

@@ -1,4 +1,7 @@
-/** The add-on `multicluster-agent`, in a child. It deploys objects of any kind, so it has the administrator's credential. */
+/**
+ * Starts the `multicluster-agent` add-on, which runs in a child cluster. The agent deploys objects of any kind, so it
+ * uses the administrator's credential.
+ */
 import { loadKubeconfig } from '@flotilla/api-client';
 import { startAgent } from '@flotilla/multicluster';
 import { startWithClient } from '../api-client.ts';

@@ -1,4 +1,7 @@
-/** The add-on `multicluster`, in a parent. The administrator's client installs its objects; hub and controller are users of their own. */
+/**
+ * Starts the `multicluster` add-on, which runs in a parent cluster. Its API objects are installed with the
+ * administrator's client. The hub and the controller each run as a dedicated user.
+ */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { type AddressInfo, type Server, createServer } from 'node:net';
@@ -18,7 +21,7 @@ import { createReplication } from '../replication.ts';
 
 export interface MulticlusterOptions extends CapacityOptions {
   readonly hub: Pick<CapacityOptions, 'kubeconfig' | 'userName'> & {
-    /** On the loopback; the same on all servers. 0 picks a free one. */
+    /** The loopback port on which the hub listens. It is the same on all servers. 0 picks a free port. */
     readonly port: number;
     readonly serving: CertificateFiles;
     readonly frontProxyAuthority: string;
@@ -76,7 +79,10 @@ export const multicluster: Component<MulticlusterOptions> = {
   },
 };
 
-/** With the sandbox runtime, a local cluster's API servers dial from inside the cluster namespaces. */
+/**
+ * Opens the hub's listener on the loopback address. With the sandbox runtime, the listener is opened inside the
+ * cluster's network namespace, because a local cluster's API servers connect from there.
+ */
 async function listen(port: number, { shared }: ComponentContext): Promise<Server> {
   if (shared.clusterNetwork) return await shared.clusterNetwork.listen({ host: loopback, port });
   const server = createServer().listen(port, loopback);
@@ -84,7 +90,10 @@ async function listen(port: number, { shared }: ComponentContext): Promise<Serve
   return server;
 }
 
-/** An unavailable APIService keeps namespaces from being deleted. */
+/**
+ * Deletes the hub's APIServices if the add-on has been disabled. An unavailable APIService would block the deletion of
+ * namespaces.
+ */
 async function unregisterIfDisabled(admin: ApiClient): Promise<void> {
   if (!(await isAddonOff(admin, addon.parentAddon))) return;
   for (const api of addon.hubApis)

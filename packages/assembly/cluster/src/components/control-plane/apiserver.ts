@@ -1,3 +1,4 @@
+/** Defines the `flotilla apiserver` daemon: its flags and how it starts the API server. */
 import type { Finding } from '@flotilla/api';
 import { apiServerOptionTable, apiServerOptions, startApiServer } from '@flotilla/apiserver';
 import type { OptionTable } from '@flotilla/base';
@@ -14,18 +15,18 @@ const table = {
   'cluster-state-dir': {
     kind: 'string',
     placeholder: 'DIRECTORY',
-    help: 'State directory with the kubeconfig by which /flotilla/status and /metrics/findings check the cluster. Default: they are not served',
+    help: 'State directory whose kubeconfig /flotilla/status and /metrics/findings use to check the cluster. Default: these paths are not served',
   },
   'log-level': logLevelOption,
 } as const satisfies OptionTable;
 
-/** Checks a cluster with the administrator's credential. */
+/** A function that runs a cluster's health checks with the administrator's credential and returns the findings. */
 export type ClusterCheck = (
   context: Omit<CheckContext, 'clusterType'>,
   state: StateDirectory,
 ) => Promise<readonly Finding[]>;
 
-/** Shorter than the time for which `flotilla status` waits. */
+/** Timeout for the health checks. It is shorter than the time that `flotilla status` waits for the response. */
 const checkTimeoutMs = 12_000;
 
 export function createApiServer(check: ClusterCheck): Daemon<typeof table> {

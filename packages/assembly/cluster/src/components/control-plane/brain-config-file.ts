@@ -1,6 +1,7 @@
 /**
- * `--config-file`: the configuration of a member in one YAML file, in etcd's form. Its keys are the names of the flags;
- * those about TLS are in sections. As in etcd, the file replaces all other flags and the environment.
+ * Implements `--config-file`, which configures a store member with one YAML file in etcd's format. The keys are the
+ * flag names, except that the TLS settings are grouped in sections. As in etcd, the file replaces all other flags and
+ * the environment.
  */
 import { readFileSync } from 'node:fs';
 import { OperatingError, type OptionTable, isRecord, errorMessageOf } from '@flotilla/base';
@@ -10,7 +11,7 @@ type Section = Readonly<Record<string, string>>;
 
 const sharedSecurity = ['cert-file', 'key-file', 'client-cert-auth', 'trusted-ca-file', 'auto-tls'] as const;
 
-/** Section → its keys → the flags that they stand for. */
+/** For each section of the config file, maps the section's keys to the corresponding flags. */
 const sections: Readonly<Record<string, Section>> = {
   'client-transport-security': {
     ...Object.fromEntries(sharedSecurity.map((key) => [key, key])),
@@ -42,7 +43,10 @@ const sections: Readonly<Record<string, Section>> = {
   'discovery-config.client.auth': { username: 'discovery-user', password: 'discovery-password' },
 };
 
-/** Keys of older releases, which etcd's sample file still has and etcd 3.7 ignores. */
+/**
+ * Keys from older etcd releases, which are ignored. etcd's sample file still contains them, and etcd 3.7 ignores them
+ * too.
+ */
 const retired = new Set([
   'discovery',
   'discovery-fallback',
@@ -93,7 +97,10 @@ function contentOf(file: string): string {
   }
 }
 
-/** Returns a value in the form that its flag takes. A duration without a unit is in nanoseconds, as in Go. */
+/**
+ * Converts a YAML value to a flag value, or returns undefined if it is not a scalar or a list of scalars. A duration
+ * without a unit is in nanoseconds, as in Go.
+ */
 function toFlagValue(value: unknown, { isDuration }: { readonly isDuration: boolean }): string | undefined {
   if (Array.isArray(value)) return value.every((item) => !isRecord(item)) ? value.map(String).join(',') : undefined;
   if (typeof value === 'number' && isDuration) return `${value}ns`;

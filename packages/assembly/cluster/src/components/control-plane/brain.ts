@@ -1,3 +1,7 @@
+/**
+ * Defines the `flotilla brain` daemon, which runs one store member. It is configured like etcd: by flags, `ETCD_`
+ * environment variables or a config file.
+ */
 import { type LogLevel, type OptionTable, parseOptions } from '@flotilla/base';
 import { type BrainOptionValues, brainOptionTable, brainSettings, startBrain } from '@flotilla/brain';
 import { type Daemon, parseLogLevel } from '../../manager/component.ts';
@@ -27,7 +31,10 @@ async function readConfigFile(file: string): Promise<BrainOptionValues> {
   return parseOptions(brainOptionTable, { argv: flagsOfConfigFile(file, brainOptionTable), env: {} });
 }
 
-/** At the levels `panic` and `fatal`, etcd logs only why it exits. A member prints that anyway. */
+/**
+ * Converts an etcd log level to a Flotilla log level. `panic` and `fatal` become `silent`: at these levels etcd logs
+ * only why it exits, and a store member always prints that.
+ */
 function levelOf(name: string): LogLevel {
   return name === 'panic' || name === 'fatal' ? 'silent' : parseLogLevel(name);
 }

@@ -1,3 +1,4 @@
+/** Defines the `flotilla controllers` daemon: its flags and how it starts the controller manager. */
 import { resolve } from 'node:path';
 import { createServiceAccountClient } from '@flotilla/api-client';
 import { OperatingError, type OptionValues, durationMs } from '@flotilla/base';
@@ -105,7 +106,11 @@ function localVolumesIn(directory: string | undefined): ControllersOptions['loca
 
 type Signer = 'cluster-signing' | 'cluster-signing-kubelet-serving';
 
-/** @throws OperatingError `INVALID_OPTIONS` unless certificate and key are set together */
+/**
+ * Reads the CA certificate and key of a signer from the files named by its flags. Returns undefined if neither flag is
+ * set.
+ * @throws OperatingError `INVALID_OPTIONS` if only one of the two flags is set
+ */
 async function readAuthority(
   flags: Readonly<Partial<Record<`${Signer}-${'cert' | 'key'}-file`, string | undefined>>>,
   signer: Signer,

@@ -1,4 +1,6 @@
-/** A store of one member that keeps its data in memory and requires a client certificate. */
+/**
+ * A component that runs a single-member store. The store keeps its data in memory and requires a client certificate.
+ */
 import { startBrain } from '@flotilla/brain/embedded';
 import type { StoreTlsFiles } from '../../spec.ts';
 import type { Component } from '../../manager/component.ts';
@@ -11,7 +13,7 @@ export const memoryBrain: Component<StoreTlsFiles> = {
         'key-file': key,
         'trusted-ca-file': authority,
         'client-cert-auth': true,
-        // A test restores a snapshot in one transaction.
+        // The limits are high because tests restore a whole snapshot in one transaction.
         'max-txn-ops': 1_000_000,
         'max-request-bytes': 1024 ** 3,
       },

@@ -1,3 +1,4 @@
+/** Defines the `flotilla scheduler` daemon: its flags and how it starts the scheduler. */
 import type { OptionTable } from '@flotilla/base';
 import { defaultConfiguration, readConfiguration, schedulerOptionTable, startScheduler } from '@flotilla/scheduler';
 import { podResourceMetrics, schedulerMetrics } from '@flotilla/scheduler/metrics';

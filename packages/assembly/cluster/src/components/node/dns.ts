@@ -1,3 +1,4 @@
+/** Defines the daemon that runs the cluster's DNS server: its flags and how it starts. */
 import type { OptionTable } from '@flotilla/base';
 import { dnsOptions, hostResolver, startDns } from '@flotilla/dns';
 import { metricsPorts } from '../../spec.ts';

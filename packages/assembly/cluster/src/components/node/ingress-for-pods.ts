@@ -1,10 +1,13 @@
-/** The ingress controller's listeners in the cluster network, at which pods reach Ingresses. */
+/** Opens the ingress controller's listeners inside the cluster network, through which pods reach Ingresses. */
 import type { Server, Socket } from 'node:net';
 import { type EndStep, type Logger, endAfter, errorMessageOf } from '@flotilla/base';
 import type { Accept, IngressOptions } from '@flotilla/ingress';
 import type { createSocketFactory } from '@flotilla/linux';
 
-/** Port → its scheme, for every port that the URL of an Ingress may have. 8080 and 8443 replace 80 and 443 for an ordinary user. */
+/**
+ * Returns every port that an Ingress URL may use, mapped to its scheme. 8080 and 8443 are included because they replace
+ * 80 and 443 for an unprivileged user.
+ */
 function podIngressPorts({ http = 80, https = 443 } = {}): ReadonlyMap<number, 'http' | 'https'> {
   return new Map([
     [80, 'http'],
@@ -23,7 +26,9 @@ interface PodIngressOptions extends Pick<IngressOptions, 'localhostPorts'> {
   readonly logger: Logger;
 }
 
-/** Passes the pods' connections to `accept`, until the result is called. */
+/**
+ * Listens for Ingress connections from pods and passes them to `accept`. Returns a function that closes the listeners.
+ */
 export async function listenForPods(accept: Accept, options: PodIngressOptions): Promise<EndStep> {
   const { network, host, localhostPorts, logger } = options;
   const servers: Server[] = [];

@@ -1,4 +1,7 @@
-/** A kubelet's API client, with the certificates that the kubelet requests and rotates itself. */
+/**
+ * Opens a kubelet's API client, and sets up the client and serving certificates that the kubelet requests and rotates
+ * itself.
+ */
 import { join } from 'node:path';
 import { type ApiClient, type ApiClientOptions, createRenewableClient } from '@flotilla/api-client';
 import { clientMetrics } from '@flotilla/api-client/monitoring';
@@ -18,7 +21,7 @@ import { withCertificateRenewal, requiredKubeconfig, transportNamed } from '../a
 
 interface NodeInput {
   readonly nodeName: string;
-  /** PEM: the authorities that sign the cluster's certificates. */
+  /** The CA certificates that sign the cluster's certificates, in PEM format. */
   readonly authorities: string;
   readonly metrics: Metrics;
   readonly logger: Logger;
@@ -26,16 +29,20 @@ interface NodeInput {
 
 export interface NodeClient {
   readonly client: ApiClient;
-  /** Returns the API server and the credential that the client uses now. */
+  /** Returns the API server address and the credential that the client currently uses. */
   readonly access: () => GrpcAccess;
-  /** The certificate that the kubelet's server starts with. Undefined: the one that the flags name. */
+  /**
+   * A serving certificate saved by an earlier run, which the kubelet's server starts with. If undefined, the server
+   * uses the certificate from the flags.
+   */
   readonly keptServing: Pick<KubeletTls, 'cert' | 'key'> | undefined;
   readonly ownCertificates: NonNullable<KubeletOptions['ownCertificates']>;
 }
 
 /**
- * On a node that is new to the cluster, waits until its certificate is issued.
- * @throws OperatingError `INVALID_OPTIONS`, `INVALID_KUBECONFIG`
+ * Opens the kubelet's API client. On a node that is new to the cluster, first waits until the client certificate has
+ * been issued.
+ * @throws OperatingError `INVALID_OPTIONS` or `INVALID_KUBECONFIG` if the flags or the kubeconfig are invalid
  */
 export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Promise<NodeClient> {
   const kubeconfig = requiredKubeconfig(flags.kubeconfig);
@@ -63,11 +70,13 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
   };
   const serving = servingCertificate(place, [nodeName, ...flags['node-ip'].split(',')]);
   const servesOwn = flags['rotate-server-certificates'];
-  // Without a certificate from the flags, the issuer may be a CA that only the API server knows.
+  // Check the saved serving certificate's issuer only if `--tls-cert-file` is set. Otherwise it may be issued by a CA
+  // that only the API server trusts.
   const issuers = flags['tls-cert-file'] === undefined ? undefined : authorities;
   const keptServing = servesOwn ? keptCertificate(serving, { ...good, authorities: issuers }) : undefined;
   return {
-    // Whoever wrote the kubeconfig can replace a certificate that has expired, which the kubelet can't rotate.
+    // Also watch the kubeconfig: the kubelet cannot rotate an expired certificate, but the program that wrote the
+    // kubeconfig can replace it.
     client: withCertificateRenewal(kubeconfig, credential, { client, renew }),
     access: () => accessTo({ ...credential, tls }),
     keptServing: keptServing && { cert: keptServing.certificate, key: keptServing.key },

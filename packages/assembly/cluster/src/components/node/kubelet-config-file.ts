@@ -1,4 +1,7 @@
-/** The kubelet's `--config`: a KubeletConfiguration, as kubeadm writes it, converted to flags. */
+/**
+ * Implements the kubelet's `--config` flag: reads a KubeletConfiguration file, such as the one kubeadm writes, and
+ * converts it to flags.
+ */
 import { createSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -46,10 +49,10 @@ const flagsOfFields: ReadonlyMap<string, keyof typeof kubeletOptions> = new Map(
   ['tlsPrivateKeyFile', 'tls-private-key-file'],
 ]);
 
-/** Paths are relative to the file. */
+/** Matches the names of the fields that contain a path. Such paths are resolved relative to the config file. */
 const pathFields = /(File|Path|resolvConf)$/u;
 
-/** A KubeletConfiguration's defaults, where ours differ. */
+/** Flags that apply a KubeletConfiguration's defaults where they differ from the defaults of Flotilla's kubelet. */
 const defaultFlags = [
   '--address=0.0.0.0',
   '--healthz-port=10248',
@@ -58,22 +61,26 @@ const defaultFlags = [
   '--device-plugin-dir=/var/lib/kubelet/device-plugins',
 ];
 
-/** Reserved for documentation (RFC 5737), so only the default route leads there. */
+/** An address reserved for documentation (RFC 5737), so that only the default route matches it. */
 const unassignedAddress = '203.0.113.254';
 
 export interface KubeletConfig {
   readonly flags: readonly string[];
-  /** Fields that are set and have no effect here. */
+  /** The names of the fields that are set in the file but that this kubelet ignores. */
   readonly unsupported: readonly string[];
 }
 
-/** @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID` */
+/**
+ * Reads a KubeletConfiguration file and converts it to flags.
+ * @throws OperatingError `CONFIG_UNREADABLE` if the file cannot be read or parsed, or `CONFIG_INVALID` if it is not a
+ *   KubeletConfiguration
+ */
 export function readKubeletConfig(file: string): KubeletConfig {
   const flags = [...defaultFlags];
   const unsupported: string[] = [];
   const read = (field: string, value: unknown): void => {
     const flag = flagsOfFields.get(field);
-    // kubeadm writes the zero value of every duration, which stands for the default.
+    // Skip `0s`, because kubeadm writes it for every duration that should keep its default.
     if (value === null || value === '0s') return;
     if (flag !== undefined) {
       const isPath = pathFields.test(field) && typeof value === 'string' && value !== '';
@@ -86,10 +93,13 @@ export function readKubeletConfig(file: string): KubeletConfig {
   return { flags, unsupported };
 }
 
-/** Kubernetes' kubelet takes the address that has the default route. Empty on a machine without one. */
+/**
+ * Returns a `--node-ip` flag with the source address of the default route, which is the address that Kubernetes'
+ * kubelet uses. Returns no flags if the machine has no default route.
+ */
 export function defaultNodeIpFlags(): Promise<readonly string[]> {
   const socket = createSocket('udp4');
-  // Connecting sends nothing: it only makes the kernel choose a source address.
+  // Connecting a UDP socket sends no packet. It only makes the kernel choose a source address.
   return new Promise<readonly string[]>((settle) => {
     socket.once('error', () => settle([]));
     socket.once('connect', () => settle([`--node-ip=${socket.address().address}`]));
@@ -97,7 +107,10 @@ export function defaultNodeIpFlags(): Promise<readonly string[]> {
   }).finally(() => socket.close());
 }
 
-/** True for a zero value, and for what this kubelet does anyway. */
+/**
+ * Returns true if an unsupported field can be ignored without a warning: it has a zero value, or it asks for this
+ * kubelet's fixed behavior.
+ */
 function isImplied(field: string, value: unknown): boolean {
   return field === 'authentication.webhook.enabled' ? value === true : value === 0 || value === '0' || value === '';
 }

@@ -1,9 +1,15 @@
-/** The kubelet's plain HTTP health port, which kubeadm waits for. */
+/**
+ * Serves the kubelet's `/healthz` endpoint over plain HTTP. kubeadm waits for this endpoint after it starts a kubelet.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 
-/** @returns a function that closes the port. @throws OperatingError `INVALID_OPTIONS` if it can't be bound */
+/**
+ * Starts the `/healthz` server.
+ * @returns a function that closes the server
+ * @throws OperatingError `INVALID_OPTIONS` if the port cannot be bound
+ */
 export async function serveHealthz(host: string, port: number): Promise<() => void> {
   const server = createServer(({ url = '' }, response) => {
     const isKnown = url.split('?')[0] === '/healthz';

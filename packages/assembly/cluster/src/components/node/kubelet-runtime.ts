@@ -1,4 +1,7 @@
-/** Creates the runtime that `--runtime` names. */
+/**
+ * Opens the container runtime that the kubelet's `--runtime` flag selects, and reopens it later to stop the pods of a
+ * kubelet that has exited.
+ */
 import { join } from 'node:path';
 import { OperatingError, type Logger, isRecord, systemClock } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
@@ -17,28 +20,39 @@ import {
 import { replaceFile } from '../../state/state-directory.ts';
 
 export interface RuntimeChoice {
-  /** `process`, `sandbox` or `containerd`. */
+  /** The runtime to use: `process`, `sandbox` or `containerd`. */
   readonly name: string;
   /** The address of containerd's socket. */
   readonly endpoint: string;
-  /** The kubelet's own directory. */
+  /** The kubelet's root directory (`--root-dir`). */
   readonly rootDirectory: string;
   readonly clusterId: string;
   readonly nodeName: string;
   readonly nodeAddress: string;
   readonly podCidr: string | undefined;
-  /** Present in a dual-stack cluster. */
+  /** The node's IPv6 address and IPv6 pod CIDR. Set only in a dual-stack cluster. */
   readonly ipv6: NodeIpv6 | undefined;
   readonly network: Pick<NetworkChoice, 'usesMachine' | 'cni'>;
-  /** `Infinity` for no limit. */
+  /** Maximum number of processes per pod, or `Infinity` for no limit. */
   readonly podMaxPids: number;
-  /** Kills the pods if this process is killed. Has no effect on containerd, or with `namespacesPid`. */
+  /**
+   * Whether the pods are killed when this process is killed. Has no effect with containerd, or if `namespacesPid` is
+   * set.
+   */
   readonly endsWhenKilled: boolean;
-  /** Keeps the pods out of the cgroup of the kubelet's systemd service. */
+  /**
+   * Whether pods run outside the cgroup of the kubelet's systemd service, so that they survive when the service stops.
+   */
   readonly leavesService: boolean;
-  /** Init process of the cluster namespaces in which this kubelet runs. Default: the sandbox runtime creates its own. */
+  /**
+   * PID of the init process of the cluster namespaces in which this kubelet runs. If undefined, the sandbox runtime
+   * creates new namespaces.
+   */
   readonly namespacesPid: number | undefined;
-  /** Only the sandbox runtime uses `privatePaths`, `statePaths`, `imageDirectory` and `registryProxy`. */
+  /**
+   * The files and directories that contain keys or state, which pods must not see. This field, `statePaths`,
+   * `imageDirectory` and `registryProxy` are used only by the sandbox runtime.
+   */
   readonly privatePaths: readonly string[];
   readonly statePaths: readonly string[];
   readonly imageDirectory: string | undefined;
@@ -48,10 +62,17 @@ export interface RuntimeChoice {
   readonly logger: Logger;
 }
 
-/** The pod range of a kubelet without `--pod-cidr`: kubeadm's for the first node. */
+/**
+ * The pod CIDR of a kubelet without `--pod-cidr`. It is the range that the first node of a kubeadm cluster usually
+ * gets.
+ */
 export const defaultSandboxCidr = '10.244.0.0/24';
 
-/** @throws OperatingError `SANDBOX_UNAVAILABLE` with what would help, and what the runtimes throw */
+/**
+ * Opens the selected container runtime. Errors of the runtime are rethrown.
+ * @throws OperatingError `SANDBOX_UNAVAILABLE`, with advice on how to fix it, if the sandbox runtime cannot work on
+ *   this machine
+ */
 export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
   const { name, rootDirectory, clusterId, nodeName, nodeAddress, logger } = choice;
   const { podCidr = defaultSandboxCidr, namespacesPid, ipv6, imageDirectory, registries, registryProxy } = choice;
@@ -102,19 +123,22 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
   const { usesMachine, cni } = choice.network;
   if (!usesMachine) {
     logger.warn(
-      'pods reach only each other; for more, run the kubelet as root with the address of the machine as --node-ip',
+      'pods can reach only each other; to connect them to other networks, run the kubelet as root with the address of the machine as --node-ip',
     );
   }
   const network = { hasMachineNetwork: usesMachine, podCidr, ...(usesMachine && { nodeAddress, cni }) };
   return openStandaloneSandbox({ ...common, ...more, ...network, endsWhenKilled: choice.endsWhenKilled });
 }
 
-/** The options that decide which pods a runtime adopts. The others matter only for starting pods. */
+/**
+ * The runtime options that are saved to disk because they determine which running pods a runtime adopts. The omitted
+ * options matter only for starting pods.
+ */
 type RecordedChoice = Omit<RuntimeChoice, 'metrics' | 'logger' | 'registries' | 'podMaxPids'>;
 
 const choiceFileIn = (rootDirectory: string): string => join(rootDirectory, 'runtime-options.json');
 
-/** Records the options of an open runtime, for `reopenRuntime`. */
+/** Saves the options of an open runtime in the kubelet's root directory, where `reopenRuntime` reads them. */
 export function recordRuntimeChoice(choice: RuntimeChoice): void {
   const { usesMachine, cni } = choice.network;
   const omitted = { metrics: undefined, logger: undefined, registries: undefined, podMaxPids: undefined };
@@ -123,9 +147,9 @@ export function recordRuntimeChoice(choice: RuntimeChoice): void {
 }
 
 /**
- * Opens the runtime of a kubelet that does not run, in order to stop the pods that it has left running.
- * @returns undefined if no kubelet has recorded its runtime in the directory
- * @throws what `openRuntime` throws
+ * Opens the runtime of a kubelet that is no longer running, so that its remaining pods can be stopped. Throws the same
+ * errors as `openRuntime`.
+ * @returns undefined if no kubelet has saved its runtime options in the directory
  */
 export async function reopenRuntime(rootDirectory: string, logger: Logger): Promise<NodeRuntime | undefined> {
   const recorded = readJson(choiceFileIn(rootDirectory), (value): value is RecordedChoice => isRecord(value));
@@ -136,7 +160,7 @@ export async function reopenRuntime(rootDirectory: string, logger: Logger): Prom
 /**
  * Kills the sandbox pods that a stopped kubelet has left running.
  * @param rootDirectory the kubelet's `--root-dir`
- * @throws OperatingError `NAMESPACES_FAILED`
+ * @throws OperatingError `NAMESPACES_FAILED` if the pods' namespaces cannot be ended
  */
 export function endPods(rootDirectory: string): Promise<void> {
   return endStandaloneSandbox(runtimeDirectoryIn(rootDirectory), systemClock);

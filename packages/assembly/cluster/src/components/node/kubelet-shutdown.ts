@@ -1,4 +1,7 @@
-/** The server of a kubelet's shutdown socket. `node-lifecycle/pod-shutdown.ts` has the protocol and the client. */
+/**
+ * Serves the kubelet's shutdown socket, over which a client asks the kubelet to stop all its pods and follows the
+ * progress. The protocol and the client are in `node-lifecycle/pod-shutdown.ts`.
+ */
 import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
@@ -7,7 +10,7 @@ import { listenPrivately } from '@flotilla/linux';
 import { type ShutdownRequest, type ShutdownStatus, shutdownSocketIn } from '../../node-lifecycle/pod-shutdown.ts';
 
 export interface ShutdownServer {
-  /** Stops the pods as a client's request does, and resolves when they have stopped. Idempotent. */
+  /** Stops all pods as if a client had requested it, and resolves when they have stopped. Idempotent. */
   stopPods(): Promise<void>;
   close(): void;
 }
@@ -28,12 +31,12 @@ export async function serveShutdown(options: ShutdownServerOptions): Promise<Shu
   const kill = new AbortController();
   let isClosed = false;
   let stopping: Promise<void> | undefined;
-  /** The last status, for the clients that connect later. */
+  /** The most recent status line, which is sent to each client that connects later. */
   let lastLine = '';
 
   const publish = (status: ShutdownStatus): void => {
     lastLine = `${JSON.stringify(status)}\n`;
-    // A client that does not read misses progress, but not the outcome.
+    // Skip progress updates for a client whose write buffer is full, but always send the final result.
     for (const client of clients) if (status.type !== 'waiting' || !client.writableNeedDrain) client.write(lastLine);
   };
 
@@ -72,7 +75,7 @@ export async function serveShutdown(options: ShutdownServerOptions): Promise<Shu
   const stopListening = await listenPrivately(shutdownSocketIn(directory), (client) => {
     clients.add(client);
     client.on('close', () => clients.delete(client));
-    // A shutdown goes on when its client disappears.
+    // The shutdown continues even if the client that requested it disconnects.
     client.on('error', () => client.destroy());
     createInterface({ input: client })
       .on('line', receive)

@@ -1,3 +1,7 @@
+/**
+ * Defines the `flotilla kubelet` daemon: it validates the flags, opens the API client and the container runtime, and
+ * starts the kubelet.
+ */
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
@@ -86,7 +90,10 @@ function adjustOwnOomScore({ config, 'oom-score-adj': given }: KubeletFlags, log
   if (reason !== undefined) logger.warn('the kubelet is not shielded from the OOM killer', { reason });
 }
 
-/** Parses the flags that can be wrong, before anything is started. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Parses and validates the structured flags before anything is started.
+ * @throws OperatingError `INVALID_OPTIONS` if a flag has an invalid value
+ */
 function parseSettings(flags: KubeletFlags) {
   const problem = allowedSysctlsProblem(flags['allowed-unsafe-sysctls']);
   if (problem !== undefined) throw new OperatingError('INVALID_OPTIONS', `--allowed-unsafe-sysctls: ${problem}`);
@@ -101,11 +108,14 @@ function parseSettings(flags: KubeletFlags) {
 }
 
 interface NodeFacts extends Pick<RuntimeChoice, 'nodeName' | 'network' | 'metrics' | 'logger'> {
-  /** The pod CIDRs of the Node, with `--pod-cidr auto`. */
+  /** The pod CIDRs allocated to the Node. Set only with `--pod-cidr auto`. */
   readonly allocated: string | undefined;
 }
 
-/** Returns the options of the container runtime. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Derives the container runtime's options from the kubelet's flags.
+ * @throws OperatingError `INVALID_OPTIONS` if the flags are invalid
+ */
 export function chooseRuntime(
   flags: KubeletFlags,
   { nodeName, network, metrics, logger, allocated }: NodeFacts,
@@ -155,7 +165,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
   const { settings, choice, network, node, tls, clock } = parts;
   const { nodeName, clusterId, nodeAddress, podCidr, ipv6, metrics, logger } = choice;
   const { client } = node;
-  // Pods that die with this process anyway are stopped gracefully first.
+  // If the pods would be killed together with this process anyway, stop them gracefully before it exits.
   const stopPodsOnClose = flags['stop-pods-on-exit'] || (flags.runtime === 'sandbox' && flags['end-pods-when-killed']);
   const shutdownMs = settings.shutdownPeriods.reduce((sum, { graceSeconds }) => sum + graceSeconds * 1_000, 0);
   const nodeResolver = await followResolver(flags['resolv-conf']);
@@ -224,7 +234,11 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
   }
 }
 
-/** Reads `10.0.0.5,fd00::5` and `10.244.1.0/24,fd00:10:244:1::/64`. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Splits `--node-ip` and `--pod-cidr` into their IPv4 and IPv6 parts. Dual-stack values look like `10.0.0.5,fd00::5`
+ * and `10.244.1.0/24,fd00:10:244:1::/64`.
+ * @throws OperatingError `INVALID_OPTIONS` if only one flag has a second value, or a second value is not IPv6
+ */
 function familiesOf(
   nodeAddresses: string,
   podCidrs: string | undefined,
@@ -237,7 +251,7 @@ function familiesOf(
     return { nodeAddress, podCidr, ipv6: { nodeAddress: secondAddress, podCidr: secondCidr } };
   }
   const message =
-    'a dual-stack node needs --node-ip and --pod-cidr each of IPv4 and then of IPv6, with a comma between them';
+    'a dual-stack node needs an IPv4 value and then an IPv6 value, separated by a comma, in both --node-ip and --pod-cidr';
   throw new OperatingError('INVALID_OPTIONS', message);
 }
 
@@ -264,14 +278,18 @@ function privatePathsOf(flags: KubeletFlags): readonly string[] {
 }
 
 /**
- * The state of the user's local clusters, which a volume such as `~:/home` must not give away. On a machine of `init` or
- * `join`, a hostPath volume shows all that it shows under containerd.
+ * Returns the state directories of the user's local clusters, which must stay hidden even in a hostPath volume such as
+ * `~:/home`. Returns none on a machine set up by `init` or `join`, where a hostPath volume shows the same files as
+ * under containerd.
  */
 function localStatePaths({ 'cluster-state-dir': state }: KubeletFlags): readonly string[] {
   return state === undefined || existsSync(stateDirectoryAt(state).machine) ? [] : [state, projectsDirectory()];
 }
 
-/** @throws OperatingError `INVALID_OPTIONS`, naming every file that is missing or cannot be read */
+/**
+ * Reads the kubelet's serving certificate, its key and the client CA.
+ * @throws OperatingError `INVALID_OPTIONS`, listing every file that is missing or cannot be read
+ */
 async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly clientCa: string }> {
   const problems: string[] = [];
   const read = async (flag: 'tls-cert-file' | 'tls-private-key-file' | 'client-ca-file'): Promise<string> => {
@@ -289,7 +307,7 @@ async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly cli
     if (!isGiven && flags['rotate-server-certificates']) return { cert: undefined, key: undefined };
     if (isGiven || flags.config === undefined)
       return { cert: await read('tls-cert-file'), key: await read('tls-private-key-file') };
-    // kubeadm gives its kubelets no serving certificate.
+    // Use a self-signed certificate, because kubeadm does not give its kubelets a serving certificate.
     const { certificate, key } = await selfSignedCertificate();
     return { cert: certificate, key };
   };
@@ -298,7 +316,10 @@ async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly cli
   return tls;
 }
 
-/** The default file may be missing. A file that the user named must exist. */
+/**
+ * Returns a function that provides the current settings of a resolv.conf file. The default file may be missing, but a
+ * file that the user specified must exist.
+ */
 async function followResolver(file: string): Promise<() => ResolverSettings> {
   if (file !== '' && file !== kubeletOptions['resolv-conf'].default) {
     await readFile(file).catch((error: unknown) => {
@@ -307,11 +328,15 @@ async function followResolver(file: string): Promise<() => ResolverSettings> {
   }
   const settings = followFile(file, parseResolverFile);
   const upstream = followFile('/run/systemd/resolve/resolv.conf', parseResolverFile);
-  // Pods can't reach the stub of systemd-resolved on the machine's loopback.
+  // Use the upstream servers of systemd-resolved, because pods cannot reach its stub resolver on the machine's loopback
+  // address.
   return () => (settings().servers.join() === '127.0.0.53' && upstream().servers.length > 0 ? upstream() : settings());
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Parses the `key=value` pairs of `--node-labels`.
+ * @throws OperatingError `INVALID_OPTIONS` if a pair has no `=`
+ */
 function parseLabels(pairs: readonly string[]): Readonly<Record<string, string>> {
   const broken = pairs.filter((pair) => !pair.includes('='));
   if (broken.length > 0) {

@@ -1,4 +1,7 @@
-/** Notes on the Node why the kubelet or the proxy can't repair its part of the network, so that `flotilla status` shows it. */
+/**
+ * Records in a Node annotation why the kubelet or the proxy cannot repair its network configuration, so that
+ * `flotilla status` can show the problem.
+ */
 import { nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, type Logger, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
@@ -6,7 +9,7 @@ import { type Clock, type Logger, createTaskGroup, errorMessageOf, sleep } from 
 interface NetworkReportOptions {
   readonly client: ApiClient;
   readonly nodeName: string;
-  /** Such as one of `networkReport`. */
+  /** The key of the annotation to write, such as `networkReport.kubelet` or `networkReport.proxy`. */
   readonly annotation: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -20,7 +23,10 @@ interface NetworkReport {
 
 const retryMs = 1_000;
 
-/** Begins by removing the annotation of an earlier process. */
+/**
+ * Starts a reporter that keeps the Node annotation equal to the current problem. It first removes any annotation left
+ * by an earlier process.
+ */
 export function startNetworkReport(options: NetworkReportOptions): NetworkReport {
   const { client, nodeName: name, annotation, clock, logger } = options;
   const group = createTaskGroup();

@@ -1,4 +1,7 @@
-/** Answers `/flotilla/report` on a kubelet: measures the node's disks, its share of the processors, and its pods' network. */
+/**
+ * Builds the response for the kubelet's `/flotilla/report` endpoint: measures the node's disks and its share of CPU
+ * time, and probes its pod network.
+ */
 import { join } from 'node:path';
 import { probeAddressIn } from '@flotilla/api';
 import { startProcessorMeter } from '@flotilla/api-client/renewal';
@@ -73,7 +76,8 @@ async function listDirectories(options: NodeReporterOptions): Promise<readonly W
     },
   });
   const state = stateDirectory === undefined ? undefined : stateDirectoryAt(stateDirectory);
-  // A runtime that does not answer makes the node NotReady, and the other disks may show why.
+  // Ignore a runtime that fails or times out. The node is NotReady in that case, and the report on the other disks may
+  // show why.
   const [images] = await Promise.allSettled([
     unlessAborted(Promise.resolve(runtime.images?.imageFsInfo()), timeoutSignal(runtimeTimeoutMs)),
   ]);
@@ -89,8 +93,9 @@ async function listDirectories(options: NodeReporterOptions): Promise<readonly W
 const runtimeTimeoutMs = 2_000;
 
 /**
- * Returns a function that resolves to the path of the node's probe namespace, or to undefined if Flotilla does not attach its pods.
- * A machine always has that namespace. A node of a local cluster gets it when it is first asked.
+ * Returns a function that resolves to the path of the network namespace from which the pod network is probed, or to
+ * undefined if Flotilla does not manage the node's pod network. On a machine this namespace always exists. For a node
+ * of a local cluster it is created on demand.
  */
 function createNamespacePreparer({ choice, network }: NodeReporterOptions): () => Promise<string | undefined> {
   const { namespacesPid, nodeName, nodeAddress, podCidr = '' } = choice;
@@ -119,7 +124,8 @@ async function probe(
   const dns =
     clusterDns === undefined ? undefined : { server: clusterDns, name: `kubernetes.default.svc.${clusterDomain}` };
   const failures = await probePodNetwork({ ...request, namespace, dns, clock, signal });
-  // No other program can change the rules in the namespaces of a local cluster.
+  // Check for missing nftables tables only on a real machine. In a local cluster's namespaces, no other program can
+  // change the rules.
   const missingTables = network.routes?.isManaged === true ? await findMissingTables(request) : [];
   return { type: 'probed', failures, missingTables };
 }

@@ -1,3 +1,4 @@
+/** Defines the daemon that runs simulated nodes, which register with the API server but run no containers. */
 import { OperatingError, type OptionTable } from '@flotilla/base';
 import { simulatedNodesOptions, startSimulatedNodes } from '@flotilla/simulated-nodes';
 import { clientFlags, startWithClient } from '../api-client.ts';

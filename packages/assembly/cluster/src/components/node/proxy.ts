@@ -1,3 +1,4 @@
+/** Defines the daemon that runs the Service proxy, Flotilla's kube-proxy: its flags and how it starts. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
@@ -28,7 +29,8 @@ export const proxy: Daemon<typeof table> = {
     };
     return startWithClient(clientOptions, (client) =>
       withSuspects({ ...probing, client }, async (suspects) => {
-        // In the other modes the proxy may lack the right to patch its Node, and only logs its problems.
+        // Report problems on the Node only in nftables mode. In other modes the proxy may lack permission to patch its
+        // Node, so it only logs them.
         const report =
           flags['proxy-mode'] === 'nftables'
             ? startNetworkReport({ client, nodeName, annotation: networkReport.proxy, clock, logger: log })

@@ -1,4 +1,7 @@
-/** `--probe-nodes` of the proxy and the ingress controller. */
+/**
+ * Implements the `--probe-nodes` flag of the proxy and the ingress controller, which probes other nodes to find the
+ * ones that are suspected to be down.
+ */
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type Logger, type Suspects, endAfter, endAll } from '@flotilla/base';
 import type { StartedDaemon } from '../../manager/component.ts';
