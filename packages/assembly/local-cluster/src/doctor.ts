@@ -1,6 +1,7 @@
 /**
- * Finds out what this machine allows a local cluster. Where it can, it tries the real thing in temporary namespaces,
- * because no setting is conclusive. It changes nothing that outlasts it.
+ * Implements `flotilla doctor`, which finds out which features this machine supports for a local cluster. Where
+ * possible it tries each feature in temporary Linux namespaces, because system settings alone are not conclusive. It
+ * makes no lasting changes.
  */
 import { readFileSync } from 'node:fs';
 import { dialTcp, errorMessageOf, silentLogger, systemClock, timeoutSignal } from '@flotilla/base';
@@ -34,14 +35,14 @@ import { enterUserScope, findLogoutProblem, hasOnlyCgroupV2, isInUserManager } f
 
 export interface Diagnosis {
   readonly runsImages: boolean;
-  /** Subject → finding, the most important first. */
+  /** The result of each check, keyed by its subject, with the most important first. */
   readonly findings: Readonly<Record<string, Finding>>;
 }
 
 type Environment = Parameters<typeof proxyFor>[1];
 
 export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
-  // `up` does the same.
+  // Enter a systemd user scope first, as `flotilla up` does, so that the checks run under the same conditions.
   const scope = await enterUserScope(systemClock);
   const logout = await findLogoutProblem();
   const trial = await tryClusterNamespaces();
@@ -65,7 +66,10 @@ export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
   }
 }
 
-/** Package managers, each with its names for Debian's packages. */
+/**
+ * The supported package managers, each with its install command and its own names for the Debian packages that it calls
+ * differently.
+ */
 const installers: Readonly<
   Record<string, { readonly verb: string; readonly names?: Readonly<Record<string, string>> }>
 > = {
@@ -83,7 +87,7 @@ function install(...packages: readonly string[]): string {
   return `sudo ${program} ${verb} ${packages.map((name) => names?.[name] ?? name).join(' ')}`;
 }
 
-/** Takes effect at once, and after a reboot. */
+/** Returns a shell command that sets a sysctl both immediately and for future boots. */
 function setSysctl(assignment: string): string {
   return `sudo sysctl -w ${assignment} | sudo tee -a /etc/sysctl.d/99-flotilla.conf`;
 }
@@ -125,7 +129,10 @@ function subordinateIds(namespaces: OwnedNamespaces | undefined): Finding {
   ]);
 }
 
-/** @param scopeRefusal why the user's systemd gave this process no scope */
+/**
+ * Checks whether the cpu, memory and pids cgroup controllers are delegated to the user.
+ * @param scopeRefusal the reason why the user's systemd did not create a scope for this process
+ */
 function cgroups(namespaces: OwnedNamespaces | undefined, scopeRefusal: string | undefined): Finding {
   const cgroup = namespaces?.cgroup ?? delegatedCgroup();
   const missing = ['cpu', 'memory', 'pids'].filter((one) => !cgroupControllers(cgroup).includes(one));
@@ -170,7 +177,8 @@ const untried: Finding = { found: 'installed, but not tried' };
 
 async function networkFindings(namespaces: OwnedNamespaces | undefined): Promise<Record<string, Finding>> {
   const nft = await nftables(namespaces);
-  // Egress needs rules, so without them it would fail for a reason that is not its own.
+  // Try egress only if nftables works. Egress needs nftables rules, so otherwise the failure would be wrongly blamed on
+  // pasta or slirp4netns.
   return { nft, 'pasta or slirp4netns': await egress(nft.lack ? undefined : namespaces) };
 }
 
@@ -222,7 +230,7 @@ async function fixedPorts(): Promise<Finding> {
   const taken = await takenPorts(controlPlanePorts(loadClusterConfig(shippedConfig('local'))).map(({ port }) => port));
   if (taken.length === 0) return { found: 'those of `--config local` are free' };
   const cost = '`up --config local` does not start, unless it is what uses them. A plain `up` picks free ports.';
-  // A minimal Linux has no lsof.
+  // Suggest `ss` on Linux, because a minimal installation has no `lsof`.
   const command =
     process.platform === 'linux'
       ? `ss -ltnp '${taken.map((port) => `sport = ${port}`).join(' or ')}'`
@@ -232,7 +240,10 @@ async function fixedPorts(): Promise<Finding> {
 
 const proxyTimeoutMs = 5_000;
 
-/** Never shows a proxy's URL, which may hold a password. */
+/**
+ * Checks the HTTP proxy settings in the environment. The finding never includes the proxy's full URL, which may contain
+ * a password.
+ */
 async function httpProxy(env: Environment): Promise<Finding> {
   try {
     const proxy = proxyFor(new URL('https://registry-1.docker.io'), env);
@@ -251,7 +262,9 @@ async function httpProxy(env: Environment): Promise<Finding> {
     ]);
   }
   const exceptions = '"${no_proxy:-$NO_PROXY},localhost,.localhost,127.0.0.0/8"';
-  return findingOfLack('NO_PROXY does not cover this machine', "curl asks the proxy for the cluster's URLs.", [
-    `no_proxy=${exceptions}; export no_proxy NO_PROXY="$no_proxy"`,
-  ]);
+  return findingOfLack(
+    'NO_PROXY does not cover this machine',
+    "curl sends requests for the cluster's URLs to the proxy.",
+    [`no_proxy=${exceptions}; export no_proxy NO_PROXY="$no_proxy"`],
+  );
 }

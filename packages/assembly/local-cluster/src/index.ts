@@ -1,4 +1,8 @@
-/** A cluster on this machine: its config, its supervisor, its project, and its entries in the user's files. README.md lists the other entry points. */
+/**
+ * The main entry point for local clusters, which run entirely on this machine. It exports their config, their
+ * supervisor, their association with a project, and their entries in the user's kubeconfig and services. README.md
+ * lists the other entry points.
+ */
 export { type SubordinateFiles, visitSubordinateFiles } from '@flotilla/linux';
 export { type ClusterConfig, maxNodes, namePattern } from './config/cluster-config.ts';
 export { loadClusterConfig, parseClusterConfig } from './config/load.ts';

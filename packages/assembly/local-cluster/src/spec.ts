@@ -1,4 +1,7 @@
-/** The spec of a local cluster: a `ClusterSpec` with the settings of the components that only `flotilla up` has. */
+/**
+ * Defines the spec of a local cluster: a `ClusterSpec` extended with the settings of the components that only
+ * `flotilla up` runs.
+ */
 import { OperatingError } from '@flotilla/base';
 import type { ApiLoadBalancerSpec, ClusterSpec } from '@flotilla/cluster';
 import type { ConfiguredNames } from '@flotilla/dns';
@@ -7,9 +10,15 @@ export interface LocalSpec extends ClusterSpec {
   readonly runtime: NonNullable<ClusterSpec['runtime']>;
   readonly apiLoadBalancer: ApiLoadBalancerSpec;
   readonly localhost: LocalhostSpec;
-  /** Present with the sandbox runtime. The workers are then network namespaces inside the cluster namespaces. */
+  /**
+   * The network between the nodes. Set only with the sandbox runtime, where each worker is a network namespace inside
+   * the cluster namespaces.
+   */
   readonly sandbox?: SandboxSpec | undefined;
-  /** Names of the nodes that were added to the running cluster, whose namespaces were created without them. */
+  /**
+   * The names of the nodes that were added while the cluster was running, after the cluster namespaces had been
+   * created.
+   */
   readonly lateNodes: readonly string[];
 }
 
@@ -20,9 +29,12 @@ export interface LocalhostSpec {
   readonly podIngressAddress: string;
   /** The ingress controller's ports at 127.0.0.1. */
   readonly ingressPorts: { readonly http: number; readonly https: number };
-  /** The address of `host.flotilla.internal` inside the cluster namespaces, and the ports that lead from there to localhost. */
+  /**
+   * The address of `host.flotilla.internal` inside the cluster namespaces, and the ports that are forwarded from that
+   * address to the machine's localhost.
+   */
   readonly hostAccess: { readonly address: string; readonly ports: readonly number[] };
-  /** The names that pods resolve otherwise than the machine does. */
+  /** The DNS names and zones that resolve differently for pods than for the user's machine. */
   readonly names: ConfiguredNames;
 }
 
@@ -30,23 +42,23 @@ export interface LocalhostSpec {
 export interface SandboxSpec {
   /** The nodes' default gateway, and the prefix length of their network. */
   readonly gateway: { readonly address: string; readonly prefixLength: number };
-  /** Present in a dual-stack cluster. `gateway` is in CIDR notation. */
+  /** The IPv6 gateway, in CIDR notation, and the IPv6 Service CIDR. Set only in a dual-stack cluster. */
   readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string };
-  /** Absent if the cluster has no DNS server. */
+  /** The addresses of the cluster DNS. Absent if the cluster has no DNS server. */
   readonly dns?: ClusterDns;
 }
 
 export interface ClusterDns {
   /** ClusterIP of the Service `kube-dns`. */
   readonly address: string;
-  /** Addresses of the DNS servers behind it. */
+  /** The addresses of the DNS servers that back the `kube-dns` Service. */
   readonly servers: readonly string[];
 }
 
-/** The port at which nodes and pods reach the API at the address of their gateway. */
+/** The port on the gateway's address at which nodes and pods reach the API server. */
 export const gatewayApiPort = 6443;
 
-/** The cluster namespaces can't be created on this machine. */
+/** Thrown if the cluster namespaces, which the sandbox runtime needs, cannot be created on this machine. */
 export class SandboxUnavailableError extends OperatingError {
   readonly reason: string;
   /** Advice for the user. */

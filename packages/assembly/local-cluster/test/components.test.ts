@@ -1,4 +1,4 @@
-/** The components of a local cluster that only talk to the API, and the search for leaders. */
+/** Tests the local cluster's components that only use the Kubernetes API, and the lookup of current leaders. */
 import { onOwnMachine } from '@flotilla/linux/test/support/own-machine';
 import { readFileSync, writeFileSync } from 'node:fs';
 import {
@@ -43,63 +43,66 @@ function setUp() {
   };
 }
 
-void t.test("only a node's request for a serving certificate with its own names is approved", async (t) => {
-  const { api, clock, context, server } = setUp();
-  const requests = api.resource(certificateSigningRequests);
-  const [own, serving] = ['system:node:a', 'kubernetes.io/kubelet-serving'];
-  const approvals: unknown[] = [];
-  const approver = await csrApprover.start(
-    {
-      nodes: [
-        { name: 'b', addresses: ['10.0.0.2'] },
-        { name: 'a', addresses: ['10.0.0.1', 'fd00:0::1'] },
-      ],
-    },
-    context,
-  );
-  server.intercept = ({ ref, body }) =>
-    void (ref.subresource === 'approval' && approvals.push([ref.name, (body as { status: object }).status]));
-  for (const [name, user, commonName, hosts, signerName] of [
-    ['address', own, own, ['a', '10.0.0.1', '10.0.0.2'], serving],
-    ['host', own, own, ['a', 'b'], serving],
-    ['subject', own, 'system:node:b', ['a'], serving],
-    ['stranger', 'system:node:x', 'system:node:x', [], serving],
-    ['signer', own, own, ['a'], 'example.com/other'],
-    ['good', own, own, ['a', '10.0.0.1', 'fd00::1'], serving],
-  ] as const) {
-    const { request } = await makeSigningRequest({ commonName, organization: 'system:nodes' }, hosts);
-    await requests.create({
-      apiVersion: 'certificates.k8s.io/v1',
-      kind: 'CertificateSigningRequest',
-      metadata: { name },
-      spec: { request: Buffer.from(request).toString('base64'), signerName, username: user, usages: ['server auth'] },
-    });
-  }
-  await clock.advance(1_000);
-  await approver.close?.();
-  t.strictSame(approvals, [
-    [
-      'good',
+void t.test(
+  "the CSR approver approves only a node's request for a serving certificate with that node's own name and addresses",
+  async (t) => {
+    const { api, clock, context, server } = setUp();
+    const requests = api.resource(certificateSigningRequests);
+    const [own, serving] = ['system:node:a', 'kubernetes.io/kubelet-serving'];
+    const approvals: unknown[] = [];
+    const approver = await csrApprover.start(
       {
-        conditions: [
-          {
-            type: 'Approved',
-            status: 'True',
-            reason: 'KnownNode',
-            message: 'The requested addresses belong to the node.',
-          },
+        nodes: [
+          { name: 'b', addresses: ['10.0.0.2'] },
+          { name: 'a', addresses: ['10.0.0.1', 'fd00:0::1'] },
         ],
       },
-    ],
-  ]);
-  t.has(await api.resource(clusterRoleBindings).get({ name: 'flotilla:node-certificate-rotation' }), {
-    roleRef: { name: 'system:certificates.k8s.io:certificatesigningrequests:selfnodeclient' },
-    subjects: [{ kind: 'Group', name: 'system:nodes' }],
-  });
-  t.equal(clock.pending, 0);
-});
+      context,
+    );
+    server.intercept = ({ ref, body }) =>
+      void (ref.subresource === 'approval' && approvals.push([ref.name, (body as { status: object }).status]));
+    for (const [name, user, commonName, hosts, signerName] of [
+      ['address', own, own, ['a', '10.0.0.1', '10.0.0.2'], serving],
+      ['host', own, own, ['a', 'b'], serving],
+      ['subject', own, 'system:node:b', ['a'], serving],
+      ['stranger', 'system:node:x', 'system:node:x', [], serving],
+      ['signer', own, own, ['a'], 'example.com/other'],
+      ['good', own, own, ['a', '10.0.0.1', 'fd00::1'], serving],
+    ] as const) {
+      const { request } = await makeSigningRequest({ commonName, organization: 'system:nodes' }, hosts);
+      await requests.create({
+        apiVersion: 'certificates.k8s.io/v1',
+        kind: 'CertificateSigningRequest',
+        metadata: { name },
+        spec: { request: Buffer.from(request).toString('base64'), signerName, username: user, usages: ['server auth'] },
+      });
+    }
+    await clock.advance(1_000);
+    await approver.close?.();
+    t.strictSame(approvals, [
+      [
+        'good',
+        {
+          conditions: [
+            {
+              type: 'Approved',
+              status: 'True',
+              reason: 'KnownNode',
+              message: 'The requested addresses belong to the node.',
+            },
+          ],
+        },
+      ],
+    ]);
+    t.has(await api.resource(clusterRoleBindings).get({ name: 'flotilla:node-certificate-rotation' }), {
+      roleRef: { name: 'system:certificates.k8s.io:certificatesigningrequests:selfnodeclient' },
+      subjects: [{ kind: 'Group', name: 'system:nodes' }],
+    });
+    t.equal(clock.pending, 0);
+  },
+);
 
-void t.test('the Service kube-dns leads to the DNS servers, also after its address has moved', async (t) => {
+void t.test('the kube-dns Service points to the DNS servers, and is updated when its cluster IP changes', async (t) => {
   const { api, context, problems } = setUp();
   const at = { namespace: 'kube-system', name: 'kube-dns' };
   for (const address of ['10.96.0.10', '10.97.0.10'])
@@ -122,68 +125,71 @@ void t.test('the Service kube-dns leads to the DNS servers, also after its addre
   t.strictSame([problems, await defaultObjects.start({ dns: undefined }, context)], [[], {}]);
 });
 
-void t.test("Nodes follow the config, and keep others' labels and taints", async (t) => {
-  const { api, context, problems, server } = setUp();
-  const nodesDirectory = createDirectory(t, { 'a/': '', 'former/': '' });
-  const taint = (key: string, effect = 'NoSchedule') => ({ key, effect }) as never;
-  const apply = async (settings: NodeSettingsOptions['nodes'][number]['settings'], cidr = '10.1.0.0/24') => {
-    await (
-      await nodeSettings.start(
-        {
-          nodes: [
-            { name: 'a', podCidrs: [cidr], settings },
-            { name: 'plain', podCidrs: [], settings: undefined },
-          ],
-          nodesDirectory,
-        },
-        context,
-      )
-    ).close?.();
-    const { metadata, spec } = await api.resource(nodes).get({ name: 'a' });
-    return [
-      metadata.labels,
-      spec.taints?.map(({ key, effect }) => `${key}:${effect}`).join(),
-      `${spec.podCIDR} ${spec.podCIDRs?.join()}`,
-    ];
-  };
-  for (const name of ['former', 'simulated'])
-    await Promise.all([createReadyNode(api, name), createPod(api, `on-${name}`, { nodeName: name })]);
-  const first = { labels: { x: '1', y: '1' }, taints: [taint('x'), taint('y')] };
-  t.strictSame(await apply(first), [first.labels, 'x:NoSchedule,y:NoSchedule', '10.1.0.0/24 10.1.0.0/24']);
-  t.strictSame(
-    [(await api.resource(nodes).list({})).items.map(({ metadata }) => metadata.name).sort(), await listPodNames(api)],
-    [['a', 'simulated'], ['on-simulated']],
-  );
-  await api.resource(nodes).patch(
-    { name: 'a' },
-    mergePatch({
-      metadata: { labels: { y: null, own: '1' } },
-      spec: { taints: [taint('x'), taint('x', 'NoExecute'), taint('own')] },
-    }),
-  );
-  t.strictSame(await apply(first, '10.2.0.0/24'), [
-    { x: '1', own: '1' },
-    'x:NoSchedule,x:NoExecute,own:NoSchedule',
-    '10.2.0.0/24 10.2.0.0/24',
-  ]);
-  server.intercept = async ({ verb }) => {
-    if (verb !== 'patch') return;
-    server.intercept = () => undefined;
-    await api
-      .resource(nodes)
-      .patch({ name: 'a' }, mergePatch({ spec: { taints: [taint('x'), taint('x', 'NoExecute'), taint('racer')] } }));
-  };
-  t.strictSame((await apply({ labels: { z: '1' }, taints: [taint('z')] }, '10.2.0.0/24')).slice(0, 2), [
-    { own: '1', z: '1' },
-    'x:NoExecute,racer:NoSchedule,z:NoSchedule',
-  ]);
-  t.strictSame((await apply(undefined, '10.2.0.0/24')).slice(0, 2), [{ own: '1' }, 'x:NoExecute,racer:NoSchedule']);
-  server.intercept = ({ verb }) => (verb === 'patch' ? Promise.reject(new Error('denied')) : undefined);
-  await apply(first, '10.2.0.0/24');
-  t.strictSame(problems, ["a Node can't be made to match the config: denied"]);
-});
+void t.test(
+  'nodeSettings reconciles Nodes with the config, and preserves labels and taints that others have set',
+  async (t) => {
+    const { api, context, problems, server } = setUp();
+    const nodesDirectory = createDirectory(t, { 'a/': '', 'former/': '' });
+    const taint = (key: string, effect = 'NoSchedule') => ({ key, effect }) as never;
+    const apply = async (settings: NodeSettingsOptions['nodes'][number]['settings'], cidr = '10.1.0.0/24') => {
+      await (
+        await nodeSettings.start(
+          {
+            nodes: [
+              { name: 'a', podCidrs: [cidr], settings },
+              { name: 'plain', podCidrs: [], settings: undefined },
+            ],
+            nodesDirectory,
+          },
+          context,
+        )
+      ).close?.();
+      const { metadata, spec } = await api.resource(nodes).get({ name: 'a' });
+      return [
+        metadata.labels,
+        spec.taints?.map(({ key, effect }) => `${key}:${effect}`).join(),
+        `${spec.podCIDR} ${spec.podCIDRs?.join()}`,
+      ];
+    };
+    for (const name of ['former', 'simulated'])
+      await Promise.all([createReadyNode(api, name), createPod(api, `on-${name}`, { nodeName: name })]);
+    const first = { labels: { x: '1', y: '1' }, taints: [taint('x'), taint('y')] };
+    t.strictSame(await apply(first), [first.labels, 'x:NoSchedule,y:NoSchedule', '10.1.0.0/24 10.1.0.0/24']);
+    t.strictSame(
+      [(await api.resource(nodes).list({})).items.map(({ metadata }) => metadata.name).sort(), await listPodNames(api)],
+      [['a', 'simulated'], ['on-simulated']],
+    );
+    await api.resource(nodes).patch(
+      { name: 'a' },
+      mergePatch({
+        metadata: { labels: { y: null, own: '1' } },
+        spec: { taints: [taint('x'), taint('x', 'NoExecute'), taint('own')] },
+      }),
+    );
+    t.strictSame(await apply(first, '10.2.0.0/24'), [
+      { x: '1', own: '1' },
+      'x:NoSchedule,x:NoExecute,own:NoSchedule',
+      '10.2.0.0/24 10.2.0.0/24',
+    ]);
+    server.intercept = async ({ verb }) => {
+      if (verb !== 'patch') return;
+      server.intercept = () => undefined;
+      await api
+        .resource(nodes)
+        .patch({ name: 'a' }, mergePatch({ spec: { taints: [taint('x'), taint('x', 'NoExecute'), taint('racer')] } }));
+    };
+    t.strictSame((await apply({ labels: { z: '1' }, taints: [taint('z')] }, '10.2.0.0/24')).slice(0, 2), [
+      { own: '1', z: '1' },
+      'x:NoExecute,racer:NoSchedule,z:NoSchedule',
+    ]);
+    t.strictSame((await apply(undefined, '10.2.0.0/24')).slice(0, 2), [{ own: '1' }, 'x:NoExecute,racer:NoSchedule']);
+    server.intercept = ({ verb }) => (verb === 'patch' ? Promise.reject(new Error('denied')) : undefined);
+    await apply(first, '10.2.0.0/24');
+    t.strictSame(problems, ["a Node can't be made to match the config: denied"]);
+  },
+);
 
-void t.test("the nodes' routes follow the ServiceCIDRs", async (t) => {
+void t.test('serviceRoutes adds routes on the nodes for a newly created ServiceCIDR', async (t) => {
   const { api, clock, context } = setUp();
   const routed: unknown[] = [];
   const clusterNetwork = {
@@ -202,7 +208,7 @@ void t.test("the nodes' routes follow the ServiceCIDRs", async (t) => {
 });
 
 void t.test(
-  'the registry keeps its port, says when that is taken, and withdraws its ConfigMap',
+  'the image registry persists its port, reports when the port is in use, and deletes its ConfigMap when it is disabled',
   onOwnMachine(),
   async (t) => {
     const { api, context, problems } = setUp();
@@ -249,7 +255,7 @@ const processes = Object.entries({ s1: 'scheduler', c1: 'controllers', m1: 'brai
   ([name, component]) => ({ name, component }),
 );
 
-void t.test("the store's leader is the member that leads the newest term", async (t) => {
+void t.test('findLeader returns the store member that is the leader in the highest Raft term', async (t) => {
   const timeouts: number[] = [];
   const find = (...endpoints: string[]) => {
     const status = (endpoint: string, { timeoutMs }: { timeoutMs: number }) =>
@@ -273,24 +279,30 @@ void t.test("the store's leader is the member that leads the newest term", async
   t.strictSame(timeouts.slice(0, 3), [3_000, 50, 3_000]);
 });
 
-void t.test("another election counts only if a component's usual one was never used", async (t) => {
-  const election = (name: string, holder: string, state = 'leading', changes: object[] = []) =>
-    ({ name, holder, state, changes, term: name.length }) as unknown as ElectionStatus;
-  const find = (role: LeaderRole, ...all: ElectionStatus[]) =>
-    findLeader(role, { processes, elections: { read: () => Promise.resolve(all) } } as never);
-  const other = election('x', 's1');
-  t.strictSame(await find('scheduler', other, election('kube-scheduler', 's1')), { name: 's1', term: 14 });
-  t.strictSame(await find('scheduler', other, election('kube-scheduler', '', 'vacant')), { name: 's1', term: 1 });
-  t.equal(await find('scheduler', other, election('kube-scheduler', '', 'vacant', [{}])), undefined);
-  t.equal(await find('scheduler', election('kube-scheduler', 's1', 'overdue')), undefined);
-  t.strictSame(await find('controllers', other, election('y', 'c1')), { name: 'c1', term: 1 });
-});
+void t.test(
+  "findLeader falls back to another leader election only if the component's default election has never been used",
+  async (t) => {
+    const election = (name: string, holder: string, state = 'leading', changes: object[] = []) =>
+      ({ name, holder, state, changes, term: name.length }) as unknown as ElectionStatus;
+    const find = (role: LeaderRole, ...all: ElectionStatus[]) =>
+      findLeader(role, { processes, elections: { read: () => Promise.resolve(all) } } as never);
+    const other = election('x', 's1');
+    t.strictSame(await find('scheduler', other, election('kube-scheduler', 's1')), { name: 's1', term: 14 });
+    t.strictSame(await find('scheduler', other, election('kube-scheduler', '', 'vacant')), { name: 's1', term: 1 });
+    t.equal(await find('scheduler', other, election('kube-scheduler', '', 'vacant', [{}])), undefined);
+    t.equal(await find('scheduler', election('kube-scheduler', 's1', 'overdue')), undefined);
+    t.strictSame(await find('controllers', other, election('y', 'c1')), { name: 'c1', term: 1 });
+  },
+);
 
-void t.test("host-gateway leads to one of the machine's addresses, never to loopback, and stays there", async (t) => {
-  const ipv4 = (address: string, internal = false) => ({ address, family: 'IPv4', internal }) as const;
-  const offline = [ipv4('127.0.0.1', true), { address: '2001:db8::1', family: 'IPv6', internal: false } as const];
-  const online = [...offline, ipv4('192.0.2.1'), ipv4('192.0.2.2')];
-  t.equal(chooseMachineAddress(offline, '192.0.2.1'), undefined);
-  t.equal(chooseMachineAddress(online, '192.0.2.2'), '192.0.2.2');
-  t.equal(chooseMachineAddress(online, '192.0.2.9'), '192.0.2.1');
-});
+void t.test(
+  'chooseMachineAddress picks a non-loopback IPv4 address for host-gateway, and keeps the previous address if it still exists',
+  async (t) => {
+    const ipv4 = (address: string, internal = false) => ({ address, family: 'IPv4', internal }) as const;
+    const offline = [ipv4('127.0.0.1', true), { address: '2001:db8::1', family: 'IPv6', internal: false } as const];
+    const online = [...offline, ipv4('192.0.2.1'), ipv4('192.0.2.2')];
+    t.equal(chooseMachineAddress(offline, '192.0.2.1'), undefined);
+    t.equal(chooseMachineAddress(online, '192.0.2.2'), '192.0.2.2');
+    t.equal(chooseMachineAddress(online, '192.0.2.9'), '192.0.2.1');
+  },
+);

@@ -1,4 +1,7 @@
-/** The rule of each field of a config, and changes of a config's size. */
+/**
+ * Tests the validation rule of each field in a cluster config, and changing the number of nodes or store members in a
+ * config.
+ */
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { findUnreachableZone } from '../dist/config/dns-names.js';
@@ -138,67 +141,76 @@ const rules: readonly (readonly [string, string])[] = [
   ['network: { podRange: 10.0.0.0/16, nodeRange: 10.0.1.0/24 }', 'network.nodeRange overlaps podRange 10.0.0.0/16'],
 ];
 
-void t.test('a field is accepted, or rejected with its rule', async (t) => {
-  for (const [text, expected] of rules) t.equal(await problems(text), expected, text);
-  for (const text of ['brain: { members: 9 }', 'apiServers: 0', 'kubelets: 201'])
-    t.match(await problems(text), /^[\w.]+ must be .*, or their number$/, text);
-  t.match(await problems('nodes: 3'), /; the nodes themselves are `kubelets`$/);
-  t.match(await problems('[]'), /^the config must/);
-  t.match(await problems('name: *x'), /^\/etc\/c\.yaml: .*alias/);
-  t.match(await problems('dns: x\nname: 1'), /^dns .*\n\/etc\/c\.yaml:2: name /);
-});
+void t.test(
+  'parseClusterConfig accepts valid field values, and rejects invalid ones with a message that states the rule',
+  async (t) => {
+    for (const [text, expected] of rules) t.equal(await problems(text), expected, text);
+    for (const text of ['brain: { members: 9 }', 'apiServers: 0', 'kubelets: 201'])
+      t.match(await problems(text), /^[\w.]+ must be .*, or their number$/, text);
+    t.match(await problems('nodes: 3'), /; the nodes themselves are `kubelets`$/);
+    t.match(await problems('[]'), /^the config must/);
+    t.match(await problems('name: *x'), /^\/etc\/c\.yaml: .*alias/);
+    t.match(await problems('dns: x\nname: 1'), /^dns .*\n\/etc\/c\.yaml:2: name /);
+  },
+);
 
-void t.test("paths start at the config's directory, and taints may be written as for kubectl", async (t) => {
-  t.hasStrict(
-    parse(
-      `{ admissionConfig: a, schedulerConfig: b, initialObjects: c, manifests: d, images: { registries: e }, ${node('taints: ["gpu=yes:NoSchedule", { key: b, effect: NoExecute }]')} }`,
-    ),
-    {
-      name: 'c',
-      admissionConfig: '/etc/a',
-      schedulerConfig: '/etc/b',
-      initialObjects: '/etc/c',
-      manifests: '/etc/d',
-      images: { registries: '/etc/e', fallback: false },
-      kubelets: [
-        {
-          taints: [
-            { key: 'gpu', value: 'yes', effect: 'NoSchedule' },
-            { key: 'b', value: '', effect: 'NoExecute' },
-          ],
-        },
-      ],
-    },
-  );
-  t.equal(parseClusterConfig('', 'a.yaml.b.yml').name, 'a.yaml.b');
-});
+void t.test(
+  "parseClusterConfig resolves paths relative to the config's directory, and accepts taints in kubectl syntax",
+  async (t) => {
+    t.hasStrict(
+      parse(
+        `{ admissionConfig: a, schedulerConfig: b, initialObjects: c, manifests: d, images: { registries: e }, ${node('taints: ["gpu=yes:NoSchedule", { key: b, effect: NoExecute }]')} }`,
+      ),
+      {
+        name: 'c',
+        admissionConfig: '/etc/a',
+        schedulerConfig: '/etc/b',
+        initialObjects: '/etc/c',
+        manifests: '/etc/d',
+        images: { registries: '/etc/e', fallback: false },
+        kubelets: [
+          {
+            taints: [
+              { key: 'gpu', value: 'yes', effect: 'NoSchedule' },
+              { key: 'b', value: '', effect: 'NoExecute' },
+            ],
+          },
+        ],
+      },
+    );
+    t.equal(parseClusterConfig('', 'a.yaml.b.yml').name, 'a.yaml.b');
+  },
+);
 
-void t.test('a resized config keeps its first entries, and further ones get free names', async (t) => {
-  const config = parse('kubelets: [{ name: node-3, port: 1 }, { name: b }]');
-  const added = (name: string) => ({ name, port: 0, labels: {}, taints: [] });
-  t.strictSame(withSize(config, {}), config);
-  t.strictSame(withSize(config, { nodes: 1 }).kubelets, config.kubelets.slice(0, 1));
-  const { kubelets, brain } = withSize({ ...config, ports: 'fixed' }, { nodes: 3, members: 3 });
-  t.strictSame(
-    [kubelets.slice(2), brain.members.slice(2)],
-    [[added('node-4')], [{ name: 'brain-3', clientPort: 0, peerPort: 0 }]],
-  );
-  t.strictSame(
-    withNodes(config, [added('b'), added('c')]).kubelets.map(({ name }) => name),
-    ['node-3', 'b', 'c'],
-  );
-  t.match(
-    await describeFailure(() => withSize(config, { members: 2 })),
-    /^CONFIG_INVALID: brain\.members must be an odd/,
-  );
-  const full = withNodes(parse('kubelets: 199'), [added('x')]);
-  t.equal(
-    await describeFailure(() => withNodes(full, [added('y')])),
-    'CONFIG_INVALID: a local cluster has at most 200 nodes',
-  );
-});
+void t.test(
+  'resizing a cluster config keeps its first nodes and members, and gives unused names to the added ones',
+  async (t) => {
+    const config = parse('kubelets: [{ name: node-3, port: 1 }, { name: b }]');
+    const added = (name: string) => ({ name, port: 0, labels: {}, taints: [] });
+    t.strictSame(withSize(config, {}), config);
+    t.strictSame(withSize(config, { nodes: 1 }).kubelets, config.kubelets.slice(0, 1));
+    const { kubelets, brain } = withSize({ ...config, ports: 'fixed' }, { nodes: 3, members: 3 });
+    t.strictSame(
+      [kubelets.slice(2), brain.members.slice(2)],
+      [[added('node-4')], [{ name: 'brain-3', clientPort: 0, peerPort: 0 }]],
+    );
+    t.strictSame(
+      withNodes(config, [added('b'), added('c')]).kubelets.map(({ name }) => name),
+      ['node-3', 'b', 'c'],
+    );
+    t.match(
+      await describeFailure(() => withSize(config, { members: 2 })),
+      /^CONFIG_INVALID: brain\.members must be an odd/,
+    );
+    const full = withNodes(parse('kubelets: 199'), [added('x')]);
+    t.equal(
+      await describeFailure(() => withNodes(full, [added('y')])),
+      'CONFIG_INVALID: a local cluster has at most 200 nodes',
+    );
+  },
+);
 
-t.test('a zone whose server is inside the cluster is a problem', async (t) => {
+t.test('findUnreachableZone reports a forwarded DNS zone whose server address is inside the cluster', async (t) => {
   const problem = (server: string) =>
     findUnreachableZone({ zones: { consul: ['10.0.0.53', server] } }, ['10.96.0.0/16']);
   t.match(problem('10.96.0.7:8600'), 'inside the cluster for consul');

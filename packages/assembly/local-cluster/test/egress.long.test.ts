@@ -1,6 +1,7 @@
 /**
- * The pods' egress with each provider, and their DNS. The file starts itself again in a user, mount and network
- * namespace, which stands for a machine and needs no root. Two nodes stand for two pods.
+ * Tests pod egress with each egress provider, and DNS resolution for pods. The file re-executes itself in new user,
+ * mount and network namespaces, which simulate a machine without needing root. The network namespaces of two nodes
+ * stand in for two pods.
  */
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';
@@ -53,7 +54,11 @@ route add unreachable 203.0.113.0/24
 route add unreachable 2001:db8:2::/64
 `;
 
-/** Arguments: host, number of sockets, sizes of the datagrams that each sends. A connected socket takes answers from its target alone. */
+/**
+ * A script that sends UDP datagrams and prints whether each was echoed. Its arguments are the host, the number of
+ * sockets, and the sizes of the datagrams that each socket sends. The sockets are connected, so they accept replies
+ * only from the target address.
+ */
 const askByUdp = `
 const [host, sockets, ...sizes] = process.argv.slice(1);
 (async () => {
@@ -69,13 +74,19 @@ const [host, sockets, ...sizes] = process.argv.slice(1);
   }
 })();`;
 
-/** Arguments: `tcp/HOST/PORT` or `udp/HOST/PORT`. Prints the answer or the error of each. */
+/**
+ * A Bash script that connects to each argument (`tcp/HOST/PORT` or `udp/HOST/PORT`) and prints the response or the
+ * error.
+ */
 const probe = `
 for at; do
   { exec 3<>/dev/$at && { [[ $at = tcp* ]] || echo >&3; } && head -n 1 <&3; } 2>&1 | sed -n '1s/.*: //; 1p'
 done`;
 
-/** Opens 30 connections and UDP flows, sends a datagram of many fragments, prints how many connections are open, and runs its arguments meanwhile. */
+/**
+ * A Bash script that opens 30 TCP connections and 30 UDP flows, sends a heavily fragmented datagram, and prints how
+ * many connections are open. It then runs its arguments as a command while the connections stay open.
+ */
 const hold = `
 exec {udp}>/dev/udp/${hosts[0]}/${port + 1}
 echo >&$udp
@@ -87,7 +98,10 @@ head -c 60000 /dev/urandom | dd bs=60000 iflag=fullblock status=none >&$udp
 echo $open
 "$@"`;
 
-/** Datagrams that no ordinary socket sends: to addresses that mean the loopback, and to port 0. Numbers: IPPROTO_RAW; IPV6_CHECKSUM. */
+/**
+ * A Perl script that sends forged datagrams through raw sockets, to addresses that are aliases for loopback and to port
+ * 0. In the script, 255 is IPPROTO_RAW and 7 is IPV6_CHECKSUM.
+ */
 const sendForged = `
 use Socket qw(:DEFAULT inet_pton);
 socket(my $four, PF_INET, SOCK_RAW, 255) or die $!;
@@ -99,7 +113,11 @@ socket(my $six, PF_INET6, SOCK_RAW, 17) or die $!;
 setsockopt($six, 41, 7, 6) or die $!;
 send $six, pack('n4 a', 999, ${port}, 9, 0, 'x'), 0, pack_sockaddr_in6(0, inet_pton(AF_INET6, '::ffff:127.0.0.1')) or die $!;`;
 
-/** Servers at all addresses of the machine, its loopback too. Those at the next port never answer. @returns the port of the sender of each datagram */
+/**
+ * Starts TCP and UDP servers on `port` at all addresses of the machine, including loopback, and servers on `port + 1`
+ * that never respond.
+ * @returns a list to which the source port of each datagram received on `port` is appended
+ */
 async function startServers(test: Test): Promise<number[]> {
   const senders: number[] = [];
   const udp = createSocket('udp6').bind(port);
@@ -144,7 +162,7 @@ type Namespaces = Awaited<ReturnType<typeof openNamespaces>>;
 const probing = (...targets: string[]): string[] => ['bash', '--norc', '-c', probe, 'bash', ...targets];
 const openPort = `tcp/${hosts[0]}/${port}`;
 
-/** The children of this process whose command line matches. */
+/** Returns the PIDs of the child processes whose command line matches the pattern. */
 function childrenLike(pattern: string): number[] {
   const { stdout } = spawnSync('pgrep', ['--parent', String(process.pid), '--full', pattern], { encoding: 'utf8' });
   return stdout.split('\n').filter(Boolean).map(Number);
@@ -155,44 +173,47 @@ async function testProvider(t: Test, name: EgressProviderName, cluster: Namespac
   const egress = await start(t, { candidates: [name] });
   const askUdp = (...args: string[]): Promise<string> => inside(process.execPath, '-e', askByUdp, ...args);
 
-  await t.test('a connection succeeds or fails as on the machine', async (t) => {
-    // pasta passes on no other error.
-    if (name === 'pasta')
-      return void t.equal(await inside(...probing(openPort, `tcp/${hosts[0]}/5432`)), 'open\nConnection refused');
-    const targets = [
-      ...hosts.flatMap((host) => [`tcp/${host}/${port}`, `tcp/${host}/5432`, `udp/${host}/5432`]),
-      ...['198.51.100.1', '203.0.113.1', '2001:db8:1::1', '2001:db8:2::1'].map((host) => `tcp/${host}/80`),
-    ];
-    const [file = '', ...args] = probing(...targets);
-    const onMachine = await run(file, ...args);
-    t.equal(new Set(onMachine.split('\n')).size, 4, onMachine);
-    t.equal(await inside(file, ...args), onMachine);
-  });
+  await t.test(
+    'a connection from a pod succeeds, or fails with the same error, as it does from the host',
+    async (t) => {
+      // The only connection error that pasta propagates is "Connection refused".
+      if (name === 'pasta')
+        return void t.equal(await inside(...probing(openPort, `tcp/${hosts[0]}/5432`)), 'open\nConnection refused');
+      const targets = [
+        ...hosts.flatMap((host) => [`tcp/${host}/${port}`, `tcp/${host}/5432`, `udp/${host}/5432`]),
+        ...['198.51.100.1', '203.0.113.1', '2001:db8:1::1', '2001:db8:2::1'].map((host) => `tcp/${host}/80`),
+      ];
+      const [file = '', ...args] = probing(...targets);
+      const onMachine = await run(file, ...args);
+      t.equal(new Set(onMachine.split('\n')).size, 4, onMachine);
+      t.equal(await inside(file, ...args), onMachine);
+    },
+  );
 
-  // slirp4netns lets this connection time out.
+  // Only the built-in proxy is checked, because with slirp4netns a connection to a host that is down simply times out.
   if (name === 'built-in') {
     writeFileSync('/proc/sys/net/ipv4/neigh/lan/retrans_time_ms', '50');
     t.equal(await inside(...probing('tcp/192.0.2.9/80')), 'No route to host', 'a host on the LAN is down');
   }
 
-  await t.test('one flow carries datagrams of any size', async (t) => {
+  await t.test('a single outgoing UDP flow carries datagrams of any size', async (t) => {
     for (const host of hosts) {
       senders.length = 0;
-      // pasta carries no fragments.
+      // pasta does not forward IP fragments, so its largest datagram must fit in one packet.
       const largest = name === 'pasta' ? '1400' : '65507';
       t.equal(await askUdp(host, '1', '0', '100', largest), 'true\ntrue\ntrue');
       t.equal(new Set(senders).size, 1);
     }
   });
 
-  await t.test('forged datagrams do not reach the loopback of the machine', async (t) => {
+  await t.test("forged datagrams from a pod do not reach the host's loopback interface", async (t) => {
     senders.length = 0;
     await inside('perl', '-e', sendForged);
     for (const host of hosts) await inside(...probing(`udp/${host}/${port}`));
     t.equal(senders.length, 2);
   });
 
-  await t.test('a pod at its limits leaves another one its egress', async (t) => {
+  await t.test('a pod that has reached its connection limits does not block the egress of another pod', async (t) => {
     const onSecond = (...argv: string[]): Promise<string> => run('nsenter', ...enter('two'), ...argv);
     const other = ['nsenter', ...enter('one'), ...probing(openPort, `udp/${hosts[0]}/${port}`)];
     t.equal(await onSecond('bash', '--norc', '-c', hold, 'bash', ...other), `${limits.connections}\nopen`);
@@ -202,7 +223,7 @@ async function testProvider(t: Test, name: EgressProviderName, cluster: Namespac
   });
 
   const command = { 'built-in': 'IPv4 packets', pasta: 'pas(ta|st)', slirp4netns: name }[name];
-  await t.test('it is restarted when it dies, and ends when it is closed', async (t) => {
+  await t.test('the egress provider is restarted after it is killed, and exits when egress is closed', async (t) => {
     const [pid] = childrenLike(command);
     if (pid === undefined) throw new Error('the provider does not run');
     process.kill(pid, 'SIGKILL');
@@ -213,7 +234,10 @@ async function testProvider(t: Test, name: EgressProviderName, cluster: Namespac
   });
 }
 
-/** Answers every question with one address, or not at all. */
+/**
+ * Starts a fake DNS server that answers every query with the address `answer`, or never responds if `answer` is
+ * undefined.
+ */
 async function startNameServer(t: Test, host: string, answer?: string): Promise<void> {
   const socket = createSocket('udp4').bind(53, host);
   socket.on('message', (question, from) => {
@@ -252,33 +276,38 @@ const needs = (program: string) => ({ skip: !isInstalled(program) && `needs ${pr
 
 async function check(t: Test): Promise<void> {
   execFileSync('ip', ['-batch', '-'], { env, input: machineSetup });
-  // As systemd does.
+  // The root mount is made shared, as it is on a machine that runs systemd.
   await run('sh', '-ec', 'mount -t tmpfs none /dev/shm; mount --make-rshared /');
   const mounts = readFileSync('/proc/self/mountinfo', 'utf8');
   const senders = await startServers(t);
-  // All providers use the same namespaces, as the owners of kept ones do.
+  // All providers reuse the same namespaces, just as successive runs of a cluster reuse namespaces that were kept.
   const cluster = await openNamespaces(t);
   const { inside, start } = cluster;
 
-  await t.test('slirp4netns', needs('slirp4netns'), (t) => testProvider(t, 'slirp4netns', cluster, senders));
-  await t.test('the built-in proxy', (t) => testProvider(t, 'built-in', cluster, senders));
-  await t.test('pasta', needs('pasta'), (t) => testProvider(t, 'pasta', cluster, senders));
+  await t.test('pod egress works through slirp4netns', needs('slirp4netns'), (t) =>
+    testProvider(t, 'slirp4netns', cluster, senders),
+  );
+  await t.test('pod egress works through the built-in proxy', (t) => testProvider(t, 'built-in', cluster, senders));
+  await t.test('pod egress works through pasta', needs('pasta'), (t) => testProvider(t, 'pasta', cluster, senders));
   t.equal(readFileSync('/proc/self/mountinfo', 'utf8'), mounts, "no provider has changed the machine's mounts");
 
-  await t.test('the built-in proxy ends silent flows, and the oldest of a pod that has too many', async (t) => {
-    const clock = createManualClock();
-    await start(t, { candidates: ['built-in'], clock });
-    t.notMatch(await inside(process.execPath, '-e', askByUdp, hosts[0], '30', '8'), 'false');
-    // Each flow has one timer.
-    t.equal(clock.pending, limits.udpFlows);
-    await clock.advance(120_000);
-    t.equal(clock.pending, 0);
-  });
+  await t.test(
+    'the built-in egress proxy expires idle UDP flows, and closes the oldest flows of a pod that exceeds its limit',
+    async (t) => {
+      const clock = createManualClock();
+      await start(t, { candidates: ['built-in'], clock });
+      t.notMatch(await inside(process.execPath, '-e', askByUdp, hosts[0], '30', '8'), 'false');
+      // Each UDP flow has one idle timer, so the number of pending timers is the number of open flows.
+      t.equal(clock.pending, limits.udpFlows);
+      await clock.advance(120_000);
+      t.equal(clock.pending, 0);
+    },
+  );
 
-  await t.test('pods resolve what the machine resolves', needs('dig'), (t) => testDns(t, cluster));
+  await t.test('pods resolve the same DNS names as their host', needs('dig'), (t) => testDns(t, cluster));
 }
 
-const name = 'pods reach what their machine reaches';
+const name = 'pods can reach the same destinations as their host';
 const machine = ['--user', '--map-root-user', '--net', '--mount'];
 if (process.argv[2] === 'inside') await t.test(name, check);
 else {

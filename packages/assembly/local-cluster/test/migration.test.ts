@@ -1,4 +1,7 @@
-/** A cluster of an older version moves to another file system, and loses nothing if the move is interrupted. */
+/**
+ * Tests migrating the state of a cluster from an older version, also to another file system. An interrupted migration
+ * must not lose data.
+ */
 import { spawnSync } from 'node:child_process';
 import {
   existsSync,
@@ -55,13 +58,16 @@ async function setUp(t: Test, disk: string) {
   return { project, original, target, rows, migrate, checkMoved };
 }
 
-await t.test('within a file system, nothing is copied', async (t) => {
-  const { migrate, checkMoved } = await setUp(t, tmpdir());
-  await migrate((_, step) => t.fail(step));
-  checkMoved('old');
-});
+await t.test(
+  'migrateClusters moves a state directory without copying it if the target is on the same file system',
+  async (t) => {
+    const { migrate, checkMoved } = await setUp(t, tmpdir());
+    await migrate((_, step) => t.fail(step));
+    checkMoved('old');
+  },
+);
 
-await t.test('a running cluster is not moved', async (t) => {
+await t.test('migrationObstacle prevents the migration of a running cluster', async (t) => {
   const { original } = await setUp(t, tmpdir());
   t.equal(migrationObstacle(original), undefined);
   const { pid } = process;
@@ -70,28 +76,37 @@ await t.test('a running cluster is not moved', async (t) => {
 });
 
 for (const step of ['copy', 'verify', 'retire', 'commit', 'remove']) {
-  await t.test(`a migration that is killed before its step "${step}" is completed by the next`, { skip }, async (t) => {
-    const { project, original, rows, migrate, checkMoved } = await setUp(t, otherDisk);
-    const program = `
+  await t.test(
+    `a state migration that is killed before its "${step}" step is completed by the next migration`,
+    { skip },
+    async (t) => {
+      const { project, original, rows, migrate, checkMoved } = await setUp(t, otherDisk);
+      const program = `
       import { migrateClusters } from '${new URL('../dist/project/migration.js', import.meta.url).href}';
       const [project, original, fatal] = JSON.parse(process.argv[1]);
       const onStep = (_, step) => step === fatal && process.kill(process.pid, 'SIGKILL');
       await migrateClusters(project, [original], { signal: new AbortController().signal, onStep });`;
-    const args = ['--input-type=module', '-e', program, JSON.stringify([project, original, step])];
-    t.has(spawnSync(process.execPath, args, { encoding: 'utf8' }), { signal: 'SIGKILL', stderr: '' });
-    // As long as the original is in its place, an older version can run it again.
-    const hasRunAgain = existsSync(rows);
-    if (hasRunAgain) writeFileSync(rows, 'new');
-    await migrate();
-    checkMoved(hasRunAgain ? 'new' : 'old');
-  });
+      const args = ['--input-type=module', '-e', program, JSON.stringify([project, original, step])];
+      t.has(spawnSync(process.execPath, args, { encoding: 'utf8' }), { signal: 'SIGKILL', stderr: '' });
+      // As long as the original directory is still in place, an older version could run the cluster again and change its
+      // data.
+      const hasRunAgain = existsSync(rows);
+      if (hasRunAgain) writeFileSync(rows, 'new');
+      await migrate();
+      checkMoved(hasRunAgain ? 'new' : 'old');
+    },
+  );
 }
 
-await t.test('a copy that differs is discarded, and the original stays', { skip }, async (t) => {
-  const { target, rows, migrate, checkMoved } = await setUp(t, otherDisk);
-  const changing = migrate((_, step) => (step === 'verify' ? writeFileSync(rows, 'new') : undefined));
-  await t.rejects(changing, { code: 'MIGRATION_FAILED', message: /the copy differs from the original/ });
-  t.same([existsSync(rows), existsSync(target.root)], [true, false]);
-  await migrate();
-  checkMoved('new');
-});
+await t.test(
+  'migrateClusters discards a copy that differs from the original, and keeps the original',
+  { skip },
+  async (t) => {
+    const { target, rows, migrate, checkMoved } = await setUp(t, otherDisk);
+    const changing = migrate((_, step) => (step === 'verify' ? writeFileSync(rows, 'new') : undefined));
+    await t.rejects(changing, { code: 'MIGRATION_FAILED', message: /the copy differs from the original/ });
+    t.same([existsSync(rows), existsSync(target.root)], [true, false]);
+    await migrate();
+    checkMoved('new');
+  },
+);

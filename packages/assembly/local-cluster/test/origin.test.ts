@@ -1,4 +1,4 @@
-/** State directories that were copied, moved or linked. */
+/** Tests the detection of state directories that were copied, moved or symlinked. */
 import {
   cpSync,
   linkSync,
@@ -36,22 +36,25 @@ function marked(t: Test) {
   return { base, first, second };
 }
 
-await t.test('a snapshot is a copy until it is marked, although it has the same inode', async (t) => {
-  const { first, second } = marked(t);
-  mkdirSync(second.root);
-  linkSync(first.origin, second.origin);
-  t.same([first, second].map(isCopy), [false, true]);
-  markAsOriginal(second);
-  t.same([first, second].map(isCopy), [false, false]);
-});
+await t.test(
+  'isCopy treats a file system snapshot as a copy, despite its identical inode, until it is marked as an original',
+  async (t) => {
+    const { first, second } = marked(t);
+    mkdirSync(second.root);
+    linkSync(first.origin, second.origin);
+    t.same([first, second].map(isCopy), [false, true]);
+    markAsOriginal(second);
+    t.same([first, second].map(isCopy), [false, false]);
+  },
+);
 
-await t.test('a mark without a path stays valid', async (t) => {
+await t.test('isCopy accepts an origin marker that does not contain a path', async (t) => {
   const { first } = marked(t);
   writeFileSync(first.origin, readFileSync(first.origin, 'utf8').replace(/\n.*/, ''));
   t.notOk(isCopy(first));
 });
 
-await t.test('a move is noticed although a copy takes the old path', async (t) => {
+await t.test('failWhenMoved detects a moved state directory even if a copy is put at the old path', async (t) => {
   const { first, second } = marked(t);
   const watching = failWhenMoved(first, systemClock, new AbortController().signal);
   renameSync(first.root, second.root);
@@ -60,25 +63,35 @@ await t.test('a move is noticed although a copy takes the old path', async (t) =
   await t.rejects(watching, { code: 'STATE_MOVED' });
 });
 
-await t.test('a symlink is not a copy, and is destroyed with its target', async (t) => {
-  const { base, first, second } = marked(t);
-  symlinkSync(first.root, second.root);
-  t.notOk(isCopy(second));
-  await destroyState(second, systemClock);
-  t.same(readdirSync(base), []);
-});
+await t.test(
+  'a symlink to a state directory is not treated as a copy, and destroyState removes both the link and its target',
+  async (t) => {
+    const { base, first, second } = marked(t);
+    symlinkSync(first.root, second.root);
+    t.notOk(isCopy(second));
+    await destroyState(second, systemClock);
+    t.same(readdirSync(base), []);
+  },
+);
 
-void t.test('a running cluster is found after a rename, although its old path exists again', (t) => {
-  const base = mkdtempSync(join(tmpdir(), 'flotilla-running-'));
-  t.teardown(() => rmSync(base, { recursive: true }));
-  const [old, moved, copy] = [stateDirectory('old', base), stateDirectory('moved', base), stateDirectory('copy', base)];
-  const { pid } = process;
-  mkdirSync(old.root);
-  writeRunning(old.running, { pid, identity: processIdentity(pid), kubeconfig: old.kubeconfig } as RunningCluster);
-  cpSync(old.root, copy.root, { recursive: true });
-  renameSync(old.root, moved.root);
-  mkdirSync(old.root);
-  t.equal(readRunning(moved.running)?.pid, pid);
-  t.equal(readRunning(copy.running), undefined);
-  t.end();
-});
+void t.test(
+  'readRunning finds a running cluster after its state directory is renamed, even if the old path is recreated',
+  (t) => {
+    const base = mkdtempSync(join(tmpdir(), 'flotilla-running-'));
+    t.teardown(() => rmSync(base, { recursive: true }));
+    const [old, moved, copy] = [
+      stateDirectory('old', base),
+      stateDirectory('moved', base),
+      stateDirectory('copy', base),
+    ];
+    const { pid } = process;
+    mkdirSync(old.root);
+    writeRunning(old.running, { pid, identity: processIdentity(pid), kubeconfig: old.kubeconfig } as RunningCluster);
+    cpSync(old.root, copy.root, { recursive: true });
+    renameSync(old.root, moved.root);
+    mkdirSync(old.root);
+    t.equal(readRunning(moved.running)?.pid, pid);
+    t.equal(readRunning(copy.running), undefined);
+    t.end();
+  },
+);

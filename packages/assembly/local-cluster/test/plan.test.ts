@@ -1,3 +1,4 @@
+/** Tests how the config of a local cluster is turned into a plan of components and their options. */
 import {
   type CatalogEntry,
   type ComponentPlan,
@@ -34,7 +35,7 @@ const planned = planComponents(specs['up with processes'], localCatalog);
 const daemonsOf = (plans: readonly ComponentPlan[]): readonly string[] =>
   plans.filter(({ isDaemon }) => isDaemon).map(({ kind, name }) => `${kind} ${name}`);
 
-/** The options that a daemon sees in a process of its own. */
+/** Returns the options that the named daemon receives when it runs in a separate process. */
 async function optionsOf(plans: readonly ComponentPlan[], name: string): Promise<Readonly<Record<string, unknown>>> {
   const plan = plans.find((one) => one.name === name);
   const component = plan && (await loadComponent(localCatalog, plan.kind));
@@ -42,12 +43,12 @@ async function optionsOf(plans: readonly ComponentPlan[], name: string): Promise
   return daemonOptions(component, { ...plan, options: JSON.parse(JSON.stringify(plan.options)) as object }, {});
 }
 
-void t.test('only a component with one replica is told that it is the sole one', async (t) => {
+void t.test('the plan sets leader-elect-sole-replica only for a component that has a single replica', async (t) => {
   t.match(await optionsOf(planned, 'controllers-1'), { 'leader-elect-sole-replica': true });
   t.match(await optionsOf(planned, 'scheduler-1'), { 'leader-elect-sole-replica': false });
 });
 
-void t.test('a config becomes a process for each daemon, and a proxy for each kubelet', (t) => {
+void t.test('planComponents plans a process for each daemon in the config, and a proxy for each kubelet', (t) => {
   t.same(daemonsOf(planned), [
     'brain b1',
     'apiserver a1',
@@ -67,7 +68,7 @@ void t.test('a config becomes a process for each daemon, and a proxy for each ku
   t.end();
 });
 
-void t.test('a machine gets only its own components', (t) => {
+void t.test('planComponents returns only the components of the requested machine', (t) => {
   const of = (machine: string) =>
     daemonsOf(planComponents(specs['up with processes'], localCatalog, { machines: [machine] }));
   t.same(of('n2'), ['kubelet n2', 'proxy n2-proxy']);
@@ -76,20 +77,23 @@ void t.test('a machine gets only its own components', (t) => {
 });
 
 for (const [title, spec] of Object.entries(specs)) {
-  void t.test(`${title}: names are unique, dependencies exist, and each daemon takes its options`, async (t) => {
-    const plans = planComponents(spec, localCatalog);
-    t.equal(new Set(plans.map(({ name }) => name)).size, plans.length);
-    const kinds = new Set(
-      [...localCatalog.entries, standardComponents.tokens, standardComponents.memoryBrain].map(({ kind }) => kind),
-    );
-    t.same(
-      plans.flatMap(({ waitsFor, uses }) => [...waitsFor, ...uses]).filter((kind) => !kinds.has(kind)),
-      [],
-    );
-    for (const { name } of plans.filter(({ isDaemon }) => isDaemon)) await t.resolves(optionsOf(plans, name), name);
-  });
+  void t.test(
+    `${title}: planned components have unique names and known dependencies, and each daemon accepts its options`,
+    async (t) => {
+      const plans = planComponents(spec, localCatalog);
+      t.equal(new Set(plans.map(({ name }) => name)).size, plans.length);
+      const kinds = new Set(
+        [...localCatalog.entries, standardComponents.tokens, standardComponents.memoryBrain].map(({ kind }) => kind),
+      );
+      t.same(
+        plans.flatMap(({ waitsFor, uses }) => [...waitsFor, ...uses]).filter((kind) => !kinds.has(kind)),
+        [],
+      );
+      for (const { name } of plans.filter(({ isDaemon }) => isDaemon)) await t.resolves(optionsOf(plans, name), name);
+    },
+  );
 
-  void t.test(`${title}: one more entry in the catalog adds a component and its credentials`, (t) => {
+  void t.test(`${title}: adding a catalog entry adds its component and its credentials to the plan`, (t) => {
     const identity = { id: 'auditor', user: 'system:auditor' };
     const auditor: CatalogEntry = {
       kind: 'auditor',
@@ -106,17 +110,17 @@ for (const [title, spec] of Object.entries(specs)) {
   });
 }
 
-void t.test('each node has a range of its own', async (t) => {
+void t.test('the plan gives each node its own pod CIDR', async (t) => {
   t.equal((await optionsOf(planned, 'n1'))['pod-cidr'], '127.40.0.0/24');
   t.equal((await optionsOf(planned, 'n2'))['pod-cidr'], '127.40.1.0/24');
 });
 
-void t.test('a comma in a path is not a list separator', async (t) => {
+void t.test("a comma in the state directory's path is not treated as a list separator in daemon options", async (t) => {
   t.strictSame((await optionsOf(planned, 'a1'))['service-account-key-file'], [`${stateDirectory}/pki/sa.pub`]);
 });
 
 void t.test(
-  'members require client certificates and API servers have one, unless the config says otherwise',
+  'store members require client certificates, and API servers connect with TLS, unless the config sets brain.tls to false',
   async (t) => {
     const pki = `${stateDirectory}/pki/store`;
     t.hasStrict(await optionsOf(planned, 'b1'), {
@@ -136,15 +140,18 @@ void t.test(
   },
 );
 
-void t.test("the config's flags reach each API server, with its name in them, and override the plan", async (t) => {
-  const flags =
-    "['--audit-log-path=/logs/{name}.log', --default-not-ready-toleration-seconds=7, --service-account-issuer=x]";
-  const plans = planComponents(specOf(`${source}apiServerFlags: ${flags}`), localCatalog);
-  t.hasStrict(await optionsOf(plans, 'a1'), { 'audit-log-path': '/logs/a1.log', 'secure-port': 4 });
-  t.hasStrict(await optionsOf(plans, 'a2'), {
-    'audit-log-path': '/logs/a2.log',
-    'default-not-ready-toleration-seconds': 7,
-    'service-account-issuer': ['https://kubernetes.default.svc.cluster.local', 'x'],
-  });
-  t.throws(() => specOf(`${source}apiServerFlags: [audit]`), /apiServerFlags\[0\] must be a flag/);
-});
+void t.test(
+  'apiServerFlags are passed to each API server with {name} substituted, and override the planned options',
+  async (t) => {
+    const flags =
+      "['--audit-log-path=/logs/{name}.log', --default-not-ready-toleration-seconds=7, --service-account-issuer=x]";
+    const plans = planComponents(specOf(`${source}apiServerFlags: ${flags}`), localCatalog);
+    t.hasStrict(await optionsOf(plans, 'a1'), { 'audit-log-path': '/logs/a1.log', 'secure-port': 4 });
+    t.hasStrict(await optionsOf(plans, 'a2'), {
+      'audit-log-path': '/logs/a2.log',
+      'default-not-ready-toleration-seconds': 7,
+      'service-account-issuer': ['https://kubernetes.default.svc.cluster.local', 'x'],
+    });
+    t.throws(() => specOf(`${source}apiServerFlags: [audit]`), /apiServerFlags\[0\] must be a flag/);
+  },
+);

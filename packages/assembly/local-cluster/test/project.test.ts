@@ -1,4 +1,7 @@
-/** How a project finds its clusters, whatever has happened to its directory and to its pointer. */
+/**
+ * Tests how a project directory finds its clusters after the directory was renamed or copied, or its pointer file
+ * (which holds the project ID) was lost or tampered with.
+ */
 import { execFileSync } from 'node:child_process';
 import {
   mkdirSync,
@@ -34,28 +37,64 @@ const [own, gone, other] = [record('own', '/here'), record('gone', '/gone'), rec
 const empty = record('empty', '/here', { hasState: false });
 
 const cases: readonly (readonly [title: string, facts: Partial<ProjectFacts>, outcome: string])[] = [
-  ['a directory without a pointer or a record is new', { projects: [gone, other] }, 'new'],
-  ['a record of the path counts without a pointer', { projects: [own] }, 'own own'],
   [
-    'a record of the path counts against a damaged pointer',
+    'matchProject treats a directory with no pointer file and no project record as a new project',
+    { projects: [gone, other] },
+    'new',
+  ],
+  ['matchProject finds a project by its recorded path if the pointer file is missing', { projects: [own] }, 'own own'],
+  [
+    'matchProject finds a project by its recorded path if the pointer file is damaged',
     { projects: [own], pointer: { type: 'damaged' } },
     'own own',
   ],
-  ['a pointer cannot redirect a project to another', { projects: [other, own], pointer: to('other') }, 'own own'],
-  ['a pointer cannot redirect a project to an orphan', { projects: [gone, own], pointer: to('gone') }, 'own own'],
-  ['a pointer to a project that is gone means a rename', { projects: [gone], pointer: to('gone') }, 'renamed gone'],
-  ['a pointer to a project that exists means a copy', { projects: [other], pointer: to('other') }, 'copied other'],
-  ['a pointer to nothing is a conflict', { projects: [other], pointer: to('foreign') }, 'unknown'],
-  ['a damaged pointer without a record is a conflict', { pointer: { type: 'damaged' } }, 'unknown'],
   [
-    'a renamed directory that has lost its pointer is recognized',
+    'matchProject prefers the recorded path to a pointer file that refers to another project',
+    { projects: [other, own], pointer: to('other') },
+    'own own',
+  ],
+  [
+    'matchProject prefers the recorded path to a pointer file that refers to an orphaned project',
+    { projects: [gone, own], pointer: to('gone') },
+    'own own',
+  ],
+  [
+    'matchProject detects a rename if the pointer file refers to a project whose directory no longer exists',
+    { projects: [gone], pointer: to('gone') },
+    'renamed gone',
+  ],
+  [
+    'matchProject detects a copy if the pointer file refers to a project whose directory still exists',
+    { projects: [other], pointer: to('other') },
+    'copied other',
+  ],
+  [
+    'matchProject reports an unknown project if the pointer file refers to an ID that has no record',
+    { projects: [other], pointer: to('foreign') },
+    'unknown',
+  ],
+  [
+    'matchProject reports an unknown project if the pointer file is damaged and the path has no record',
+    { pointer: { type: 'damaged' } },
+    'unknown',
+  ],
+  [
+    'matchProject recognizes a renamed directory by its fingerprint if the pointer file is missing',
     { projects: [{ ...gone, fingerprint: '7@1' }], fingerprint: '7@1' },
     'unmarked gone',
   ],
-  ['the record of a failed first start is used again', { projects: [empty], pointer: to('empty') }, 'own empty'],
-  ['a record without state does not hide a rename', { projects: [empty, gone], pointer: to('gone') }, 'renamed gone'],
   [
-    'a copy of a project without clusters is new',
+    'matchProject reuses the project record that a failed first start left behind',
+    { projects: [empty], pointer: to('empty') },
+    'own empty',
+  ],
+  [
+    'matchProject detects a rename even if the new path has a project record without any state',
+    { projects: [empty, gone], pointer: to('gone') },
+    'renamed gone',
+  ],
+  [
+    'matchProject treats a copy of a project that has no clusters as a new project',
     { projects: [{ ...other, hasState: false }], pointer: to('other') },
     'new',
   ],
@@ -101,7 +140,7 @@ const replacements: Readonly<Record<string, (file: string, outside: string) => u
 };
 
 for (const [what, replace] of Object.entries(replacements)) {
-  await t.test(`a pointer that was replaced by ${what} is ignored and repaired`, async (t) => {
+  await t.test(`a project's pointer file that was replaced by ${what} is ignored and then repaired`, async (t) => {
     const { path, outside, id, state, roots } = await setUp(t);
     writeFileSync(join(outside, 'project-id'), '0123456789abcdef');
     rmSync(pointerFile(path));
@@ -114,7 +153,7 @@ for (const [what, replace] of Object.entries(replacements)) {
   });
 }
 
-await t.test('nothing is written through a symlink in the place of .flotilla', async (t) => {
+await t.test('writePointer refuses to write through a .flotilla directory that is a symlink', async (t) => {
   const { path, outside, id, state, roots } = await setUp(t);
   rmSync(dirname(pointerFile(path)), { recursive: true });
   symlinkSync(outside, dirname(pointerFile(path)));
@@ -122,22 +161,25 @@ await t.test('nothing is written through a symlink in the place of .flotilla', a
   t.same([readdirSync(outside), roots()], [[], [state.root]]);
 });
 
-await t.test("a cluster in .flotilla counts only if the user's list confirms it", async (t) => {
-  const { path, outside, state, roots } = await setUp(t);
-  const marker = dirname(pointerFile(path));
-  const [old, elsewhere] = [stateDirectory('old', marker), stateDirectory('elsewhere', outside)];
-  for (const one of [old, elsewhere, stateDirectory('forged', marker)]) prepareStateDirectory(one);
-  for (const one of [old, elsewhere]) await refreshRegistrations({ state: one, argv: [], directory: '/', env: {} });
-  symlinkSync(elsewhere.root, join(marker, 'link'));
-  t.same(roots(), [state.root, old.root]);
-  t.same(
-    findProjectClusters(path).unconfirmed.map(({ root }) => root),
-    [join(marker, 'forged'), join(marker, 'link')],
-  );
-});
+await t.test(
+  "findProjectClusters trusts a cluster in .flotilla only if the user's cluster list also contains it",
+  async (t) => {
+    const { path, outside, state, roots } = await setUp(t);
+    const marker = dirname(pointerFile(path));
+    const [old, elsewhere] = [stateDirectory('old', marker), stateDirectory('elsewhere', outside)];
+    for (const one of [old, elsewhere, stateDirectory('forged', marker)]) prepareStateDirectory(one);
+    for (const one of [old, elsewhere]) await refreshRegistrations({ state: one, argv: [], directory: '/', env: {} });
+    symlinkSync(elsewhere.root, join(marker, 'link'));
+    t.same(roots(), [state.root, old.root]);
+    t.same(
+      findProjectClusters(path).unconfirmed.map(({ root }) => root),
+      [join(marker, 'forged'), join(marker, 'link')],
+    );
+  },
+);
 
 await t.test(
-  'Git ignores the pointer, and a project that is renamed after `git clean` is not taken for new',
+  "Git ignores a project's pointer file, and a project that is renamed after `git clean` is still recognized",
   async (t) => {
     const { path, state, roots } = await setUp(t);
     const git = (...args: string[]): string => execFileSync('git', args, { cwd: path, encoding: 'utf8' });

@@ -1,4 +1,4 @@
-/** The entries that a local cluster writes into the user's files. */
+/** Tests the entries that a local cluster adds to the user's kubeconfig, cluster list and service files. */
 import {
   cpSync,
   lstatSync,
@@ -60,33 +60,39 @@ function setUp(t: Test, content: string) {
 
 const start = (state: StateDirectory) => refreshRegistrations({ state, argv: [], directory: '/', env: {} });
 
-await t.test('merging and removing leave the file as it was, behind its link', async (t) => {
-  const { state, file, merge, text } = setUp(t, theirs);
-  renameSync(file, `${file}.real`);
-  symlinkSync(`${file}.real`, file);
-  const { mode } = statSync(file);
-  t.equal(await merge(true), 'work');
-  const once = text();
-  t.match(once, kubeconfigContextName(state));
-  await merge(true);
-  t.equal(text(), once);
-  await removeRegistrations(state);
-  t.same([text(), lstatSync(file).isSymbolicLink(), statSync(file).mode], [theirs, true, mode]);
-});
-
-await t.test('the context works in any kubeconfig, also with a renewed certificate', async (t) => {
-  for (const content of [theirs, '', '# nothing\n', 'clusters: null\nusers: []\ncontexts:\n', '{"kind":"Config"}']) {
-    const { state, file, merge, text } = setUp(t, content);
-    await merge();
-    writeFileSync(join(state.pki, 'admin.crt'), 'renewed');
-    t.has(await loadKubeconfig(file), { server: 'https://127.0.0.1:1', tls: { cert: 'renewed' } });
+await t.test(
+  'merging a cluster into a symlinked kubeconfig and removing it again restores the content, and keeps the link and mode',
+  async (t) => {
+    const { state, file, merge, text } = setUp(t, theirs);
+    renameSync(file, `${file}.real`);
+    symlinkSync(`${file}.real`, file);
+    const { mode } = statSync(file);
+    t.equal(await merge(true), 'work');
+    const once = text();
+    t.match(once, kubeconfigContextName(state));
+    await merge(true);
+    t.equal(text(), once);
     await removeRegistrations(state);
-    t.notMatch(text(), 'flotilla');
-    await t.rejects(loadKubeconfig(file), /no context is set/);
-  }
-});
+    t.same([text(), lstatSync(file).isSymbolicLink(), statSync(file).mode], [theirs, true, mode]);
+  },
+);
 
-await t.test('a file that is no kubeconfig is left alone', async (t) => {
+await t.test(
+  'mergeKubeconfig adds a working context to empty, partial and JSON kubeconfigs, which picks up a renewed certificate',
+  async (t) => {
+    for (const content of [theirs, '', '# nothing\n', 'clusters: null\nusers: []\ncontexts:\n', '{"kind":"Config"}']) {
+      const { state, file, merge, text } = setUp(t, content);
+      await merge();
+      writeFileSync(join(state.pki, 'admin.crt'), 'renewed');
+      t.has(await loadKubeconfig(file), { server: 'https://127.0.0.1:1', tls: { cert: 'renewed' } });
+      await removeRegistrations(state);
+      t.notMatch(text(), 'flotilla');
+      await t.rejects(loadKubeconfig(file), /no context is set/);
+    }
+  },
+);
+
+await t.test('mergeKubeconfig rejects a file that is not a kubeconfig, and does not modify it', async (t) => {
   for (const content of ['a: [', 'text', 'kind: Pod', 'users: 3', 'a: 1\n---\nb: 2']) {
     const { merge, text } = setUp(t, content);
     await t.rejects(merge(), { code: 'INVALID_KUBECONFIG' });
@@ -94,29 +100,36 @@ await t.test('a file that is no kubeconfig is left alone', async (t) => {
   }
 });
 
-await t.test('entries stay with the original of a copy, and follow a cluster that was moved', async (t) => {
-  const { home, state, file, merge, text } = setUp(t, theirs);
-  await merge();
-  await start(state);
-  const [before, name] = [text(), kubeconfigContextName(state)];
-  const [copy, moved] = [stateDirectory('one', join(home, 'copy')), stateDirectory('moved', home)];
-  cpSync(state.root, copy.root, { recursive: true });
-  t.not(kubeconfigContextName(copy), name);
-  await removeRegistrations(copy);
-  await start(copy);
-  t.equal(text(), before);
+await t.test(
+  'kubeconfig entries stay with the original when a state directory is copied, and are updated when it is moved',
+  async (t) => {
+    const { home, state, file, merge, text } = setUp(t, theirs);
+    await merge();
+    await start(state);
+    const [before, name] = [text(), kubeconfigContextName(state)];
+    const [copy, moved] = [stateDirectory('one', join(home, 'copy')), stateDirectory('moved', home)];
+    cpSync(state.root, copy.root, { recursive: true });
+    t.not(kubeconfigContextName(copy), name);
+    await removeRegistrations(copy);
+    await start(copy);
+    t.equal(text(), before);
 
-  renameSync(state.root, moved.root);
-  await start(moved);
-  t.notMatch(text(), name);
-  t.has(await loadKubeconfig(file), { tls: { key: 'admin.key' } });
-  t.same(listedClusters().map(kubeconfigContextName), [copy, moved].map(kubeconfigContextName));
-});
+    renameSync(state.root, moved.root);
+    await start(moved);
+    t.notMatch(text(), name);
+    t.has(await loadKubeconfig(file), { tls: { key: 'admin.key' } });
+    t.same(listedClusters().map(kubeconfigContextName), [copy, moved].map(kubeconfigContextName));
+  },
+);
 
 const skip = process.platform !== 'linux' && 'needs Linux';
 
-await t.test("a directory's name can't add a setting to the service", { skip }, async (t) => {
-  const { state } = setUp(t, '');
-  for (const directory of ['/a\nExecStartPre=id', '/a\\', '/a '])
-    await t.rejects(installService({ state, argv: [], directory, env: {} }), /rename the directory/);
-});
+await t.test(
+  'installService rejects a directory name that could inject a setting into the systemd unit',
+  { skip },
+  async (t) => {
+    const { state } = setUp(t, '');
+    for (const directory of ['/a\nExecStartPre=id', '/a\\', '/a '])
+      await t.rejects(installService({ state, argv: [], directory, env: {} }), /rename the directory/);
+  },
+);

@@ -1,4 +1,4 @@
-/** The cluster namespaces and the doctor, with the real programs. */
+/** Tests the cluster's Linux namespaces and the checks of `flotilla doctor`, using the real system programs. */
 import { coverFile, hideProgram, onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -34,7 +34,7 @@ function plan(text: string, stateDirectory: string): NamespacesOptions {
 }
 
 void t.test(
-  'the namespaces connect nodes to the API, to DNS and to the ports of this machine',
+  'the cluster namespaces give nodes access to the API server, DNS and the configured host ports',
   withPrograms,
   async (t) => {
     const state = stateDirectoryAt(sh('mktemp -d /run/state-XXXX'));
@@ -80,7 +80,8 @@ void t.test(
     const resolve = `const dns = require('dns'); dns.setServers(['10.243.0.1']); dns.resolve4('host.flotilla.internal', (_, found) => process.stdout.write(found.join()))`;
     t.equal(await run(namespaces.enterNode('node-1'), `'${process.execPath}' -e "${resolve}"`), '10.243.0.10');
     t.equal(await run(namespaces.enterNode('node-1'), 'cat < /dev/tcp/10.243.0.10/7001'), 'failed');
-    // The rules are loaded in the background. Port 7002 listens too, but the config does not list it.
+    // The script below waits for the nftables rules, which are loaded in the background. Port 7002 also has a listener,
+    // but must be unreachable because the config does not list it.
     await listen(t, 7_002);
     const askLocalhost = `until nft list chain ip machine-localhost source >/dev/null 2>&1; do sleep 0.1; done
       cat < /dev/tcp/127.0.0.1/7000; cat < /dev/tcp/127.0.0.1/7002 || echo refused`;
@@ -114,7 +115,7 @@ void t.test(
 );
 
 void t.test(
-  'kept namespaces are adopted by the same network only, and missing programs are a limitation',
+  'kept cluster namespaces are reused only if the network config is unchanged, and missing programs are reported as a limitation',
   withPrograms,
   async (t) => {
     const state = stateDirectoryAt(sh('mktemp -d /run/state-XXXX'));
@@ -164,7 +165,7 @@ const noImages =
   "Images do not run. Pods with `image: none` are plain processes that share this machine's ports and files.";
 
 void t.test(
-  'the doctor finds nothing missing on a complete machine, and names programs that fail',
+  'diagnoseMachine reports no problems on a fully equipped machine, and reports installed programs that fail',
   withPrograms,
   async (t) => {
     const {
@@ -192,7 +193,7 @@ void t.test(
 );
 
 void t.test(
-  "without a sandbox, the doctor gives the commands of the machine's package manager",
+  "diagnoseMachine reports an unavailable sandbox, and suggests install commands for the machine's package manager",
   withPrograms,
   async (t) => {
     standIn(t, 'unshare', 'echo denied >&2; exit 1');
@@ -249,7 +250,7 @@ void t.test(
 );
 
 void t.test(
-  'on other systems the doctor suggests a Linux machine, and still checks ports and proxies',
+  'on Windows and macOS, diagnoseMachine suggests a Linux VM and still checks ports and proxies',
   onOwnMachine(),
   async (t) => {
     override(t, process, 'platform', 'win32');
@@ -284,7 +285,7 @@ void t.test(
       (await diagnoseMachine({ HTTP_PROXY: 'http://127.0.0.1:6443' })).findings['proxy'],
       lack(
         'NO_PROXY does not cover this machine',
-        "curl asks the proxy for the cluster's URLs.",
+        "curl sends requests for the cluster's URLs to the proxy.",
         /^no_proxy=".*,localhost,\.localhost,127\.0\.0\.0\/8"; export/,
       ),
     );

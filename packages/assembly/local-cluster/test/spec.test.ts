@@ -1,4 +1,6 @@
-/** The addresses that a config stands for, and the components that only a local cluster has. */
+/**
+ * Tests the addresses that `localSpec` derives from a config, and the components that are specific to a local cluster.
+ */
 import { planComponents } from '@flotilla/cluster';
 import t from 'tap';
 import { parseClusterConfig } from '../dist/config/load.js';
@@ -41,51 +43,54 @@ const plans = (spec: keyof typeof specs) =>
   planComponents(specs[spec], localCatalog, { outputs: spec === 'process' ? {} : { namespaces } });
 const find = (spec: keyof typeof specs, name: string) => plans(spec).find((plan) => plan.name === name);
 
-void t.test('with a sandbox, nodes and Services have ranges of their own', async (t) => {
-  const { apiServer, apiLoadBalancer, network, localhost, adminKubeconfig, supervision, controllers, timings } =
-    specs.sandbox;
-  t.strictSame(
-    { apiServer, apiLoadBalancer, network, localhost, adminKubeconfig, supervision, controllers, timings },
-    {
-      apiServer: {
-        certSans: ['127.0.0.1', '10.243.0.1', '127.11.0.1', '10.96.0.1'],
-        flags: [],
-        options: {
-          'egress-selector-config-file': '/s/egress.json',
-          'advertise-address': '10.243.0.1',
-          'advertise-port': 6443,
+void t.test(
+  'with the sandbox runtime, localSpec gives nodes and Services their own private address ranges',
+  async (t) => {
+    const { apiServer, apiLoadBalancer, network, localhost, adminKubeconfig, supervision, controllers, timings } =
+      specs.sandbox;
+    t.strictSame(
+      { apiServer, apiLoadBalancer, network, localhost, adminKubeconfig, supervision, controllers, timings },
+      {
+        apiServer: {
+          certSans: ['127.0.0.1', '10.243.0.1', '127.11.0.1', '10.96.0.1'],
+          flags: [],
+          options: {
+            'egress-selector-config-file': '/s/egress.json',
+            'advertise-address': '10.243.0.1',
+            'advertise-port': 6443,
+          },
         },
+        apiLoadBalancer: { port: 3, nodeAddress: '10.243.0.1:6443' },
+        network: {
+          serviceCidr: '10.96.0.0/16',
+          ipv6ServiceCidr: 'fd00:10:96::/112',
+          workerPodCidrs: ['10.244.0.0/16', 'fd00:10:244::/56'],
+          loadBalancerCidr: '127.12.0.0/16',
+        },
+        localhost: {
+          ingressAddress: '127.12.255.254',
+          ingressPorts: { http: 18_012, https: 443 },
+          hostAccess: { address: '10.243.0.10', ports: [5] },
+          podIngressAddress: '10.243.0.9',
+          names,
+        },
+        adminKubeconfig: {
+          isPermanent: true,
+          names: { contextName: 'ctx', clusterName: 'krucible-ctx', user: 'flotilla-admin@ctx' },
+        },
+        supervision: { processes: 'separate', restart: true, logFiles: true },
+        controllers: ['*'],
+        timings: { monitorGraceSeconds: 10, podEvictionSeconds: 0, shutdownGraceSeconds: 0, electionTtlSeconds: 5 },
       },
-      apiLoadBalancer: { port: 3, nodeAddress: '10.243.0.1:6443' },
-      network: {
-        serviceCidr: '10.96.0.0/16',
-        ipv6ServiceCidr: 'fd00:10:96::/112',
-        workerPodCidrs: ['10.244.0.0/16', 'fd00:10:244::/56'],
-        loadBalancerCidr: '127.12.0.0/16',
-      },
-      localhost: {
-        ingressAddress: '127.12.255.254',
-        ingressPorts: { http: 18_012, https: 443 },
-        hostAccess: { address: '10.243.0.10', ports: [5] },
-        podIngressAddress: '10.243.0.9',
-        names,
-      },
-      adminKubeconfig: {
-        isPermanent: true,
-        names: { contextName: 'ctx', clusterName: 'krucible-ctx', user: 'flotilla-admin@ctx' },
-      },
-      supervision: { processes: 'separate', restart: true, logFiles: true },
-      controllers: ['*'],
-      timings: { monitorGraceSeconds: 10, podEvictionSeconds: 0, shutdownGraceSeconds: 0, electionTtlSeconds: 5 },
-    },
-  );
-  t.strictSame(
-    [specs.bare.sandbox, specs.bare.network.workerPodCidrs],
-    [{ gateway: { address: '10.243.0.1', prefixLength: 24 } }, ['10.244.0.0/16']],
-  );
-});
+    );
+    t.strictSame(
+      [specs.bare.sandbox, specs.bare.network.workerPodCidrs],
+      [{ gateway: { address: '10.243.0.1', prefixLength: 24 } }, ['10.244.0.0/16']],
+    );
+  },
+);
 
-void t.test('with processes, everything is on the loopback', async (t) => {
+void t.test('with the process runtime, localSpec puts all address ranges in the loopback range', async (t) => {
   t.strictSame(specs.process.network, {
     serviceCidr: '127.11.0.0/16',
     workerPodCidrs: ['127.10.0.0/16'],
@@ -104,7 +109,7 @@ void t.test('with processes, everything is on the loopback', async (t) => {
   );
 });
 
-void t.test('a cluster has only the components that it needs', async (t) => {
+void t.test('the plan of a local cluster contains only the components that its config and runtime need', async (t) => {
   const names = (spec: keyof typeof specs) =>
     plans(spec)
       .map(({ name, addon }) => (addon && addon.name !== name ? `${name}(${addon.name})` : name))
@@ -154,7 +159,7 @@ const node = (name: string, i: number) => ({
 const all = ['a', 'gone', 'late'].map(node);
 const dns = { address: '10.96.0.10', servers: ['10.243.0.2', '10.243.0.3'] };
 
-void t.test("the components of the user's machine get the addresses of all nodes", async (t) => {
+void t.test('the host-side components of a local cluster are planned with the addresses of all nodes', async (t) => {
   for (const [spec, name, options] of [
     [
       'sandbox',
@@ -237,55 +242,58 @@ void t.test("the components of the user's machine get the addresses of all nodes
     t.strictSame(find(spec, name)?.options, options, `${name} with ${spec}`);
 });
 
-void t.test('the standard components get the credentials and the networks of a local cluster', async (t) => {
-  t.hasStrict(find('sandbox', 'dns-2'), {
-    enter: ['gateway'],
-    serves: '10.243.0.3:53',
-    options: { 'secure-port': 9, 'bind-address': '10.243.0.3' },
-  });
-  for (const [spec, name, options] of [
-    [
-      'sandbox',
-      'a',
+void t.test(
+  'the standard components are planned with the credentials and network settings of the local cluster',
+  async (t) => {
+    t.hasStrict(find('sandbox', 'dns-2'), {
+      enter: ['gateway'],
+      serves: '10.243.0.3:53',
+      options: { 'secure-port': 9, 'bind-address': '10.243.0.3' },
+    });
+    for (const [spec, name, options] of [
+      [
+        'sandbox',
+        'a',
+        {
+          kubeconfig: '/s/kubeconfigs/kubelet-a',
+          runtime: 'sandbox',
+          'sandbox-namespaces': 7,
+          'cluster-state-dir': '/s',
+          'resolv-conf': '/s/resolv.conf',
+          'cluster-dns': ['10.96.0.10'],
+          'allow-localhost-registries': true,
+          'registry-proxy': '/p',
+          'local-volume-directory': '/s/volumes',
+          'tls-cert-file': '/s/pki/kubelet-a-serving.crt',
+        },
+      ],
+      ['process', 'node-1', { 'runtime-advice': 'x', runtime: undefined }],
+      ['process', 'node-1-proxy', { kubeconfig: '/s/kubeconfigs/proxy' }],
+      ['process', 'controllers-1', { 'local-volume-directory': '/s/volumes' }],
+      ['sandbox', 'compose', { host: { address: '127.0.0.1', gateway: '10.243.0.1', hasNftables: true } }],
+      ['process', 'compose', { host: { gateway: undefined, hasNftables: false } }],
+    ] as const)
+      t.hasStrict(find(spec, name)?.options, options, name);
+    const { authorities, kubeconfigs } = (find('sandbox', 'certificate-renewal')?.options ?? {}) as {
+      authorities: { specs: { id: string; subject: object }[] }[];
+      kubeconfigs: { user: string; server: string }[];
+    };
+    const issued = authorities[2]?.specs ?? [];
+    t.strictSame(
+      kubeconfigs.filter(({ server }) => server === 'https://10.243.0.1:6443').map(({ user }) => user),
+      ['dns', 'kubelet-a', 'kubelet-late', 'proxy'],
+    );
+    t.strictSame(
+      ['dns', 'proxy'].map((id) => issued.find((one) => one.id === id)?.subject),
+      [{ commonName: 'system:kube-dns' }, { commonName: 'system:kube-proxy' }],
+    );
+    t.strictSame(
+      issued.find(({ id }) => id === 'kubelet-a-serving'),
       {
-        kubeconfig: '/s/kubeconfigs/kubelet-a',
-        runtime: 'sandbox',
-        'sandbox-namespaces': 7,
-        'cluster-state-dir': '/s',
-        'resolv-conf': '/s/resolv.conf',
-        'cluster-dns': ['10.96.0.10'],
-        'allow-localhost-registries': true,
-        'registry-proxy': '/p',
-        'local-volume-directory': '/s/volumes',
-        'tls-cert-file': '/s/pki/kubelet-a-serving.crt',
+        id: 'kubelet-a-serving',
+        subject: { commonName: 'system:node:a', organization: 'system:nodes' },
+        purpose: { type: 'server', hosts: ['a', 'localhost', '127.0.0.1', '10.243.0.11'] },
       },
-    ],
-    ['process', 'node-1', { 'runtime-advice': 'x', runtime: undefined }],
-    ['process', 'node-1-proxy', { kubeconfig: '/s/kubeconfigs/proxy' }],
-    ['process', 'controllers-1', { 'local-volume-directory': '/s/volumes' }],
-    ['sandbox', 'compose', { host: { address: '127.0.0.1', gateway: '10.243.0.1', hasNftables: true } }],
-    ['process', 'compose', { host: { gateway: undefined, hasNftables: false } }],
-  ] as const)
-    t.hasStrict(find(spec, name)?.options, options, name);
-  const { authorities, kubeconfigs } = (find('sandbox', 'certificate-renewal')?.options ?? {}) as {
-    authorities: { specs: { id: string; subject: object }[] }[];
-    kubeconfigs: { user: string; server: string }[];
-  };
-  const issued = authorities[2]?.specs ?? [];
-  t.strictSame(
-    kubeconfigs.filter(({ server }) => server === 'https://10.243.0.1:6443').map(({ user }) => user),
-    ['dns', 'kubelet-a', 'kubelet-late', 'proxy'],
-  );
-  t.strictSame(
-    ['dns', 'proxy'].map((id) => issued.find((one) => one.id === id)?.subject),
-    [{ commonName: 'system:kube-dns' }, { commonName: 'system:kube-proxy' }],
-  );
-  t.strictSame(
-    issued.find(({ id }) => id === 'kubelet-a-serving'),
-    {
-      id: 'kubelet-a-serving',
-      subject: { commonName: 'system:node:a', organization: 'system:nodes' },
-      purpose: { type: 'server', hosts: ['a', 'localhost', '127.0.0.1', '10.243.0.11'] },
-    },
-  );
-});
+    );
+  },
+);

@@ -1,4 +1,7 @@
-/** These tests check what a start settles before and after it launches components: ports, ranges, members, the runtime, and readiness. */
+/**
+ * Tests what the startup of a local cluster determines before and after it launches components: ports, address ranges,
+ * store members, the runtime, and readiness.
+ */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { once } from 'node:events';
 import { cpSync, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -40,7 +43,7 @@ function setUp(t: Test) {
 }
 
 void t.test(
-  'drawn ports are kept until another program has them, and a copy draws its own',
+  'randomly chosen ports are reused at each start until another program takes them, and a copied cluster chooses new ports',
   onOwnMachine(),
   async (t) => {
     const { base, clock, ports, state } = setUp(t);
@@ -80,53 +83,57 @@ void t.test(
   },
 );
 
-void t.test('a start is refused with the reason and the remedy', onOwnMachine(), async (t) => {
-  const { prepare, state } = setUp(t);
-  const refusal = (text = '') => describeFailure(prepare(text));
-  for (const port of [7_001, 7_002]) await occupy(t, port);
-  const inUse = (port: number, owner: string, path: string) =>
-    `port ${port}, for ${owner}, is in use by another program: stop that program, or change ${path} in c.yaml`;
-  t.equal(
-    await refusal('apiServers: [{ port: 7001 }, { port: 7002 }]'),
-    `PORT_IN_USE: ${inUse(7001, 'apiserver-1', 'apiServers[0].port')}\n${inUse(7002, 'apiserver-2', 'apiServers[1].port')}`,
-  );
-  t.equal(await refusal('kubelets: [{ port: 7001 }]'), 'no failure');
-  t.equal(
-    await refusal('{ kubelets: [{ port: 7001 }], runtime: process }'),
-    `PORT_IN_USE: ${inUse(7001, 'node-1', 'kubelets[0].port')}`,
-  );
-  t.equal(await refusal('brain: { members: 3 }'), 'no failure', 'members may change until one has data');
-  createFiles(state.root, { 'brain/brain-1/': '' });
-  const changed = (remedy: string) =>
-    `MEMBERS_CHANGED: this cluster's store consists of brain-1, brain-2, brain-3, and a local cluster's members can't change: start it with ${remedy}, or create another cluster with --name`;
-  t.equal(await refusal(), changed('--members 3'));
-  t.equal(await refusal('brain: { members: [{ name: x }, {}, {}] }'), changed('those `brain.members`'));
-  t.equal(await refusal('brain: { tls: false, members: [{ name: brain-2 }, { name: brain-1 }, {}] }'), 'no failure');
-  t.equal(
-    await refusal('brain: { members: 3 }'),
-    `STORE_TLS_CHANGED: the store of cluster c began in clear text, open to every user of this machine, and can't change: write \`tls: false\` below \`brain:\` in c.yaml to go on with it, or remove ${state.root} to start over`,
-  );
-  createFiles(state.root, { 'pki/store/ca.crt': '' });
-  t.equal(
-    await refusal('brain: { members: 3, tls: false }'),
-    `STORE_TLS_CHANGED: the store of cluster c was created with TLS, which can't be turned off: take \`tls: false\` out of c.yaml, or remove ${state.root} to start over`,
-  );
-  writeFileSync(state.drawn, '{');
-  t.equal(
-    await refusal('brain: { members: 3 }'),
-    `STATE_BROKEN: ${state.drawn} is damaged: repair it, or choose another --state-dir`,
-  );
-  writeFileSync(state.machine, '');
-  t.equal(
-    await refusal(),
-    `STATE_UNUSABLE: ${state.root} is the state of a machine of \`init\` or \`join\`, not of a local cluster: choose another --state-dir`,
-  );
-  writeRunning(state.running, { cluster: 'c', pid: process.pid, identity: processIdentity(process.pid) } as never);
-  t.equal(await refusal(), `ALREADY_UP: cluster c is up already (process ${process.pid})`);
-});
+void t.test(
+  'prepareStart refuses to start a cluster with an error that gives the reason and the remedy',
+  onOwnMachine(),
+  async (t) => {
+    const { prepare, state } = setUp(t);
+    const refusal = (text = '') => describeFailure(prepare(text));
+    for (const port of [7_001, 7_002]) await occupy(t, port);
+    const inUse = (port: number, owner: string, path: string) =>
+      `port ${port}, for ${owner}, is in use by another program: stop that program, or change ${path} in c.yaml`;
+    t.equal(
+      await refusal('apiServers: [{ port: 7001 }, { port: 7002 }]'),
+      `PORT_IN_USE: ${inUse(7001, 'apiserver-1', 'apiServers[0].port')}\n${inUse(7002, 'apiserver-2', 'apiServers[1].port')}`,
+    );
+    t.equal(await refusal('kubelets: [{ port: 7001 }]'), 'no failure');
+    t.equal(
+      await refusal('{ kubelets: [{ port: 7001 }], runtime: process }'),
+      `PORT_IN_USE: ${inUse(7001, 'node-1', 'kubelets[0].port')}`,
+    );
+    t.equal(await refusal('brain: { members: 3 }'), 'no failure', 'members may change until one has data');
+    createFiles(state.root, { 'brain/brain-1/': '' });
+    const changed = (remedy: string) =>
+      `MEMBERS_CHANGED: this cluster's store consists of brain-1, brain-2, brain-3, and a local cluster's members can't change: start it with ${remedy}, or create another cluster with --name`;
+    t.equal(await refusal(), changed('--members 3'));
+    t.equal(await refusal('brain: { members: [{ name: x }, {}, {}] }'), changed('those `brain.members`'));
+    t.equal(await refusal('brain: { tls: false, members: [{ name: brain-2 }, { name: brain-1 }, {}] }'), 'no failure');
+    t.equal(
+      await refusal('brain: { members: 3 }'),
+      `STORE_TLS_CHANGED: the store of cluster c was created without TLS, so every user of this machine can access it, and TLS can't be turned on later: write \`tls: false\` below \`brain:\` in c.yaml to keep using it, or remove ${state.root} to start over`,
+    );
+    createFiles(state.root, { 'pki/store/ca.crt': '' });
+    t.equal(
+      await refusal('brain: { members: 3, tls: false }'),
+      `STORE_TLS_CHANGED: the store of cluster c was created with TLS, which can't be turned off: take \`tls: false\` out of c.yaml, or remove ${state.root} to start over`,
+    );
+    writeFileSync(state.drawn, '{');
+    t.equal(
+      await refusal('brain: { members: 3 }'),
+      `STATE_BROKEN: ${state.drawn} is damaged: repair it, or choose another --state-dir`,
+    );
+    writeFileSync(state.machine, '');
+    t.equal(
+      await refusal(),
+      `STATE_UNUSABLE: ${state.root} belongs to a machine that was set up with \`init\` or \`join\`, not to a local cluster: choose another --state-dir`,
+    );
+    writeRunning(state.running, { cluster: 'c', pid: process.pid, identity: processIdentity(process.pid) } as never);
+    t.equal(await refusal(), `ALREADY_UP: cluster c is up already (process ${process.pid})`);
+  },
+);
 
 void t.test(
-  'ranges avoid the routes of the machine and other clusters, and a move is reported',
+  "claimRanges avoids the host's routes and the ranges of other clusters, and reports when it changes a range",
   onOwnMachine(),
   async (t) => {
     const base = createDirectory(t, {
@@ -184,10 +191,10 @@ void t.test(
   },
 );
 
-void t.test('a cluster falls back to processes, unless its config needs the sandbox', async (t) => {
+void t.test('settleRuntime falls back to the process runtime, unless the config requires the sandbox', async (t) => {
   const [plain, sandboxed] = [
     'images will not run, and pods are plain processes that share this machine’s ports and files',
-    'pods have a network, files and processes of their own',
+    'pods have their own network, mount and PID namespaces',
   ];
   const [unavailable, used] = [new SandboxUnavailableError({ reason: 'no', remedy: 'do this' }), [] as unknown[]];
   const settle = (text: string, error?: Error, shared = {}) =>
@@ -221,7 +228,7 @@ void t.test('a cluster falls back to processes, unless its config needs the sand
   );
 });
 
-void t.test('a cluster whose directory is moved or replaced fails', async (t) => {
+void t.test('failWhenMoved fails with STATE_MOVED when the state directory is moved or replaced', async (t) => {
   for (const isReplaced of [false, true]) {
     const [state, clock] = [stateDirectory('c', createDirectory(t, { 'c/': '' })), createManualClock()];
     markAsOriginal(state);
@@ -237,106 +244,114 @@ void t.test('a cluster whose directory is moved or replaced fails', async (t) =>
   }
 });
 
-void t.test('components that do not start within a minute are named, with their logs', async (t) => {
-  const assembly = {
-    starting: ['apiserver-2', 'node-1'],
-    processes: [],
-    ready: () => new Promise<void>(() => undefined),
-  };
-  const options = { assembly, clock: createHurriedClock(), signal: new AbortController().signal, logs: '*.log' };
-  t.equal(
-    await describeFailure(untilStarted(['apiserver'], options)),
-    'NOT_READY: gave up after 60 s without progress: apiserver-2, node-1 did not start yet; the logs are *.log',
-  );
-  const broken = new Error('broken');
-  await t.rejects(
-    untilStarted([], { ...options, assembly: { ...assembly, ready: () => Promise.reject(broken) } }),
-    broken,
-  );
-});
+void t.test(
+  'untilStarted times out after a minute, and names the components that have not started and their logs',
+  async (t) => {
+    const assembly = {
+      starting: ['apiserver-2', 'node-1'],
+      processes: [],
+      ready: () => new Promise<void>(() => undefined),
+    };
+    const options = { assembly, clock: createHurriedClock(), signal: new AbortController().signal, logs: '*.log' };
+    t.equal(
+      await describeFailure(untilStarted(['apiserver'], options)),
+      'NOT_READY: gave up after 60 s without progress: apiserver-2, node-1 did not start yet; the logs are *.log',
+    );
+    const broken = new Error('broken');
+    await t.rejects(
+      untilStarted([], { ...options, assembly: { ...assembly, ready: () => Promise.reject(broken) } }),
+      broken,
+    );
+  },
+);
 
-void t.test('a late start says what is missing, until leaders, nodes and a first write are there', async (t) => {
-  const [server, clock, late] = [createMemoryServer(), createManualClock(), [] as string[]];
-  const [api, startedAtMs] = [server.client(), Date.UTC(2026, 0, 1)];
-  let [leader, isReady, start] = [0n, false, (): void => undefined];
-  const etcd = {
-    maintenance: { status: (endpoint: string) => Promise.resolve({ header: { memberId: BigInt(endpoint) }, leader }) },
-  };
-  const assembly = {
-    starting: ['a', 'b'],
-    processes: [],
-    ready: () => new Promise<void>((resolve) => (start = resolve)),
-  };
-  const hasty = { ...clock, monotonicMs: () => clock.monotonicMs() * 600 };
-  const options = {
-    assembly,
-    admin: { api, etcd, endpoints: ['1', '2'] } as unknown as AdminClients,
-    config: parse('kubelets: 2'),
-    startedAtMs,
-    clock: hasty,
-    signal: new AbortController().signal,
-    logs: '*.log',
-    onLate: (problem: string) => void late.push(problem),
-  };
-  const lead = (name: string, holderIdentity: string, ms = 0) =>
-    api.resource(leases).patch(
-      { namespace: 'kube-system', name },
-      {
-        type: 'application/apply-patch+yaml',
-        body: {
-          apiVersion: 'coordination.k8s.io/v1',
-          kind: 'Lease',
-          metadata: { name },
-          spec: { holderIdentity, renewTime: new Date(startedAtMs + ms).toISOString().replace('Z', '000Z') },
+void t.test(
+  'untilReady reports what a stalled start is waiting for, until leaders are elected, nodes are Ready and a write succeeds',
+  async (t) => {
+    const [server, clock, late] = [createMemoryServer(), createManualClock(), [] as string[]];
+    const [api, startedAtMs] = [server.client(), Date.UTC(2026, 0, 1)];
+    let [leader, isReady, start] = [0n, false, (): void => undefined];
+    const etcd = {
+      maintenance: {
+        status: (endpoint: string) => Promise.resolve({ header: { memberId: BigInt(endpoint) }, leader }),
+      },
+    };
+    const assembly = {
+      starting: ['a', 'b'],
+      processes: [],
+      ready: () => new Promise<void>((resolve) => (start = resolve)),
+    };
+    const hasty = { ...clock, monotonicMs: () => clock.monotonicMs() * 600 };
+    const options = {
+      assembly,
+      admin: { api, etcd, endpoints: ['1', '2'] } as unknown as AdminClients,
+      config: parse('kubelets: 2'),
+      startedAtMs,
+      clock: hasty,
+      signal: new AbortController().signal,
+      logs: '*.log',
+      onLate: (problem: string) => void late.push(problem),
+    };
+    const lead = (name: string, holderIdentity: string, ms = 0) =>
+      api.resource(leases).patch(
+        { namespace: 'kube-system', name },
+        {
+          type: 'application/apply-patch+yaml',
+          body: {
+            apiVersion: 'coordination.k8s.io/v1',
+            kind: 'Lease',
+            metadata: { name },
+            spec: { holderIdentity, renewTime: new Date(startedAtMs + ms).toISOString().replace('Z', '000Z') },
+          },
         },
-      },
-    );
-  const refuse =
-    (resource: string, message = 'down') =>
-    () =>
-      (server.intercept = ({ ref }) => (ref.resource === resource ? Promise.reject(new Error(message)) : undefined));
-  void untilReady(options).then(() => (isReady = true));
-  await clock.advance(40);
-  t.strictSame(late, []);
-  for (const [step, missing] of [
-    [() => undefined, 'a, b did not start yet'],
-    [() => start(), 'the members have elected no leader'],
-    [() => [(leader = 1n), refuse('nodes')()], 'no API server answers'],
-    [refuse('leases'), 'kube-scheduler has no leader (down)'],
-    [refuse('configmaps'), 'kube-scheduler has no leader'],
-    [() => lead('kube-scheduler', ''), 'kube-scheduler has no leader'],
-    [() => lead('kube-scheduler', 's', -1), 'kube-scheduler has no leader'],
-    [() => lead('kube-scheduler', 's'), 'kube-controller-manager has no leader'],
-    [() => lead('kube-controller-manager', 'c'), 'node node-1 is not ready'],
-    [() => createReadyNode(api, 'node-1'), 'node node-2 is not ready'],
-    [() => createReadyNode(api, 'node-2').then(() => setNodeReady(api, 'node-2', false)), 'node node-2 is not ready'],
-    [() => setNodeReady(api, 'node-2', true), 'the first write failed (down)'],
-  ] as const) {
-    await step();
+      );
+    const refuse =
+      (resource: string, message = 'down') =>
+      () =>
+        (server.intercept = ({ ref }) => (ref.resource === resource ? Promise.reject(new Error(message)) : undefined));
+    void untilReady(options).then(() => (isReady = true));
+    await clock.advance(40);
+    t.strictSame(late, []);
+    for (const [step, missing] of [
+      [() => undefined, 'a, b did not start yet'],
+      [() => start(), 'the members have elected no leader'],
+      [() => [(leader = 1n), refuse('nodes')()], 'no API server answers'],
+      [refuse('leases'), 'kube-scheduler has no leader (down)'],
+      [refuse('configmaps'), 'kube-scheduler has no leader'],
+      [() => lead('kube-scheduler', ''), 'kube-scheduler has no leader'],
+      [() => lead('kube-scheduler', 's', -1), 'kube-scheduler has no leader'],
+      [() => lead('kube-scheduler', 's'), 'kube-controller-manager has no leader'],
+      [() => lead('kube-controller-manager', 'c'), 'node node-1 is not ready'],
+      [() => createReadyNode(api, 'node-1'), 'node node-2 is not ready'],
+      [() => createReadyNode(api, 'node-2').then(() => setNodeReady(api, 'node-2', false)), 'node node-2 is not ready'],
+      [() => setNodeReady(api, 'node-2', true), 'the first write failed (down)'],
+    ] as const) {
+      await step();
+      await clock.advance(2_000);
+      t.equal(late.splice(0).at(-1), `not ready after 60 s without progress: ${missing}; the logs are *.log`);
+    }
+    refuse('configmaps', 'admission webhook "x" denied')();
     await clock.advance(2_000);
-    t.equal(late.splice(0).at(-1), `not ready after 60 s without progress: ${missing}; the logs are *.log`);
-  }
-  refuse('configmaps', 'admission webhook "x" denied')();
-  await clock.advance(2_000);
-  t.ok(isReady, "a user's webhook does not count");
-  refuse('leases')();
-  for (const ms of [0, 1_000]) {
-    await untilReady({
-      ...options,
-      assembly: { starting: [], processes: [], ready: () => Promise.resolve() },
-      config: parse('{ schedulers: 0, controllers: 0 }'),
-      startedAtMs: ms,
-      clock: createHurriedClock(),
-      onLate: (problem) => {
-        throw new Error(problem);
-      },
-    });
-    t.has(
-      await api.transport.get(
-        { group: '', version: 'v1', resource: 'configmaps', namespace: 'kube-system', name: 'flotilla-up' },
-        {},
-      ),
-      { data: { startedAt: new Date(ms).toISOString() } },
-    );
-  }
-});
+    t.ok(isReady, "a user's webhook does not count");
+    refuse('leases')();
+    for (const ms of [0, 1_000]) {
+      await untilReady({
+        ...options,
+        assembly: { starting: [], processes: [], ready: () => Promise.resolve() },
+        config: parse('{ schedulers: 0, controllers: 0 }'),
+        startedAtMs: ms,
+        clock: createHurriedClock(),
+        onLate: (problem) => {
+          throw new Error(problem);
+        },
+      });
+      t.has(
+        await api.transport.get(
+          { group: '', version: 'v1', resource: 'configmaps', namespace: 'kube-system', name: 'flotilla-up' },
+          {},
+        ),
+        { data: { startedAt: new Date(ms).toISOString() } },
+      );
+    }
+  },
+);

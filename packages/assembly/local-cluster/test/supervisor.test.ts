@@ -1,4 +1,4 @@
-/** One real cluster in this process, whose nodes are added, stopped, started and removed. */
+/** Runs a real local cluster in the test process, and tests adding, stopping, starting and removing its nodes. */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, readFileSync } from 'node:fs';
 import { configMaps, ingressClasses, nodes, revokedNodeKeys, storageClasses } from '@flotilla/api';
@@ -119,28 +119,36 @@ async function checkNodes(t: Test, { state, admin: { api }, processes }: LocalCl
   );
 }
 
-void t.test('a local cluster', onOwnMachine('ss'), async (t) => {
-  const [stateBase, progress] = [sh('mktemp -d /run/state-XXXX'), [] as Progress[]];
-  const options = {
-    config,
-    configFile: 'c.yaml',
-    stateBase,
-    clock,
-    randomness: systemRandomness,
-    env: {},
-    signal,
-    killPods: signal,
-    grpcEngine: 'builtin',
-    onProgress: (one: Progress) => void progress.push(one),
-  } as const;
-  const listeners = process.listenerCount('SIGUSR2');
-  await withLocalCluster(options, async (cluster) => {
-    await t.test('is ready, and shows its progress and problems', (t) => checkStart(t, cluster, progress));
-    await t.test('follows the changes of its nodes', (t) => checkNodes(t, cluster));
-  });
-  t.strictSame(
-    [existsSync(stateDirectory('c', stateBase).running), sh('ss -Hltun'), process.listenerCount('SIGUSR2')],
-    [false, '', listeners],
-    'it leaves no record, port or listener behind',
-  );
-});
+void t.test(
+  'withLocalCluster runs a cluster, and leaves no status file, open port or signal listener behind',
+  onOwnMachine('ss'),
+  async (t) => {
+    const [stateBase, progress] = [sh('mktemp -d /run/state-XXXX'), [] as Progress[]];
+    const options = {
+      config,
+      configFile: 'c.yaml',
+      stateBase,
+      clock,
+      randomness: systemRandomness,
+      env: {},
+      signal,
+      killPods: signal,
+      grpcEngine: 'builtin',
+      onProgress: (one: Progress) => void progress.push(one),
+    } as const;
+    const listeners = process.listenerCount('SIGUSR2');
+    await withLocalCluster(options, async (cluster) => {
+      await t.test('a local cluster becomes ready, and reports its progress and problems', (t) =>
+        checkStart(t, cluster, progress),
+      );
+      await t.test('a running local cluster applies node additions, stops, starts and removals', (t) =>
+        checkNodes(t, cluster),
+      );
+    });
+    t.strictSame(
+      [existsSync(stateDirectory('c', stateBase).running), sh('ss -Hltun'), process.listenerCount('SIGUSR2')],
+      [false, '', listeners],
+      'it leaves no record, port or listener behind',
+    );
+  },
+);

@@ -1,4 +1,7 @@
-/** A local cluster's service, its records, and the decision which project a directory is. */
+/**
+ * Tests a local cluster's user service, the records in its state directory, and how a directory is matched to a
+ * project.
+ */
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
@@ -13,7 +16,10 @@ import { destroyState } from '../dist/state/destroy.js';
 import { editKubeconfig, removeEntries, setEntry } from '../dist/user/kubeconfig-file.js';
 import { installedFor, userService } from '../dist/user/user-service.js';
 
-/** The service managers are a script that logs its arguments, prints the file `answer`, and fails without it. */
+/**
+ * Creates a temporary home directory with fake `systemctl` and `launchctl` scripts. Each script logs its arguments and
+ * prints the file `answer`, or fails if that file is missing.
+ */
 function setUp(t: Test) {
   const home = createDirectory(t, { answer: '', calls: '', 'bin/': '' });
   for (const name of ['systemctl', 'launchctl'])
@@ -47,7 +53,7 @@ const spec = {
   env: { A: '1', B: '2' },
 };
 
-void t.test('a systemd user unit is enabled, controlled and removed', onLinux, async (t) => {
+void t.test('userService installs, starts, stops and uninstalls a systemd user unit', onLinux, async (t) => {
   const { home, calls, answer } = setUp(t);
   const service = userService('x');
   await service.install(spec);
@@ -85,7 +91,7 @@ void t.test('a systemd user unit is enabled, controlled and removed', onLinux, a
   for (const directory of ['/p\n', '/p\\', '/p '])
     t.equal(
       await describeFailure(service.install({ ...spec, directory })),
-      `SERVICE_FAILED: a systemd unit can't name ${JSON.stringify(directory)}: rename the directory`,
+      `SERVICE_FAILED: the path ${JSON.stringify(directory)} can't be written in a systemd unit: rename the directory`,
     );
   answer();
   t.equal(
@@ -96,7 +102,7 @@ void t.test('a systemd user unit is enabled, controlled and removed', onLinux, a
   t.match(await describeFailure(service.stop()), /^SERVICE_FAILED: systemctl --user stop x.service failed: \S/);
 });
 
-void t.test('a launchd agent is loaded anew at each start', onLinux, async (t) => {
+void t.test('userService reloads the launchd agent on macOS each time it is started', onLinux, async (t) => {
   const { home, calls, answer } = setUp(t);
   override(t, process, 'platform', 'darwin');
   const [service, domain] = [userService('x'), `gui/${process.getuid?.()}`];
@@ -127,151 +133,164 @@ void t.test('a launchd agent is loaded anew at each start', onLinux, async (t) =
   t.notOk(existsSync(service.file));
 });
 
-void t.test('the service and the link in the list follow a moved cluster, and go with it', onLinux, async (t) => {
-  const { home, calls } = setUp(t);
-  const [state, moved] = [stateDirectory('One', `${home}/My Shop`), stateDirectory('two', home)];
-  const listed = () => local.listedClusters().map(({ root }) => root);
-  prepareStateDirectory(state);
-  t.match(local.kubeconfigContextName(state), /^flotilla-my-shop-one-[\da-f]{6}$/);
-  t.notOk(await local.uninstallService(state));
-  await local.installService({ ...spec, state });
-  const { file } = local.clusterUserService(state);
-  calls();
-  for (let i = 0; i < 2; i++) await local.refreshRegistrations({ ...spec, state });
-  t.strictSame([calls(), listed()], [[], [state.root]]);
-  renameSync(state.root, moved.root);
-  await local.refreshRegistrations({ ...spec, state: moved });
-  t.strictSame(
-    [existsSync(file), installedFor(local.clusterUserService(moved)), listed()],
-    [false, moved.root, [moved.root]],
-  );
-  calls();
-  await local.removeRegistrations(moved);
-  t.strictSame(
-    [calls(), listed()],
-    [[`--user stop ${local.kubeconfigContextName(moved)}.service`, '--user daemon-reload'], []],
-  );
-  symlinkSync(moved.root, state.root);
-  await destroyState(state, systemClock);
-  t.notOk(existsSync(moved.root));
-});
+void t.test(
+  "a cluster's user service and its link in the cluster list are updated when it moves, and removed with its registrations",
+  onLinux,
+  async (t) => {
+    const { home, calls } = setUp(t);
+    const [state, moved] = [stateDirectory('One', `${home}/My Shop`), stateDirectory('two', home)];
+    const listed = () => local.listedClusters().map(({ root }) => root);
+    prepareStateDirectory(state);
+    t.match(local.kubeconfigContextName(state), /^flotilla-my-shop-one-[\da-f]{6}$/);
+    t.notOk(await local.uninstallService(state));
+    await local.installService({ ...spec, state });
+    const { file } = local.clusterUserService(state);
+    calls();
+    for (let i = 0; i < 2; i++) await local.refreshRegistrations({ ...spec, state });
+    t.strictSame([calls(), listed()], [[], [state.root]]);
+    renameSync(state.root, moved.root);
+    await local.refreshRegistrations({ ...spec, state: moved });
+    t.strictSame(
+      [existsSync(file), installedFor(local.clusterUserService(moved)), listed()],
+      [false, moved.root, [moved.root]],
+    );
+    calls();
+    await local.removeRegistrations(moved);
+    t.strictSame(
+      [calls(), listed()],
+      [[`--user stop ${local.kubeconfigContextName(moved)}.service`, '--user daemon-reload'], []],
+    );
+    symlinkSync(moved.root, state.root);
+    await destroyState(state, systemClock);
+    t.notOk(existsSync(moved.root));
+  },
+);
 
-void t.test("the last start's paths move with the project, and a damaged record says so", async (t) => {
-  const { home } = setUp(t);
-  const path = `${home}/shop`;
-  mkdirSync(path);
-  const project = await local.claimProject(path);
-  const state = stateDirectory('c', project.base);
-  local.writePointer(path, project.id);
-  t.strictSame(
-    [await local.claimProject(path), readPointer(path), readFileSync(`${path}/.flotilla/.gitignore`, 'utf8')],
-    [project, { type: 'valid', id: project.id }, '*\n'],
-  );
-  prepareStateDirectory(state);
-  t.equal(local.readLastStart(state), undefined);
-  const start = {
-    sequence: 1,
-    config: shippedConfig('local'),
-    registries: '/etc/r.yaml',
-    manifests: `${path}/k8s`,
-    nodes: 2,
-    members: 3,
-  };
-  local.writeLastStart(state, start);
-  t.has(JSON.parse(readFileSync(state.lastStart, 'utf8')), { config: 'local', registries: '/etc/r.yaml' });
-  t.match(local.kubeconfigContextName(state), /^flotilla-shop-c-/);
-  renameSync(path, `${path}2`);
-  t.has(local.findProjectClusters(`${path}2`), { match: { type: 'renamed' }, clusters: [{ root: state.root }] });
-  const renamed = await local.claimProject(`${path}2`, project);
-  t.strictSame(local.readLastStart(state), { ...start, manifests: `${path}2/k8s` });
-  for (const [content, why] of [
-    ['{}', 'sequence '],
-    ['1', 'its content '],
-  ] as const) {
-    writeFileSync(state.lastStart, content);
+void t.test(
+  "the paths recorded for a cluster's last start follow a renamed project, and a damaged record is reported",
+  async (t) => {
+    const { home } = setUp(t);
+    const path = `${home}/shop`;
+    mkdirSync(path);
+    const project = await local.claimProject(path);
+    const state = stateDirectory('c', project.base);
+    local.writePointer(path, project.id);
+    t.strictSame(
+      [await local.claimProject(path), readPointer(path), readFileSync(`${path}/.flotilla/.gitignore`, 'utf8')],
+      [project, { type: 'valid', id: project.id }, '*\n'],
+    );
+    prepareStateDirectory(state);
+    t.equal(local.readLastStart(state), undefined);
+    const start = {
+      sequence: 1,
+      config: shippedConfig('local'),
+      registries: '/etc/r.yaml',
+      manifests: `${path}/k8s`,
+      nodes: 2,
+      members: 3,
+    };
+    local.writeLastStart(state, start);
+    t.has(JSON.parse(readFileSync(state.lastStart, 'utf8')), { config: 'local', registries: '/etc/r.yaml' });
+    t.match(local.kubeconfigContextName(state), /^flotilla-shop-c-/);
+    renameSync(path, `${path}2`);
+    t.has(local.findProjectClusters(`${path}2`), { match: { type: 'renamed' }, clusters: [{ root: state.root }] });
+    const renamed = await local.claimProject(`${path}2`, project);
+    t.strictSame(local.readLastStart(state), { ...start, manifests: `${path}2/k8s` });
+    for (const [content, why] of [
+      ['{}', 'sequence '],
+      ['1', 'its content '],
+    ] as const) {
+      writeFileSync(state.lastStart, content);
+      t.match(
+        await describeFailure(() => local.readLastStart(state)),
+        new RegExp(`^STATE_BROKEN: ${state.lastStart} is damaged \\(${why}.*\\): repair or remove it$`),
+      );
+    }
+    t.strictSame(readNodeChanges(state), { added: [], stopped: [], removed: [] });
+    writeFileSync(state.removedNodes, 'ab\ncd\n');
+    writeNodeChanges(state, readNodeChanges(state));
+    t.strictSame([readNodeChanges(state).removed, existsSync(state.removedNodes)], [['ab', 'cd'], false]);
+    local.releaseProject(renamed);
+    t.equal(readPointer(renamed.path).type, 'valid');
+    rmSync(state.root, { recursive: true });
+    local.releaseProject(renamed);
+    t.strictSame([readPointer(renamed.path), existsSync(project.base)], [{ type: 'missing' }, false]);
+    for (const text of [`x${project.id}`, `${project.id}x`]) {
+      writeFileSync(local.pointerFile(renamed.path), text);
+      t.strictSame(readPointer(renamed.path), { type: 'damaged' });
+    }
+    override(t, process.env, 'XDG_STATE_HOME', `${home}/calls`);
     t.match(
-      await describeFailure(() => local.readLastStart(state)),
-      new RegExp(`^STATE_BROKEN: ${state.lastStart} is damaged \\(${why}.*\\): repair or remove it$`),
+      await describeFailure(local.claimProject(path)),
+      /^STATE_UNUSABLE: the state can't be kept in .*: set XDG_STATE_HOME, or give --state-dir$/,
     );
-  }
-  t.strictSame(readNodeChanges(state), { added: [], stopped: [], removed: [] });
-  writeFileSync(state.removedNodes, 'ab\ncd\n');
-  writeNodeChanges(state, readNodeChanges(state));
-  t.strictSame([readNodeChanges(state).removed, existsSync(state.removedNodes)], [['ab', 'cd'], false]);
-  local.releaseProject(renamed);
-  t.equal(readPointer(renamed.path).type, 'valid');
-  rmSync(state.root, { recursive: true });
-  local.releaseProject(renamed);
-  t.strictSame([readPointer(renamed.path), existsSync(project.base)], [{ type: 'missing' }, false]);
-  for (const text of [`x${project.id}`, `${project.id}x`]) {
-    writeFileSync(local.pointerFile(renamed.path), text);
-    t.strictSame(readPointer(renamed.path), { type: 'damaged' });
-  }
-  override(t, process.env, 'XDG_STATE_HOME', `${home}/calls`);
-  t.match(
-    await describeFailure(local.claimProject(path)),
-    /^STATE_UNUSABLE: the state can't be kept in .*: set XDG_STATE_HOME, or give --state-dir$/,
-  );
-});
+  },
+);
 
-void t.test('a record of the path counts before the pointer, and that before the fingerprint', async (t) => {
-  const projects = [
-    ['empty', false],
-    ['here', true],
-    ['gone', true],
-  ].map(([name, hasState]) => ({
-    id: `${name}`,
-    path: `/${name}`,
-    base: '',
-    hasState: hasState === true,
-    fingerprint: name === 'gone' ? 'f' : undefined,
-  }));
-  for (const [path, id, fingerprint, expected] of [
-    ['/here', 'gone', 'f', 'own here'],
-    ['/x', 'gone', undefined, 'renamed gone'],
-    ['/x', 'here', 'f', 'copied here conflict'],
-    ['/x', 'missing', 'f', 'unmarked gone conflict'],
-    ['/x', 'other', undefined, 'unknown conflict'],
-    ['/empty', 'damaged', undefined, 'unknown conflict'],
-    ['/empty', 'empty', undefined, 'own empty'],
-    ['/x', 'empty', undefined, 'new'],
-    ['/x', 'missing', undefined, 'new'],
-  ] as const) {
-    const pointer = id === 'missing' || id === 'damaged' ? { type: id } : ({ type: 'valid', id } as const);
-    const match = matchProject({ path, pointer, fingerprint, projects, exists: (one) => one !== '/gone' });
-    t.equal(
-      [match.type, 'project' in match && match.project.id, local.isConflict(match) && 'conflict']
-        .filter(Boolean)
-        .join(' '),
-      expected,
-    );
-  }
-});
+void t.test(
+  "matchProject prefers the recorded path to the pointer file, and the pointer file to the directory's fingerprint",
+  async (t) => {
+    const projects = [
+      ['empty', false],
+      ['here', true],
+      ['gone', true],
+    ].map(([name, hasState]) => ({
+      id: `${name}`,
+      path: `/${name}`,
+      base: '',
+      hasState: hasState === true,
+      fingerprint: name === 'gone' ? 'f' : undefined,
+    }));
+    for (const [path, id, fingerprint, expected] of [
+      ['/here', 'gone', 'f', 'own here'],
+      ['/x', 'gone', undefined, 'renamed gone'],
+      ['/x', 'here', 'f', 'copied here conflict'],
+      ['/x', 'missing', 'f', 'unmarked gone conflict'],
+      ['/x', 'other', undefined, 'unknown conflict'],
+      ['/empty', 'damaged', undefined, 'unknown conflict'],
+      ['/empty', 'empty', undefined, 'own empty'],
+      ['/x', 'empty', undefined, 'new'],
+      ['/x', 'missing', undefined, 'new'],
+    ] as const) {
+      const pointer = id === 'missing' || id === 'damaged' ? { type: id } : ({ type: 'valid', id } as const);
+      const match = matchProject({ path, pointer, fingerprint, projects, exists: (one) => one !== '/gone' });
+      t.equal(
+        [match.type, 'project' in match && match.project.id, local.isConflict(match) && 'conflict']
+          .filter(Boolean)
+          .join(' '),
+        expected,
+      );
+    }
+  },
+);
 
-void t.test('a kubeconfig is created if it is missing, stays JSON, and loses only our entries', async (t) => {
-  const file = join(createDirectory(t), 'a/b/config');
-  await editKubeconfig(file, (document) => setEntry(document, 'user', 'u', { key: 'k' }));
-  t.equal(readFileSync(file, 'utf8'), 'apiVersion: v1\nkind: Config\nusers:\n- name: u\n  user:\n    key: k\n');
-  const context = (name: string, cluster: string, user: string) => ({ name, context: { cluster, user } });
-  const theirs = [context('a', 'krucible-c', 'u'), context('b', 'x', 'flotilla-admin@c')];
-  writeFileSync(
-    file,
-    ` ${JSON.stringify({ users: [{ name: 'u', user: { 'key-data': 'x' } }], contexts: [...theirs, context('renamed', 'krucible-c', 'flotilla-admin@c')], 'current-context': 'a' })}`,
-  );
-  await editKubeconfig(file, (document) => [
-    setEntry(document, 'user', 'u', { key: 'k' }),
-    removeEntries(document, 'c'),
-  ]);
-  t.strictSame(JSON.parse(readFileSync(file, 'utf8')), {
-    users: [{ name: 'u', user: { key: 'k' } }],
-    contexts: theirs,
-    'current-context': 'a',
-  });
-  for (const text of ['kind: Pod', 'users: 1']) {
-    writeFileSync(file, text);
-    t.equal(
-      await describeFailure(editKubeconfig(file, () => undefined)),
-      `INVALID_KUBECONFIG: ${file} is unchanged: not a kubeconfig`,
+void t.test(
+  "editKubeconfig creates a missing file, keeps a JSON file as JSON, and removes only Flotilla's entries",
+  async (t) => {
+    const file = join(createDirectory(t), 'a/b/config');
+    await editKubeconfig(file, (document) => setEntry(document, 'user', 'u', { key: 'k' }));
+    t.equal(readFileSync(file, 'utf8'), 'apiVersion: v1\nkind: Config\nusers:\n- name: u\n  user:\n    key: k\n');
+    const context = (name: string, cluster: string, user: string) => ({ name, context: { cluster, user } });
+    const theirs = [context('a', 'krucible-c', 'u'), context('b', 'x', 'flotilla-admin@c')];
+    writeFileSync(
+      file,
+      ` ${JSON.stringify({ users: [{ name: 'u', user: { 'key-data': 'x' } }], contexts: [...theirs, context('renamed', 'krucible-c', 'flotilla-admin@c')], 'current-context': 'a' })}`,
     );
-  }
-});
+    await editKubeconfig(file, (document) => [
+      setEntry(document, 'user', 'u', { key: 'k' }),
+      removeEntries(document, 'c'),
+    ]);
+    t.strictSame(JSON.parse(readFileSync(file, 'utf8')), {
+      users: [{ name: 'u', user: { key: 'k' } }],
+      contexts: theirs,
+      'current-context': 'a',
+    });
+    for (const text of ['kind: Pod', 'users: 1']) {
+      writeFileSync(file, text);
+      t.equal(
+        await describeFailure(editKubeconfig(file, () => undefined)),
+        `INVALID_KUBECONFIG: ${file} is unchanged: not a kubeconfig`,
+      );
+    }
+  },
+);

@@ -1,7 +1,8 @@
 /**
- * Lets nodes rotate their certificates. The controller manager approves a kubelet's client certificate, given the role
- * that is bound here. Kubernetes never approves a serving certificate, because a node could ask for another node's
- * address; the spec has the nodes' addresses, so this component can.
+ * Lets the nodes of a local cluster rotate their certificates. This component binds the role that makes the controller
+ * manager approve kubelet client certificates, and it approves kubelet serving certificates itself. Kubernetes never
+ * approves those automatically, because a node could request another node's address. Here that is safe, because the
+ * cluster spec lists each node's addresses.
  */
 import {
   type CertificateSigningRequest,
@@ -20,7 +21,7 @@ export interface CsrApproverOptions {
 
 const apiGroup = 'rbac.authorization.k8s.io';
 const rotationRole = 'system:certificates.k8s.io:certificatesigningrequests:selfnodeclient';
-/** The same binding as kubeadm's. */
+/** The ClusterRoleBinding that lets nodes renew their own client certificates. kubeadm creates an equivalent one. */
 const clientRotation: WantedObject = {
   type: clusterRoleBindings,
   object: {
@@ -56,13 +57,16 @@ export const csrApprover: Component<CsrApproverOptions> = {
   },
 };
 
-/** True for a pending request of a node for a serving certificate with only its own names. The signer checks the rest. */
+/**
+ * Returns true for a pending CSR in which a known node requests a serving certificate for only its own name and
+ * addresses. The signer validates the other fields.
+ */
 function isApprovable({ spec, status }: CertificateSigningRequest, nodes: CsrApproverOptions['nodes']): boolean {
   if (spec.signerName !== 'kubernetes.io/kubelet-serving' || (status?.conditions ?? []).length > 0) return false;
   const asked = requestedCertificate(spec.request);
   const node = nodes.find(({ name }) => spec.username === `system:node:${name}`);
   if (!asked || !node || asked.commonName !== spec.username) return false;
-  // An IPv6 address has several spellings.
+  // Compare addresses as numbers, because an IPv6 address can be written in several ways.
   const own = new Set(node.addresses.map(ipNumber));
   return asked.dnsNames.every((name) => name === node.name) && asked.ipAddresses.every((ip) => own.has(ipNumber(ip)));
 }

@@ -1,4 +1,6 @@
-/** The objects that a local cluster creates for itself: a default StorageClass, and the Service `kube-dns`. */
+/**
+ * Components that create a local cluster's default API objects: the default StorageClass and the `kube-dns` Service.
+ */
 import { endpointSlices, services } from '@flotilla/api';
 import type { Component } from '@flotilla/cluster';
 import { type WantedObject, defaultStorageClass, keepObjects } from '@flotilla/cluster/objects';
@@ -16,7 +18,10 @@ export const storageClass: Component<object> = {
   start: (_, context) => keepObjects([defaultStorageClass], context),
 };
 
-/** The DNS servers are not pods, so their EndpointSlice is written here too. */
+/**
+ * Returns the `kube-dns` Service and its EndpointSlice. The slice is written here because the DNS servers are not pods,
+ * so no controller would create it.
+ */
 function dnsService({ address, servers }: ClusterDns): readonly WantedObject[] {
   const [name, namespace, port] = ['kube-dns', 'kube-system', 53];
   const ports = [

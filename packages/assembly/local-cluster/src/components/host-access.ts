@@ -1,6 +1,7 @@
 /**
- * Makes a local cluster reachable from the user's machine: the API at one address, LoadBalancer Services at addresses of
- * their own, node ports at 127.0.0.1, and Ingresses at the last address of the load balancers' range and at 127.0.0.1.
+ * Makes a local cluster reachable from the user's machine. The API gets a single address, each LoadBalancer Service
+ * gets a dedicated address, and NodePorts are served at 127.0.0.1. Ingresses are served both at the last address of the
+ * load balancer range and at 127.0.0.1.
  */
 import type { Server } from 'node:net';
 import { hostname } from 'node:os';
@@ -25,7 +26,10 @@ export interface ApiLoadBalancerOptions {
   readonly apiServers: readonly string[];
 }
 
-/** It also listens inside the cluster namespaces, if there are any. */
+/**
+ * The load balancer in front of the API servers. It listens on the host, and also inside the cluster namespaces if they
+ * exist.
+ */
 export const apiLoadBalancer: Component<ApiLoadBalancerOptions> = {
   async start({ listen, apiServers }, { clock, logger, shared, acceptorOf }) {
     const backends = () => apiServers.flatMap((name) => requireProvided(acceptorOf, 'the supervisor')(name) ?? []);
@@ -33,7 +37,8 @@ export const apiLoadBalancer: Component<ApiLoadBalancerOptions> = {
       startBalancer({ listen: at, backends, maxPerClient, clock, logger: logger() });
     const outside = await balance(listen);
     if (!shared.clusterNetwork) return outside;
-    // Each pod has an address of its own here, while all clients outside share the loopback's.
+    // Limit connections per client only inside the cluster, where each pod has its own address. All clients on the host
+    // share the loopback address.
     const inside = await balance(shared.clusterNetwork.apiListener, defaultEgressLimits().connections).catch(
       (error: unknown) => endAfter(error, [() => outside.close()]),
     );
@@ -42,11 +47,14 @@ export const apiLoadBalancer: Component<ApiLoadBalancerOptions> = {
 };
 
 export interface HostProxyOptions {
-  /** Names of the nodes in the cluster network. Simulated nodes have no host ports, and may have very many pods. */
+  /**
+   * The names of the nodes whose host ports are served. Simulated nodes are excluded, because they have no host ports
+   * and may have a very large number of pods.
+   */
   readonly nodes: readonly string[];
 }
 
-/** Serves load balancers and node ports on this machine. */
+/** Serves LoadBalancer Services and NodePorts on the user's machine. */
 export const hostProxy: Component<HostProxyOptions> = {
   async start({ nodes }, context) {
     const { startProxy } = await import('@flotilla/proxy');
@@ -102,14 +110,15 @@ async function routePodsToIngress(
       onProblem?.(`Pods can't reach the ingress controller: ${errorMessageOf(error)}`);
       return false;
     }
-    // One pod's network must not cut the other pods off.
+    // Only warn if the routes failed for some pods, so that one pod's network does not break Ingress access for all
+    // the others.
     logger().warn("some pods can't reach Ingresses at their localhost URLs", { reason: errorMessageOf(error) });
   }
   onProblem?.(undefined);
   return true;
 }
 
-/** Keeps a route on each node for every ServiceCIDR. */
+/** Maintains a route to every ServiceCIDR on each node. */
 export const serviceRoutes: Component<object> = {
   start(_, context) {
     const { clock } = context;

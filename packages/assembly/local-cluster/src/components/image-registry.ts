@@ -1,4 +1,7 @@
-/** The add-on `registry`: serves the image store on `localhost`, and tells tools where. */
+/**
+ * Implements the `registry` add-on. It serves the local image store as a registry on `localhost`, and publishes the
+ * address in a ConfigMap for tools to discover.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { configMaps, registryHosting, registryHostingData } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
@@ -9,11 +12,11 @@ import { defaultImageDirectory } from '@flotilla/oci';
 import { type RegistryServer, startRegistryServer } from '@flotilla/oci/server';
 
 export interface ImageRegistryOptions {
-  /** Remembers the port, which is part of the images' names. */
+  /** The file in which the registry's port is saved. The port must stay the same because it is part of image names. */
   readonly portFile: string;
 }
 
-/** As in kind's guide to local registries. */
+/** The registry's default port, which is the one used in kind's guide to local registries. */
 const defaultPort = 5001;
 const withdrawTimeoutMs = 2_000;
 
@@ -55,7 +58,7 @@ function readPort(file: string): number | undefined {
   throw new OperatingError('STATE_BROKEN', `${file} must hold a port number: correct it, or remove it`);
 }
 
-/** Takes the first free port. */
+/** Starts the registry server on the first free port, counting up from `firstPort`. */
 async function serveFrom(firstPort: number, clock: Clock): Promise<RegistryServer> {
   for (let port = firstPort; ; port++) {
     try {

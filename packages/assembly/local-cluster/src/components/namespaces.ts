@@ -1,7 +1,7 @@
 /**
- * The cluster namespaces, in which the nodes of the sandbox runtime live. The control plane stays outside, and this
- * component connects the two: a listener inside for the API, a proxy through which API servers reach kubelets, one
- * through which kubelets reach image registries, and the pods' egress.
+ * Creates the cluster namespaces: the Linux namespaces in which the nodes of the sandbox runtime run. The control plane
+ * runs outside them, so this component also connects the two sides. It sets up a listener for the API inside, a proxy
+ * through which API servers reach kubelets, a proxy through which kubelets reach image registries, and egress for pods.
  */
 import {
   type Clock,
@@ -39,7 +39,10 @@ import { forwardHostPort } from '../sandbox/host-ports.ts';
 import { followMachineAddress } from '../sandbox/machine-address.ts';
 import { type LocalhostSpec, type SandboxSpec, SandboxUnavailableError, gatewayApiPort } from '../spec.ts';
 
-/** The addresses inside the cluster namespaces. Kept namespaces are recognized by its JSON, so the order of its fields matters. */
+/**
+ * The network layout inside the cluster namespaces. Its JSON is compared to decide whether namespaces kept from an
+ * earlier run can be reused, so the order of the fields matters.
+ */
 interface SandboxNetwork extends Pick<SandboxSpec, 'ipv6' | 'dns'> {
   readonly serviceRange: string;
   readonly nodes: NodeNetworksOptions['nodes'];
@@ -48,16 +51,20 @@ interface SandboxNetwork extends Pick<SandboxSpec, 'ipv6' | 'dns'> {
 export interface NamespacesOptions
   extends Pick<SandboxSpec, 'gateway'>, Pick<LocalhostSpec, 'hostAccess' | 'podIngressAddress' | 'names'> {
   readonly network: SandboxNetwork;
-  /** These contain the pod CIDRs of all nodes, also of those that are added later. */
+  /** The CIDRs that contain the pod CIDRs of all nodes, including nodes that are added later. */
   readonly podCidrs: readonly string[];
   readonly loadBalancerCidr: string | undefined;
   readonly stateDirectory: string;
-  /** Whether the namespaces outlive this process, and those of an earlier process are adopted. */
+  /** Whether the namespaces are kept after this process exits, and namespaces kept by an earlier process are reused. */
   readonly keepPods: boolean;
 }
 
 export const clusterNamespaces: Component<NamespacesOptions> = {
-  /** @throws SandboxUnavailableError, leaving nothing behind; OperatingError `KEPT_PODS_ELSEWHERE` */
+  /**
+   * Creates or reuses the cluster namespaces, and connects them to the host.
+   * @throws SandboxUnavailableError, after cleaning up, if this machine cannot run the sandbox runtime
+   * @throws OperatingError `KEPT_PODS_ELSEWHERE` if the kept namespaces have a different network layout
+   */
   async start(options, context) {
     const { network, gateway, hostAccess, podIngressAddress, names } = options;
     const [state, clock, logger] = [stateDirectoryAt(options.stateDirectory), context.clock, context.logger()];
@@ -65,7 +72,7 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
     const endings: EndStep[] = [() => namespaces.close()];
     try {
       const { identity, access } = namespaces;
-      // These run programs, while the socket helper starts for the listeners.
+      // Do not await this yet: its external programs can run while the socket helper for the listeners is starting.
       const connecting = connectPods(namespaces, options, { clock, logger });
       endings.unshift(async () => (await connecting).close?.());
       const [apiListener] = await Promise.all([
@@ -116,7 +123,10 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
 
 export type LateNetworksOptions = Pick<NodeNetworksOptions, 'nodes'>;
 
-/** Gives networks to the nodes of `flotilla node add`. A change of the namespaces' own plan would restart all pods. */
+/**
+ * Creates the networks of nodes added with `flotilla node add`. This is a separate component because changing the plan
+ * of the `namespaces` component would restart all pods.
+ */
 export const lateNetworks: Component<LateNetworksOptions> = {
   async start({ nodes }, { shared }) {
     await requireProvided(shared.clusterNetwork, 'the cluster network').addNodes(nodes);
@@ -124,7 +134,7 @@ export const lateNetworks: Component<LateNetworksOptions> = {
   },
 };
 
-/** The changes of a running network, which are made one at a time. */
+/** Returns the functions that modify the running cluster network. Their changes are applied one at a time. */
 function networkChanges(
   namespaces: OwnedNamespaces,
   initial: NodeNetworksOptions,
@@ -153,12 +163,15 @@ function networkChanges(
   };
 }
 
-/** Ends the pods that an earlier start has kept, if there are any. */
+/** Stops the pods and removes the namespaces that an earlier run left running with `keepPods`, if there are any. */
 export function removeKeptNamespaces(state: StateDirectory, clock: Clock): Promise<void> {
   return endKeptNamespaces(state.keptNamespaces, clock);
 }
 
-/** Returns the namespaces that an earlier start has kept. Their links and routes fit only the network of that start. */
+/**
+ * Returns the namespaces kept by an earlier run, if any. Throws if the network layout has changed since, because their
+ * links and routes would no longer match.
+ */
 function adopt({ network, keepPods }: NamespacesOptions, state: StateDirectory): OwnedNamespaces | undefined {
   const kept = keepPods ? findKeptNamespaces(state.keptNamespaces) : undefined;
   if (!kept || kept.layout === JSON.stringify(network)) return kept?.namespaces;
@@ -193,7 +206,10 @@ function nodeNetworksOf({
   return { nodes, gateway: `${gateway.address}/${gateway.prefixLength}`, serviceCidr, ipv6 };
 }
 
-/** Connects pods to the outside and to load balancers. A cluster is of use without that, so a failure is only reported. */
+/**
+ * Sets up egress for pods, and their routes to LoadBalancer addresses. A failure is reported but is not fatal, because
+ * the cluster is usable without them.
+ */
 async function connectPods(
   namespaces: OwnedNamespaces,
   options: NamespacesOptions,
@@ -226,7 +242,7 @@ function rangesOf(options: NamespacesOptions): readonly string[] {
   return [gateway, serviceCidr, ...options.podCidrs, ...(ipv6 ? [ipv6.gateway, ipv6.serviceCidr] : [])];
 }
 
-/** As JSON, which is valid YAML. */
+/** Returns the API servers' EgressSelectorConfiguration. It is written as JSON, which is also valid YAML. */
 function egressSelectorConfiguration(socketPath: string): string {
   const connection = { proxyProtocol: 'HTTPConnect', transport: { uds: { udsName: socketPath } } };
   const egressSelections = [{ name: 'cluster', connection }];

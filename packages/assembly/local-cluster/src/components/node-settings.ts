@@ -1,6 +1,7 @@
 /**
- * Makes the Nodes of a local cluster follow its config: gives them their pod CIDRs, labels and taints, and deletes those that it no
- * longer has. A kubelet can't: it may neither set `node-role.kubernetes.io/*` nor change its taints.
+ * Reconciles the Node objects of a local cluster with its config: sets their pod CIDRs, labels and taints, and deletes
+ * Nodes that are no longer in the config. Kubelets cannot do this, because a kubelet may neither set
+ * `node-role.kubernetes.io/*` labels nor change its own taints.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { type Node, type Taint, deepEqual, nodes } from '@flotilla/api';
@@ -18,11 +19,17 @@ interface ConfiguredNode {
 
 export interface NodeSettingsOptions {
   readonly nodes: readonly ConfiguredNode[];
-  /** Has a directory for each node that has ever run here. Other Nodes, such as simulated ones, are left alone. */
+  /**
+   * The directory with one subdirectory for each node that has ever run in this cluster. Nodes without one, such as
+   * simulated nodes, are never deleted.
+   */
   readonly nodesDirectory: string;
 }
 
-/** The settings that were last applied. Labels and taints that others have set or removed since stay as they are. */
+/**
+ * The Node annotation that records the labels and taints last applied from the config. It ensures that labels and
+ * taints that others have added or removed since are left alone.
+ */
 const appliedAnnotation = 'flotilla.dev/node-settings';
 const none: NodeSettings = { labels: {}, taints: [] };
 
@@ -31,7 +38,10 @@ export const nodeSettings: Component<NodeSettingsOptions> = {
     const api = adminApi(context);
     const former = new Set(existsSync(nodesDirectory) ? readdirSync(nodesDirectory) : []);
     for (const { name } of configured) former.delete(name);
-    /** A retry must still know a Node that was deleted, but not created. */
+    /**
+     * The Nodes that are being recreated, by name. If a Node was deleted but creating it failed, the retry needs this
+     * copy.
+     */
     const outdated = new Map<string, Node>();
     const reconcile = async (node: ConfiguredNode, signal: AbortSignal): Promise<void> => {
       const { name, podCidrs } = node;
@@ -55,7 +65,10 @@ export const nodeSettings: Component<NodeSettingsOptions> = {
   },
 };
 
-/** NetworkPolicies rely on a Node's pod CIDRs. They are immutable, so after the range has moved the Node is created anew. Its pods stay. */
+/**
+ * Returns the desired Node with new pod CIDRs, which NetworkPolicies depend on. The field is immutable, so the Node is
+ * deleted and recreated when its range has changed. Its pods are not deleted.
+ */
 function withPodCidrs(
   { metadata: { name, labels, annotations }, spec }: Node,
   podCIDRs: readonly string[],

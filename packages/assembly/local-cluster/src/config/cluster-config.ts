@@ -1,6 +1,7 @@
 /**
- * The schema of a file under cluster-configs/: the components of a local cluster, their ports, and the few timings that
- * people want to choose. README.md documents each field. `validation.ts` has the rules that span several fields.
+ * Defines the schema of a local cluster's config file, such as those in cluster-configs/. The config lists the
+ * cluster's components, their ports, and a few timings. docs/reference/ lists each field. Rules that involve several
+ * fields are in `validation.ts`.
  */
 import { type Path, type Schema, checkDocument, dictionary, list, optional } from '@flotilla/base/schema';
 import {
@@ -17,7 +18,7 @@ import {
 } from '@flotilla/cluster/config';
 import { forwardZonesSchema, hostsSchema } from './dns-names.ts';
 
-/** 0 stands for a port that is drawn at the first start. */
+/** The schema of a port field. 0, the default, means that a free port is chosen at the first start. */
 const port = withDefault(integer(0, 65_535), 0);
 const range = optional(text(/^[\d.]+\/\d+$/, 'an IPv4 range such as 10.50.0.0/16'), undefined);
 export const namePattern = /^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/;
@@ -31,7 +32,7 @@ const labelKey = text(
 );
 const labelValue = text(new RegExp(`^(${labelPart})?$`), 'a string such as ssd or "true"');
 
-/** Checks a label's value, and its key, which is the end of the path. */
+/** Validates a label's value and its key. The key is the last element of `path`. */
 const label: Schema<string> = (value, path, report) => {
   const key = labelKey(path.at(-1), path, report);
   if (/^kubernetes\.io\/(hostname|os|arch)$/.test(key)) report(path, 'is set by the kubelet');
@@ -46,7 +47,10 @@ const taintFields = mapping({
   effect: oneOf(['NoSchedule', 'PreferNoSchedule', 'NoExecute']),
 });
 
-/** As in a Node, or as `kubectl taint` takes it: `gpu=true:NoSchedule`. */
+/**
+ * The schema of a taint. It accepts a mapping as in a Node's spec, or a string as for `kubectl taint`, such as
+ * `gpu=true:NoSchedule`.
+ */
 const taint: typeof taintFields = (value, path, report) => {
   const fields =
     typeof value === 'string' ? { .../^(?<key>[^=:]*)=?(?<value>[^:]*):?(?<effect>.*)/.exec(value)?.groups } : value;
@@ -69,60 +73,78 @@ export type NodeConfig = ReturnType<typeof nodeSchema>;
 export const maxNodes = 200;
 
 export const clusterConfigSchema = mapping({
-  /** It names the cluster's state directory. Default: the file's name. */
+  /** The cluster's name, which is also the name of its state directory. Default: the config file's name. */
   name: optional(name, undefined),
-  /** `separate`: a process for each component. `one`: all in one process, still over their sockets. */
+  /**
+   * `separate` runs each component as its own process. `one` runs all components in one process, where they still
+   * communicate over sockets.
+   */
   processes: withDefault(oneOf(['separate', 'one']), 'separate'),
-  /** With `never` you can watch how a cluster handles a lost machine. */
+  /** Whether a process that exits is restarted. Use `never` to watch how the cluster handles a lost machine. */
   restart: withDefault(oneOf(['always', 'never']), 'always'),
-  /** `auto`: every port that is left out or 0 is drawn at the first start, and kept. */
+  /**
+   * With `auto`, each port that is omitted or 0 gets a free port at the first start, which is then kept. With `fixed`,
+   * every port must be given.
+   */
   ports: withDefault(oneOf(['fixed', 'auto']), 'auto'),
-  /** The address in the kubeconfig. */
+  /** The load balancer in front of the API servers. The kubeconfig points to its port. */
   apiLoadBalancer: withDefault(mapping({ port }), {}),
   brain: withDefault(
     mapping({
       heartbeatIntervalMs: withDefault(timingSchemas.heartbeatIntervalMs, 200),
       electionTimeoutMs: withDefault(timingSchemas.electionTimeoutMs, 1000),
-      /** Mutual TLS for peers and clients. Without it every user of this machine can read and change everything. */
+      /**
+       * Whether the store requires mutual TLS from peers and clients. Without it, every user of this machine can read
+       * and change all cluster data.
+       */
       tls: withDefault(boolean, true),
       members: namedComponents('brain', mapping({ name, clientPort: port, peerPort: port }), { min: 1, max: 7 }),
     }),
     {},
   ),
   apiServers: namedComponents('apiserver', mapping({ name, port }), { min: 1, max: 16 }),
-  /** Extra flags for each API server. `{name}` stands for the server's name. */
+  /** Extra flags for each API server. `{name}` is replaced with the API server's name. */
   apiServerFlags: withDefault(apiServerFlagList, []),
-  /** This and the next two are paths, which start at the config's directory. */
+  /**
+   * The path of an AdmissionConfiguration. Like `schedulerConfig` and `initialObjects`, it is relative to the config
+   * file's directory.
+   */
   admissionConfig: optional(text(/./, 'the path of an AdmissionConfiguration'), undefined),
   schedulerConfig: optional(text(/./, 'the path of a KubeSchedulerConfiguration'), undefined),
-  /** Each start creates those that are missing. */
+  /** The path of a manifest. At each start, those of its objects that do not exist are created. */
   initialObjects: optional(text(/./, 'the path of a manifest'), undefined),
-  /** Applied at each start, and when it changes. */
+  /** The path of a folder of manifests. They are applied at each start and whenever they change. */
   manifests: optional(text(/./, 'the path of a folder'), undefined),
   schedulers: withDefault(integer(0, 16), 1),
   controllers: withDefault(integer(0, 16), 1),
   /** Number of DNS servers. Only the sandbox runtime uses them. */
   dns: withDefault(integer(0, 4), 2),
-  /** A kubelet with its proxy is a node. */
+  /** The cluster's nodes. Each node consists of a kubelet and a proxy. */
   kubelets: namedComponents('node', nodeSchema, { min: 0, max: maxNodes }),
-  /** Name of a scheduler, controller manager, proxy or DNS server → the port of its metrics. Default: they serve none. */
+  /**
+   * The metrics port of each scheduler, controller manager, proxy or DNS server, by component name. Default: they serve
+   * no metrics.
+   */
   metricsPorts: withDefault(
     dictionary(integer(1, 65_535), (value) => mustBe('a mapping from component names to ports', value)),
     {},
   ),
-  /** `auto`: `sandbox` if a trial pod starts, else `process`. */
+  /** The container runtime. `auto` uses `sandbox` if a trial pod starts with it, and `process` otherwise. */
   runtime: withDefault(oneOf(['auto', 'sandbox', 'process']), 'auto'),
   dualStack: withDefault(boolean, false),
   images: withDefault(
     mapping({
-      /** A container whose image is unavailable runs the host program that its `command` names. */
+      /** If true, a container whose image is unavailable runs the host program named in its `command`. */
       fallback: withDefault(boolean, false),
-      /** Mirrors, certificates and credentials. A relative path starts at the config's directory. */
+      /**
+       * The path of a `registries.yaml` with registry mirrors, certificates and credentials. A relative path is
+       * resolved against the config file's directory.
+       */
       registries: optional(text(/./, 'the path of a registries.yaml'), undefined),
     }),
     {},
   ),
-  /** This and the timings of `nodes` are explained in `Timings`. */
+  /** The lease duration for leader elections. See `Timings` for this field and for the timings under `nodes`. */
   electionTtlSeconds: withDefault(timingSchemas.electionTtlSeconds, 5),
   nodes: withDefault(
     mapping(
@@ -130,32 +152,38 @@ export const clusterConfigSchema = mapping({
         monitorGraceSeconds: withDefault(timingSchemas.monitorGraceSeconds, 10),
         podEvictionSeconds: withDefault(timingSchemas.podEvictionSeconds, 0),
         shutdownGraceSeconds: withDefault(integer(0, 3600), 0),
-        /** Pods outlive `flotilla up`, and the next one adopts them. */
+        /** If true, pods keep running after `flotilla up` exits, and the next `flotilla up` adopts them. */
         keepPods: withDefault(boolean, false),
       },
       '; the nodes themselves are `kubelets`',
     ),
     {},
   ),
-  /** `ranges.ts` chooses the ranges that are left out. */
+  /** The cluster's network settings. Address ranges that are omitted are chosen by `ranges.ts`. */
   network: withDefault(
     mapping({
-      /** Each node gets a /24. A loopback range is for the process runtime, any other for the sandbox; so with `serviceRange`. */
+      /**
+       * The CIDR for pods, of which each node gets a /24. A loopback range applies to the process runtime, and any
+       * other range to the sandbox runtime. The same rule applies to `serviceRange`.
+       */
       podRange: range,
       serviceRange: range,
       nodeRange: range,
-      /** Loopback addresses for Services of type LoadBalancer. */
+      /** The range of loopback addresses for Services of type LoadBalancer. */
       loadBalancerRange: range,
-      /** The ports of 127.0.0.1 at which Ingresses answer as `NAME.localhost`. Default: ports of this cluster's own. */
+      /**
+       * The ports on 127.0.0.1 at which Ingresses are served as `NAME.localhost`. Default: ports chosen for this
+       * cluster.
+       */
       ingressPorts: withDefault(
         mapping({ http: optional(integer(1, 65_535), undefined), https: optional(integer(1, 65_535), undefined) }),
         {},
       ),
-      /** The TCP ports of this machine's localhost that pods reach as `host.flotilla.internal`. */
+      /** The TCP ports on this machine's localhost that pods can reach through the name `host.flotilla.internal`. */
       hostPorts: withDefault(list(integer(1, 65_535), { min: 0, max: 100 }), []),
-      /** Name → the addresses that pods get for it. */
+      /** Extra DNS names for pods, each mapped to the addresses that it resolves to. */
       hosts: withDefault(hostsSchema, {}),
-      /** Zone → the DNS servers that answer for it. */
+      /** DNS zones whose queries are forwarded, each mapped to its DNS servers. */
       forwardZones: withDefault(forwardZonesSchema, {}),
     }),
     {},
@@ -166,17 +194,20 @@ export type ClusterConfig = Readonly<ReturnType<typeof clusterConfigSchema> & { 
 
 export interface PortUse {
   readonly path: Path;
-  /** For messages. */
+  /** The name of the component that uses the port, for error messages. */
   readonly owner: string;
   readonly port: number;
 }
 
-/** Every port of a cluster, with its path in the config. */
+/** Returns every port in a cluster's config, with the path of its config field. */
 export function portUses(config: ClusterConfig): readonly PortUse[] {
   return [...controlPlanePorts(config), ...kubeletPorts(config)];
 }
 
-/** A kubelet listens in its node's network, which is this machine's only with the process runtime. */
+/**
+ * Returns the ports of the node components. They are bound in each node's network namespace, so they use this machine's
+ * ports only with the process runtime.
+ */
 export function kubeletPorts(config: ClusterConfig): readonly PortUse[] {
   return [
     ...config.kubelets.map(({ name, port }, i) => ({ path: ['kubelets', i, 'port'], owner: name, port })),
@@ -184,7 +215,7 @@ export function kubeletPorts(config: ClusterConfig): readonly PortUse[] {
   ];
 }
 
-/** The names that `metricsPorts` may have. */
+/** Returns the component names that are valid keys of `metricsPorts`. */
 export function monitoredComponents({ schedulers, controllers, dns, kubelets }: ClusterConfig) {
   const numbered = (kind: string, length: number): string[] => Array.from({ length }, (_, i) => `${kind}-${i + 1}`);
   return {
@@ -211,5 +242,5 @@ export function controlPlanePorts(config: ClusterConfig): readonly PortUse[] {
   ];
 }
 
-/** `apiLoadBalancer` was called this. Configs and state directories from before the rename still work. */
+/** The former name of the `apiLoadBalancer` config field. It is still accepted in old configs and state directories. */
 export const formerLoadBalancerField = 'frontDoor';

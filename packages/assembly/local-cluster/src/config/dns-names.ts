@@ -1,4 +1,7 @@
-/** `network.hosts` and `network.forwardZones`: the names that a config adds to the pods' DNS. */
+/**
+ * Validates and resolves the config fields `network.hosts` and `network.forwardZones`, which add names to the DNS that
+ * pods use.
+ */
 import { isIP } from 'node:net';
 import { isInRanges } from '@flotilla/base';
 import { type Schema, dictionary } from '@flotilla/base/schema';
@@ -6,7 +9,7 @@ import { mustBe } from '@flotilla/cluster/config';
 import type { ConfiguredNames } from '@flotilla/dns';
 import { parseNameServer } from '@flotilla/dns/name-server';
 
-/** The name at which pods reach the `hostPorts` of the machine. */
+/** The DNS name through which pods reach the machine's ports listed in `network.hostPorts`. */
 export const hostName = 'host.flotilla.internal';
 
 const label = '[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9])?';
@@ -15,12 +18,12 @@ const domainPattern = new RegExp(`^(?=.{1,253}$)${label}(\\.${label})*$`);
 interface TableRules {
   readonly allowsWildcards: boolean;
   readonly example: string;
-  /** Describes a value, for messages. */
+  /** A description of a valid value, for error messages. */
   readonly expected: string;
   readonly accepts: (value: string) => boolean;
 }
 
-/** A mapping from a DNS name to one value or a list of them. */
+/** Creates the schema of a mapping from DNS names to either one value or a list of values. */
 function nameTable({ allowsWildcards, example, expected, accepts }: TableRules) {
   const entry: Schema<readonly string[]> = (value, path, report) => {
     const name = String(path.at(-1));
@@ -49,7 +52,10 @@ export const forwardZonesSchema = nameTable({
   accepts: (value) => parseNameServer(value) !== undefined,
 });
 
-/** Adds the names that every cluster has, and replaces the words `ingress` and `host` by their addresses in the cluster network. */
+/**
+ * Returns the configured DNS names plus the built-in ones, with the keywords `ingress` and `host` replaced by their
+ * addresses in the cluster network.
+ */
 export function resolveNames(
   { hosts, forwardZones }: Readonly<Record<'hosts' | 'forwardZones', Required<ConfiguredNames>['hosts']>>,
   addresses: Readonly<Record<'ingress' | 'host', string>>,
@@ -59,10 +65,13 @@ export function resolveNames(
   return { hosts: Object.fromEntries(all.map(([name, values]) => [name, values.map(addressOf)])), zones: forwardZones };
 }
 
-/** The machine asks the servers of a zone, and it has no route into the cluster's ranges. Returns a problem for the user, if there is one. */
+/**
+ * Returns an error message if a forwarded zone has a DNS server inside the cluster's ranges. Forwarded queries are sent
+ * from the host, which has no route into those ranges.
+ */
 export function findUnreachableZone({ zones = {} }: ConfiguredNames, ranges: readonly string[]): string | undefined {
   const isInCluster = (server: string): boolean => isInRanges(parseNameServer(server)?.host ?? '', ranges);
   const [zone] = Object.entries(zones).find(([, servers]) => servers.some(isInCluster)) ?? [];
   if (zone === undefined) return undefined;
-  return `network.forwardZones names an address inside the cluster for ${zone}, which this machine can't ask: give that server a LoadBalancer Service, and name its address`;
+  return `network.forwardZones names an address inside the cluster for ${zone}, which this machine can't reach: give that server a LoadBalancer Service, and name its address`;
 }

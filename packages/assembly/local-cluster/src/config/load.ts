@@ -1,4 +1,6 @@
-/** Reads a cluster config from YAML, or reports all its problems with file and line. */
+/**
+ * Loads a local cluster's config from YAML. If it is invalid, all problems are reported with file name and line number.
+ */
 import { readFileSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
@@ -7,7 +9,10 @@ import { parseConfigDocument } from '@flotilla/cluster/config';
 import { type ClusterConfig, clusterConfigSchema, formerLoadBalancerField } from './cluster-config.ts';
 import { validateConfig } from './validation.ts';
 
-/** @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID` */
+/**
+ * Reads and validates a cluster config file.
+ * @throws OperatingError `CONFIG_UNREADABLE` if the file cannot be read, or `CONFIG_INVALID` if its content is invalid
+ */
 export function loadClusterConfig(file: string): ClusterConfig {
   let source: string;
   try {
@@ -19,7 +24,11 @@ export function loadClusterConfig(file: string): ClusterConfig {
   return parseClusterConfig(source, file);
 }
 
-/** @param file for messages, and for the default name of the cluster. @throws OperatingError `CONFIG_INVALID` */
+/**
+ * Parses and validates the YAML text of a cluster config.
+ * @param file the config's path, used for error messages, relative paths and the cluster's default name
+ * @throws OperatingError `CONFIG_INVALID`, listing every problem
+ */
 export function parseClusterConfig(source: string, file: string): ClusterConfig {
   const document = parseConfigDocument(source, file);
   const result = checkDocument(clusterConfigSchema, renameFormerFields(document.value));

@@ -1,4 +1,7 @@
-/** `nodes.json`: how `flotilla node` has changed the nodes of a local cluster's config. */
+/**
+ * Reads and writes `nodes.json`, which records the nodes that `flotilla node` has added to, stopped in or removed from
+ * a local cluster.
+ */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { anyList, anyText, openRecord } from '@flotilla/base/schema';
 import type { StateDirectory } from '@flotilla/cluster';
@@ -19,7 +22,7 @@ const schema = openRecord<NodeChanges>({
 
 export const noNodeChanges: NodeChanges = { added: [], stopped: [], removed: [] };
 
-/** Makes a running supervisor read the file again. */
+/** The signal that makes a running supervisor reread `nodes.json`. */
 export const nodeChangesSignal = 'SIGUSR2';
 
 export function readNodeChanges({ nodeChanges, removedNodes }: StateDirectory): NodeChanges {

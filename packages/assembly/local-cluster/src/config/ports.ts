@@ -1,7 +1,7 @@
 /**
- * Chooses a number for every port that a config leaves open. The numbers are kept with the cluster's state, so that
- * kubeconfigs stay valid, for as long as they are free. Ports are drawn below the range from which systems take the ports
- * of outgoing connections.
+ * Chooses a free port for every port that a config does not specify. The chosen ports are saved in the cluster's state
+ * directory and reused as long as they are free, so that kubeconfigs stay valid. They are taken from below the
+ * operating system's ephemeral port range.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { type Server, createServer } from 'node:net';
@@ -13,10 +13,16 @@ import { type ClusterConfig, type PortUse, formerLoadBalancerField, portUses } f
 const firstPort = 20_000;
 const portCount = 12_000;
 
-/** The processes of a cluster that was killed a moment ago may still hold its ports. */
+/**
+ * How long to wait for busy ports to become free, and how often to check. The processes of a cluster that was just
+ * killed may still hold its ports.
+ */
 const [releaseTimeoutMs, releasePollMs] = [3_000, 100];
 
-/** Like `drawPorts`, but replaces the drawn ports that another program has taken since, and in a copy all of them. */
+/**
+ * Assigns ports like `drawPorts`, but also replaces saved ports that another program now uses. In a copied state
+ * directory, all saved ports are replaced.
+ */
 export async function settlePorts(
   config: ClusterConfig,
   state: StateDirectory,
@@ -31,7 +37,10 @@ export async function settlePorts(
   return drawPorts(config, state.drawn, randomness, isCopy(state) ? drawn : await stayTaken(drawn, clock));
 }
 
-/** Member name → the peer port with which it began. Its id and its cluster's are derived from that. */
+/**
+ * Returns the peer port that each store member had at its first start, by member name. The member's ID and the store's
+ * cluster ID are derived from these ports.
+ */
 export function readFirstPeerPorts(state: StateDirectory): Map<string, number> {
   return readPorts(state.firstPeerPorts);
 }
@@ -45,7 +54,7 @@ async function stayTaken(ports: readonly number[], clock: Clock): Promise<readon
   }
 }
 
-/** Those of the ports that this user can't listen on at 127.0.0.1. */
+/** Returns those of the given ports on which the current user cannot listen at 127.0.0.1. */
 export async function takenPorts(ports: readonly number[]): Promise<readonly number[]> {
   const free = await Promise.all(ports.map(isFree));
   return ports.filter((_, i) => free[i] === false);
@@ -53,8 +62,8 @@ export async function takenPorts(ports: readonly number[]): Promise<readonly num
 
 /**
  * Returns the config with all ports assigned.
- * @param file where the assigned ports are persisted
- * @param lost ports of that file to replace
+ * @param file the file in which the assigned ports are saved
+ * @param lost saved ports that must be replaced with new ones
  */
 export async function drawPorts(
   config: ClusterConfig,
@@ -95,7 +104,10 @@ export async function drawPorts(
   };
 }
 
-/** @throws OperatingError `PORT_IN_USE`, naming every port that another program of this machine holds. */
+/**
+ * Checks that the given ports are free.
+ * @throws OperatingError `PORT_IN_USE`, listing every port that another program on this machine is using
+ */
 export async function checkPortsFree(uses: readonly PortUse[], configFile: string): Promise<void> {
   const taken = await takenPorts(uses.map(({ port }) => port));
   const blocked = uses.filter(({ port }) => taken.includes(port));

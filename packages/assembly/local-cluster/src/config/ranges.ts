@@ -1,9 +1,11 @@
 /**
- * Chooses the address ranges that a config leaves open, and keeps them with the cluster's state. A kept range changes only
- * when a start finds it unusable.
+ * Chooses the address ranges that a config does not specify, and saves them in the cluster's state directory. A saved
+ * range is changed only if it turns out to be unusable at a later start.
  *
- * - Loopback ranges are shared by all clusters and users of the machine, so a running cluster holds a lock on each of its own.
- * - The sandbox's ranges exist only in the cluster namespaces, where they would hide a network of the machine from the pods.
+ * - Loopback ranges are shared by all clusters and users on the machine, so a running cluster holds a lock on each
+ *   range that it uses.
+ * - The sandbox runtime's ranges exist only inside the cluster namespaces. If one overlapped a network of the machine,
+ *   pods could not reach that network.
  */
 import { type Socket, createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -13,7 +15,10 @@ import { type StateDirectory, cidrsOverlap, replaceFile, routedNetworks } from '
 import { readJson } from '@flotilla/linux';
 import type { ClusterConfig } from './cluster-config.ts';
 
-/** Range → the field of `network` that sets it. A start may end up with either runtime, so it has the ranges of both. */
+/**
+ * Maps each address range to the field under `network` in the config that sets it. Ranges are chosen for both runtimes,
+ * because a start may end up using either one.
+ */
 const fields = {
   loadBalancers: 'loadBalancerRange',
   processPods: 'podRange',
@@ -40,7 +45,10 @@ const usual = rangesFrom(10);
 
 export const isLoopbackRange = (cidr: string): boolean => cidr.startsWith('127.');
 
-/** The config's ranges, and fixed ones for the rest. For a cluster that is only planned. */
+/**
+ * Returns the ranges set in the config, with fixed defaults for the rest. It is meant for a cluster that is only
+ * planned, not started.
+ */
 export function plannedRanges(config: ClusterConfig): Ranges {
   return { ...usual, ...configuredRanges(config) };
 }
@@ -56,12 +64,17 @@ function configuredRanges({ network }: ClusterConfig): Partial<Ranges> {
 
 export interface ClaimedRanges {
   readonly ranges: Ranges;
-  /** A sentence, without a full stop, for each range that has moved or is used despite a conflict. */
+  /**
+   * A message for each range that was changed or is used despite a conflict. Each is a sentence without a final period.
+   */
   readonly notices: readonly string[];
   readonly release: () => void;
 }
 
-/** A conflict never fails the start. */
+/**
+ * Chooses the cluster's address ranges, saves them, and locks the loopback ranges. A conflict produces a notice but
+ * never fails the start.
+ */
 export async function claimRanges(
   config: ClusterConfig,
   state: StateDirectory,
@@ -83,7 +96,8 @@ export async function claimRanges(
     const isLoopback = isLoopbackRange(usual[name]);
     const fixed = configured[name] ?? (hasKeptPods && !isLoopback ? kept[name] : undefined);
     const spare = isLoopback ? loopbackCandidates(randomness) : sandboxCandidates(name);
-    // A range that moves must not displace one that could stay.
+    // Exclude all saved ranges from the spare candidates, so that a range that has to change does not take the place of
+    // one that could stay.
     const candidates = [kept[name] ?? [], spare.filter((cidr) => !Object.values(kept).includes(cidr))]
       .flat()
       .filter((cidr) => !Object.values(chosen).some((other) => cidrsOverlap(cidr, other)));
@@ -114,7 +128,10 @@ export async function claimRanges(
   return { ranges: { ...usual, ...chosen }, notices, release: locks.release };
 }
 
-/** Leaves the loopback ranges to the original of a copied state directory, even if that does not run now. */
+/**
+ * Removes the saved loopback ranges from a copied state directory, so that the original cluster keeps them even if it
+ * is not running now.
+ */
 export function disownRanges(config: ClusterConfig, state: StateDirectory): void {
   const kept = Object.entries(keptRanges(config, state));
   keepRanges(Object.fromEntries(kept.filter(([, cidr]) => !isLoopbackRange(cidr))), state);
@@ -124,7 +141,9 @@ function keepRanges(ranges: Partial<Ranges>, state: StateDirectory): void {
   replaceFile(state.ranges, `${JSON.stringify(ranges, [...names], 2)}\n`, { flush: true });
 }
 
-/** A range of nodes that hides no network of this machine, if there is one. */
+/**
+ * Returns a CIDR for nodes that overlaps none of this machine's routes, or the default CIDR if there is no such range.
+ */
 export async function freeNodeRange(): Promise<string> {
   const routes = await routedNetworks();
   return sandboxCandidates('nodes').find((cidr) => !routes.some((route) => cidrsOverlap(cidr, route))) ?? usual.nodes;
@@ -136,7 +155,7 @@ function keptRanges({ name }: ClusterConfig, state: StateDirectory): Partial<Ran
     Object.values(value).every((cidr) => typeof cidr === 'string' && parseIpv4Range(cidr) !== undefined);
   if (existsSync(state.ranges)) return readJson(state.ranges, isRanges) ?? {};
   if (!existsSync(state.brain(''))) return {};
-  // This state is older than the file. It has the ranges that the shipped configs had then.
+  // This state directory predates `ranges.json`, so return the ranges that the shipped configs used at that time.
   return { ...rangesFrom(name === 'single' ? 20 : name === 'cell' ? 30 : 10), services: '10.96.0.0/12' };
 }
 
@@ -144,14 +163,20 @@ function networks(first: number, from: number, count: number): readonly string[]
   return Array.from({ length: count }, (_, i) => `${first}.${from + i}.0.0/16`);
 }
 
-/** They begin at random, so that a stopped cluster's URLs seldom lead to another one. */
+/**
+ * Returns the candidate loopback ranges, starting at a random one. That makes it unlikely that the URLs of a stopped
+ * cluster lead to another cluster.
+ */
 function loopbackCandidates(randomness: Randomness): readonly string[] {
   const all = networks(127, 33, 222);
   const start = Math.floor(randomness.next() * all.length);
   return [...all.slice(start), ...all.slice(0, start)];
 }
 
-/** A VPN may route all private networks, so the shared and the benchmarking address space follow them. */
+/**
+ * Returns the candidate ranges for the sandbox runtime. After the private ranges come the shared address space
+ * (100.64.0.0/10) and the benchmarking range (198.18.0.0/15), because a VPN may route all private networks.
+ */
 function sandboxCandidates(name: RangeName): readonly string[] {
   const spare = [networks(10, 245, 10), networks(172, 24, 8), networks(100, 120, 8), networks(198, 18, 2)].flat();
   return [usual[name], ...(name === 'nodes' ? spare.map((cidr) => cidr.replace('/16', '/24')) : spare)];
@@ -159,7 +184,10 @@ function sandboxCandidates(name: RangeName): readonly string[] {
 
 const lockPort = 10_127;
 
-/** The lock of 127.N.0.0/16 is a UDP socket at its first address: it holds against other users, and ends with its process. */
+/**
+ * Creates the locks for loopback ranges. The lock for 127.N.0.0/16 is a UDP socket bound to the range's first address.
+ * It also excludes other users, and is released when the process exits.
+ */
 function createLocks() {
   const held = new Map<string, Socket>();
   return {
@@ -173,7 +201,8 @@ function createLocks() {
         return true;
       } catch (error) {
         socket.close();
-        // macOS does not have these addresses, so nobody competes for them.
+        // Only EADDRINUSE means that the range is taken. Other errors occur on macOS, where these addresses do not
+        // exist and so nobody competes for them.
         return errorCodeOf(error) !== 'EADDRINUSE';
       }
     },

@@ -1,4 +1,4 @@
-/** Changes the number of a config's nodes and members. */
+/** Changes the number of nodes and store members in a cluster config. */
 import { OperatingError } from '@flotilla/base';
 import { pathText } from '@flotilla/base/schema';
 import { type ClusterConfig, type NodeConfig, maxNodes } from './cluster-config.ts';
@@ -9,7 +9,11 @@ export interface ClusterSize {
   readonly members?: number | undefined;
 }
 
-/** Keeps the first entries of the config. Further ones get drawn ports. @throws OperatingError `CONFIG_INVALID` */
+/**
+ * Returns the config with the given number of nodes and store members. The first existing entries are kept, and added
+ * entries get automatically chosen ports.
+ * @throws OperatingError `CONFIG_INVALID` if the result is invalid
+ */
 export function withSize(config: ClusterConfig, { nodes, members }: ClusterSize): ClusterConfig {
   const { brain, kubelets } = config;
   return validated({
@@ -22,7 +26,10 @@ export function withSize(config: ClusterConfig, { nodes, members }: ClusterSize)
   });
 }
 
-/** Appends the nodes whose names the config lacks. @throws OperatingError `CONFIG_INVALID` */
+/**
+ * Returns the config with the added nodes appended, except those whose names it already has.
+ * @throws OperatingError `CONFIG_INVALID` if the result is invalid
+ */
 export function withNodes(config: ClusterConfig, added: readonly NodeConfig[]): ClusterConfig {
   const further = added.filter(({ name }) => config.kubelets.every((one) => one.name !== name));
   const kubelets = [...config.kubelets, ...further];

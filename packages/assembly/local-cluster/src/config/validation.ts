@@ -1,4 +1,7 @@
-/** Rules for a config beyond the shape of its fields. */
+/**
+ * Validates the rules of a cluster config that involve several fields, such as unique ports and names, and address
+ * ranges that do not overlap.
+ */
 import { ipv4Text, parseIpv4Range } from '@flotilla/base';
 import type { Path, Report } from '@flotilla/base/schema';
 import { cidrsOverlap } from '@flotilla/cluster';
@@ -23,7 +26,8 @@ function checkPorts(config: ClusterConfig, report: Report): void {
   const owners = new Map<number, string>();
   for (const { path, owner, port } of portUses(config)) {
     if (port === 0) {
-      if (config.ports === 'fixed') report(path, 'is missing: give a port, or write `ports: auto` to have all drawn');
+      if (config.ports === 'fixed')
+        report(path, 'is missing: give a port, or write `ports: auto` to have free ports chosen');
       continue;
     }
     const other = owners.get(port);

@@ -1,4 +1,4 @@
-/** The checks of the machine that both `up` and `doctor` make. See docs/laptops.md. */
+/** The checks of the machine that both `flotilla up` and `flotilla doctor` run. See docs/laptops.md. */
 import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { checkFileSystem } from './file-system.ts';
@@ -6,9 +6,9 @@ import type { Finding } from './finding.ts';
 import { checkLimits } from './limits.ts';
 
 /**
- * Checks the resource limits, and the file systems of the state and of the images.
- * @param stateDirectory need not exist yet
- * @returns subject → finding
+ * Checks the resource limits, and the file systems that hold the state directory and the images.
+ * @param stateDirectory the cluster's state directory, which need not exist yet
+ * @returns the result of each check, keyed by its subject
  */
 export async function checkLimitsAndFileSystems(stateDirectory: string): Promise<Readonly<Record<string, Finding>>> {
   const { defaultImageDirectory } = await import('@flotilla/oci');

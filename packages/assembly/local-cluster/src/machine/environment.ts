@@ -1,11 +1,17 @@
-/** Keeps the variables of a developer's shell from changing how a cluster's processes run. */
+/**
+ * Filters the environment of a cluster's processes, so that Node.js variables set in a developer's shell do not change
+ * how the cluster runs.
+ */
 import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
 import { findTemporaryDirectory } from '@flotilla/base';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** These are meant for the developer's own programs. Node reads most of them only at its start. */
+/**
+ * Environment variables that are not passed to a cluster's processes, because developers set them for their own
+ * programs. Node reads most of them only at startup.
+ */
 const ignoredVariables = [
   'NODE_DEBUG',
   'NODE_DEBUG_NATIVE',
@@ -19,11 +25,16 @@ const ignoredVariables = [
   'UV_USE_IO_URING',
 ];
 
-/** The options that choose the certificates to trust, and those through which Yarn's Plug'n'Play finds our dependencies. */
+/**
+ * Matches the parts of `NODE_OPTIONS` that are kept: the options that select the trusted CA certificates, and those
+ * that Yarn Plug'n'Play needs to resolve Flotilla's dependencies.
+ */
 const keptOptions =
   /(?<=^|\s)(?:--use[-_](?:system|openssl|bundled)[-_]ca|--(?:require|experimental-loader) (?:"[^"]*\.pnp\.[\w.]+"|\S*\.pnp\.[\w.]+))(?=\s|$)/g;
 
-/** Returns the environment of a cluster's processes. `FLOTILLA_NODE_OPTIONS` takes the place of `NODE_OPTIONS`. */
+/**
+ * Returns the environment for a cluster's processes. If `FLOTILLA_NODE_OPTIONS` is set, it is used as `NODE_OPTIONS`.
+ */
 export function clusterEnvironment(env: Environment): Environment {
   const { NODE_OPTIONS: inherited = '', ...others } = env;
   const options = env['FLOTILLA_NODE_OPTIONS'] ?? (inherited.match(keptOptions) ?? []).join(' ');
@@ -31,7 +42,10 @@ export function clusterEnvironment(env: Environment): Environment {
   return { ...Object.fromEntries(kept), ...(options !== '' && { NODE_OPTIONS: options }) };
 }
 
-/** True if a process that was started with this environment may be a cluster's supervisor. */
+/**
+ * Returns true if the environment has no Node.js settings that `clusterEnvironment` would change, so that a process
+ * started with it can act as a cluster's supervisor.
+ */
 export function isClusterEnvironment(env: Environment): boolean {
   const wanted = clusterEnvironment(env);
   return ['NODE_OPTIONS', ...ignoredVariables].every((name) => (env[name] ?? '') === (wanted[name] ?? ''));

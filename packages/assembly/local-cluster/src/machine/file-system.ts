@@ -1,6 +1,7 @@
 /**
- * Tries out the file system of a state directory or an image store. A home may be on NFS, eCryptfs, a Windows drive or a FUSE mount, and
- * what those lack would otherwise show much later, as an errno in some log.
+ * Tests which features the file system of a state directory or an image store supports. A home directory may be on NFS,
+ * eCryptfs, a Windows drive or a FUSE mount. Without this test, a missing feature would surface much later as an errno
+ * in some log.
  */
 import {
   accessSync,
@@ -36,15 +37,21 @@ import {
 import { type Finding, findingOfLack } from './finding.ts';
 
 interface Feature {
-  /** Completes "the file system lacks". */
+  /** The feature's name, which completes the message "the file system lacks …". */
   readonly name: string;
-  /** True if the test starts a program. It is then left out where the file system's type vouches for the feature. */
+  /**
+   * True if the test starts a program. Such a test is skipped on file system types that are known to support the
+   * feature.
+   */
   readonly isSlow?: boolean;
-  /** Returns false or throws if the feature is missing. The directory has a file named `file`. */
+  /**
+   * Tests the feature in a temporary directory that contains one file, named `file`. Returns false or throws if the
+   * feature is missing.
+   */
   readonly test: (directory: string, file: string) => boolean | void | Promise<boolean | void>;
 }
 
-/** The magic numbers of ext4, XFS, Btrfs and F2FS. */
+/** The `statfs` magic numbers of the file systems that are known to support all features: ext4, XFS, Btrfs and F2FS. */
 const completeFileSystems = new Set([0xef53, 0x58465342, 0x9123683e, 0xf2f52010]);
 const isLinux = (): boolean => process.platform === 'linux';
 const modeOf = (path: string): number => statSync(path).mode & 0o777;
@@ -53,7 +60,7 @@ async function succeeds(cwd: string, ...argv: readonly string[]): Promise<boolea
   return (await runProgram(argv, { cwd, env: toolEnvironment() })).code === 0;
 }
 
-/** No cluster runs without these. */
+/** The file system features without which a cluster cannot run. */
 const essentialFeatures: readonly Feature[] = [
   {
     name: "owners and permissions, which protect the cluster's keys",
@@ -87,7 +94,10 @@ const essentialFeatures: readonly Feature[] = [
   },
 ];
 
-/** Replacing a directory of the lower layer needs all that an overlay asks of a file system. */
+/**
+ * A shell script that tests overlayfs. It replaces a directory of the lower layer, which exercises everything that
+ * overlayfs needs from the underlying file system.
+ */
 const overlayTest = `mkdir lower lower/old upper work root
 trap 'chmod -R u+rwx work' EXIT
 mount -t overlay -o userxattr,lowerdir=lower,upperdir=upper,workdir=work overlay root
@@ -141,7 +151,7 @@ const optionalFeatures: readonly (Feature & { readonly cost: string })[] = [
   },
 ];
 
-/** The error of a full disk or quota, which proves nothing about a feature. */
+/** Matches the errors of a full disk or an exceeded quota. Such an error does not mean that a feature is missing. */
 const fullDisk = /\b(?:ENOSPC|EDQUOT)\b|error -122\b/;
 
 /** Returns the missing features. Returns undefined if no file can be created. */
@@ -160,7 +170,8 @@ async function findMissing<T extends Feature>(
       if (await isMissing(feature, { directory, file })) missing.push(feature);
     return missing;
   } catch {
-    // Only the creation of the directory and of its file can throw here.
+    // Only creating the temporary directory or its file can throw here, because `isMissing` catches the errors of the
+    // tests.
     return undefined;
   } finally {
     if (directory !== undefined) await removeTree(directory);
@@ -177,13 +188,15 @@ async function isMissing({ test }: Feature, { directory, file }: Readonly<Record
 
 interface StateUse {
   readonly mayUseSandbox: boolean;
-  /** How the user chooses another place. Default: as for `flotilla up`. */
+  /** The advice on how to choose another directory, for the error message. Default: the advice for `flotilla up`. */
   readonly remedy?: string;
 }
 
 /**
- * Makes sure that a cluster can keep its state in `root`. It leaves no new directory behind but that directory's parents.
- * @throws OperatingError `STATE_UNUSABLE`
+ * Checks that the file system at `root` can hold a cluster's state. It may create the parents of `root`, but removes
+ * `root` itself again if it was new.
+ * @throws OperatingError `STATE_UNUSABLE` if the directory is not writable or its file system lacks an essential
+ *   feature
  */
 export async function requireUsableFileSystem(
   root: string,
@@ -193,7 +206,8 @@ export async function requireUsableFileSystem(
     new OperatingError('STATE_UNUSABLE', `the state can't be kept in ${root} ${reason}: ${remedy}`, { cause });
   const isNew = !existsSync(root);
   try {
-    // That user could replace the probe's files by links. The start refuses such a directory.
+    // Do not test a directory that another user owns, because that user could replace the test files with symlinks. The
+    // cluster's start rejects such a directory anyway.
     if ([dirname(root), root].some(belongsToOtherUser)) return;
     makeDirectory(root);
     accessSync(root, constants.W_OK);
@@ -201,7 +215,7 @@ export async function requireUsableFileSystem(
     throw refuse(`(${errorMessageOf(cause)})`, cause);
   }
   const isHidden = mayUseSandbox && isLinux() && realpathSync(root).startsWith('/run/');
-  // A full disk must not keep a cluster from starting again.
+  // If no test file can be created, assume that nothing is missing, so that a full disk does not prevent a restart.
   const missing = (await findMissing(root, essentialFeatures)) ?? [];
   if (isNew && readdirSync(root).length === 0) rmdirSync(root);
   if (isHidden) throw refuse("because the cluster's nodes have a /run of their own");
@@ -212,7 +226,10 @@ function belongsToOtherUser(path: string): boolean {
   return ![undefined, 0, process.getuid?.()].includes(statSync(path, { throwIfNoEntry: false })?.uid);
 }
 
-/** Says what the file system of an existing directory lacks. @param variables those that move what is kept there */
+/**
+ * Returns a finding that lists the features missing from the file system of an existing directory.
+ * @param variables the environment variables with which the user can relocate the data in that directory
+ */
 export async function checkFileSystem(directory: string, variables: readonly string[]): Promise<Finding> {
   const essential = essentialFeatures.map((feature) => ({ ...feature, cost: "A cluster can't keep its files there." }));
   const missing = await findMissing(directory, [...essential, ...optionalFeatures]);

@@ -1,11 +1,14 @@
-/** The result of one check of the machine, as `flotilla doctor` shows it and `flotilla up` warns of it. */
+/**
+ * Defines the result of one check of the machine. `flotilla doctor` shows these results, and `flotilla up` prints
+ * warnings from them.
+ */
 export interface Finding {
   readonly found: string;
-  /** Absent if nothing is missing. */
+  /** Describes the missing feature. Absent if the check found no problem. */
   readonly lack?: {
-    /** A sentence on what does not work. */
+    /** A sentence that describes what will not work. */
     readonly cost: string;
-    /** Lines for a shell. */
+    /** The shell commands that fix the problem, one per line. */
     readonly remedy: readonly string[];
   };
 }

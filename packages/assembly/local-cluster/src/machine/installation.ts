@@ -1,4 +1,7 @@
-/** Notices when the Node.js or the Flotilla from which a cluster was started is removed or replaced while the cluster runs. */
+/**
+ * Detects when the Node.js or Flotilla installation that started a cluster is removed or replaced while the cluster is
+ * running.
+ */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Clock, errorMessageOf, followFile, sleep } from '@flotilla/base';
@@ -8,7 +11,10 @@ import { toolEnvironment } from '@flotilla/linux';
 import { clusterUserService } from '../user/registrations.ts';
 
 const periodMs = 2_000;
-/** A failed repair is tried again after this time. It may copy a hundred megabytes. */
+/**
+ * How long to wait before retrying a failed attempt to keep a copy of Node.js. The delay is long because an attempt may
+ * copy a hundred megabytes.
+ */
 const retryMs = 60_000;
 const restart = 'restart the cluster with `flotilla down` and `flotilla up`';
 
@@ -18,7 +24,10 @@ interface WatchOptions {
   readonly clock: Clock;
 }
 
-/** Keeps a copy of Node.js once it is removed, and reports what that does not repair. Resolves when the signal is aborted. */
+/**
+ * Watches the Node.js and Flotilla installations until the signal is aborted. If Node.js is removed, a copy of it is
+ * saved. Problems that the copy does not fix are reported through `onProblem`.
+ */
 export async function watchInstallation({ state, onProblem, clock }: WatchOptions, signal: AbortSignal): Promise<void> {
   const files = [process.execPath, ...sharedLibraries()];
   const version = followFile(packageFiles.manifest, (text) => /"version": *"([^"]+)"/.exec(text)?.[1]);
@@ -50,13 +59,19 @@ export async function watchInstallation({ state, onProblem, clock }: WatchOption
   }
 }
 
-/** Homebrew, Nix and Debian keep Node's libraries in packages of their own. */
+/**
+ * Returns the shared libraries that this process has loaded. Homebrew, Nix and Debian install Node's libraries as
+ * separate packages, which can be removed independently.
+ */
 function sharedLibraries(): readonly string[] {
   const maps = existsSync('/proc/self/maps') ? readFileSync('/proc/self/maps', 'utf8') : '';
   return [...new Set(maps.match(/\/.*\.so(?:\.\d+)*$/gm) ?? [])];
 }
 
-/** Tries the Node.js with which the next process would be started. */
+/**
+ * Runs the Node.js binary that the next process would be started with, and returns a message for the user if that
+ * fails.
+ */
 async function findNodeProblem(missing: string, signal: AbortSignal): Promise<string | undefined> {
   const env = { ...toolEnvironment(), LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] };
   try {

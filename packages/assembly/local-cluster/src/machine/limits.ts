@@ -1,15 +1,24 @@
-/** The resource limits that a cluster inherits, and passes on to its pods. Soft limits are raised; hard ones can only be named. */
+/**
+ * Handles the resource limits (rlimits) that a cluster inherits and passes on to its pods. Soft limits are raised. Hard
+ * limits that are too low can only be reported.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { runProgramSync } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
 import { type Finding, findingOfLack } from './finding.ts';
 
-/** The users of pods are others than the one who starts the cluster, and must be able to read its files. */
+/**
+ * The umask of a cluster's processes. Pods run as different users than the one who starts the cluster, and must be able
+ * to read the cluster's files.
+ */
 export const clusterUmask = 0o022;
 
 const usualStackBytes = 8 << 20;
 
-/** `name` is that of /proc/self/limits, `flag` that of `prlimit`, `letter` that of `ulimit`. A hard limit below `least` has the `cost`. */
+/**
+ * The resource limits that are checked. `name` is the limit's name in /proc/self/limits, `flag` is its `prlimit` flag,
+ * and `letter` is its `ulimit` option. `cost` describes what fails if the hard limit is below `least`.
+ */
 const resources = [
   {
     name: 'cpu time',
@@ -44,7 +53,7 @@ const resources = [
   { name: 'open files', flag: 'nofile', letter: 'n', least: 4096, cost: 'Only a few pods and connections fit.' },
 ] as const;
 
-/** @param text the content of /proc/self/limits */
+/** Parses the soft and hard value of each resource limit from the content of /proc/self/limits. */
 function parseLimits(text: string) {
   const toNumber = (word = 'unlimited'): number => (word === 'unlimited' ? Infinity : Number(word));
   return resources.map((resource) => {
@@ -55,7 +64,10 @@ function parseLimits(text: string) {
 
 const readOwnLimits = (): string => (existsSync('/proc/self/limits') ? readFileSync('/proc/self/limits', 'utf8') : '');
 
-/** Returns the `prlimit` flags that raise each soft limit to its hard limit. The stack gets its usual size, since every thread reserves it. */
+/**
+ * Returns the `prlimit` flags that raise each soft limit to its hard limit. The stack limit is set to the usual 8 MiB
+ * instead, because every thread reserves that much.
+ */
 export function planSoftLimits(text: string): readonly string[] {
   if (text === '') return [];
   return parseLimits(text).flatMap(({ flag, soft, hard }) => {
@@ -64,13 +76,19 @@ export function planSoftLimits(text: string): readonly string[] {
   });
 }
 
-/** A limit that this fails to raise, as on a machine without `prlimit`, shows in `checkLimits`. */
+/**
+ * Raises this process's soft resource limits. Failures, such as a missing `prlimit`, are ignored, because `checkLimits`
+ * reports any limit that is still too low.
+ */
 export function raiseSoftLimits(): void {
   const flags = planSoftLimits(readOwnLimits());
   if (flags.length > 0) runProgramSync(['prlimit', `--pid=${process.pid}`, ...flags], { env: toolEnvironment() });
 }
 
-/** Call `raiseSoftLimits` first. @param text the content of /proc/self/limits. Default: this process's. */
+/**
+ * Returns a finding that lists the resource limits that are too low. Call `raiseSoftLimits` first.
+ * @param text the content of /proc/self/limits. Default: the limits of the current process.
+ */
 export function checkLimits(text = readOwnLimits()): Finding {
   const tight = parseLimits(text).filter(({ soft, least }) => soft < least);
   if (tight.length === 0) return { found: 'no resource limit is tight' };

@@ -1,4 +1,7 @@
-/** `flotilla node add`, `stop` and `start`. Each records its change, signals the supervisor, and waits for the result. */
+/**
+ * Implements `flotilla node add`, `stop` and `start` for a local cluster. Each command records its change in
+ * `nodes.json`, signals the supervisor, and waits for the result.
+ */
 import { dirname } from 'node:path';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -28,14 +31,18 @@ export interface LocalNodeContext extends WaitContext {
 }
 
 export interface NewNode {
-  /** Default: the next free `node-N`. */
+  /** The node's name. Default: the next free `node-N`. */
   readonly name: string | undefined;
   readonly labels: Readonly<Record<string, string>>;
-  /** As `kubectl taint` takes them. */
+  /** The node's taints, in the syntax of `kubectl taint`. */
   readonly taints: readonly string[];
 }
 
-/** Also brings a removed node back. @returns its name, once it is Ready. @throws OperatingError `INVALID_OPTIONS`, `CONFIG_INVALID` */
+/**
+ * Adds a new node to a running local cluster, or brings back a removed one, and waits until it is Ready.
+ * @returns the node's name
+ * @throws OperatingError `INVALID_OPTIONS` or `CONFIG_INVALID` if the node cannot be added
+ */
 export async function addLocalNode(wanted: NewNode, context: LocalNodeContext): Promise<string> {
   const { api, running, signal } = context;
   const config = configOf(running);
@@ -52,9 +59,9 @@ export async function addLocalNode(wanted: NewNode, context: LocalNodeContext): 
       if (Object.keys(node.labels).length + node.taints.length === 0) return { added, ...rest };
       throw invalid(`${name} gets its labels and taints from the config: add it without, or choose another name`);
     }
-    // A node that comes back keeps its place, and with it its addresses.
+    // A node that is added again keeps its position in the list, and therefore its addresses.
     const all = [...new Map([...added, node].map((one) => [one.name, one])).values()];
-    // Throws if the cluster has no room for it.
+    // This call only validates: it throws if the cluster has no room for another node.
     withNodes(config, all);
     return { added: all, ...rest };
   });
@@ -62,7 +69,10 @@ export async function addLocalNode(wanted: NewNode, context: LocalNodeContext): 
   return name;
 }
 
-/** Stops a node's pods, and then its kubelet and proxy, without a drain. @throws OperatingError `NODE_NOT_FOUND` */
+/**
+ * Stops a node's pods, and then its kubelet and proxy, without draining it.
+ * @throws OperatingError `NODE_NOT_FOUND` if the cluster has no such node
+ */
 export async function stopLocalNode(
   name: string,
   context: LocalNodeContext,
@@ -72,18 +82,22 @@ export async function stopLocalNode(
   const { running } = context;
   requireNode(running, name);
   const pids = processesOf(running, name).flatMap(({ pid = running.pid }) => (pid === running.pid ? [] : pid));
-  // The supervisor begins the shutdown, so that the node stops even if this command is killed.
+  // This command only follows the pod shutdown. The supervisor starts it, so that the node stops even if this command
+  // is killed.
   const shutdown = await openPodShutdown([stateOf(running).node(name)], podWait);
   await changeNodes(running, (changes) => ({ ...changes, [how]: [...without(changes[how], name), name] }));
   await shutdown.follow();
   const runs = (): boolean =>
     processesOf(running, name).length > 0 || pids.some((pid) => processIdentity(pid) !== undefined);
-  // A Ctrl-C has only shortened the wait for the pods.
+  // Keep waiting for the processes even after Ctrl-C, which only cuts short the wait for the pods.
   const whatRuns = () => Promise.resolve(runs() ? `the kubelet of ${name} has not stopped` : undefined);
   await waitUntil(withoutInterruption(context), whatRuns, { pids: () => [running.pid, ...pids] });
 }
 
-/** Resolves when the node is Ready. @throws OperatingError `NODE_NOT_FOUND` */
+/**
+ * Starts a stopped node and resolves when it is Ready.
+ * @throws OperatingError `NODE_NOT_FOUND` if the cluster has no such node
+ */
 export async function startLocalNode(
   name: string,
   context: LocalNodeContext,
@@ -91,14 +105,15 @@ export async function startLocalNode(
 ): Promise<void> {
   const { running } = context;
   requireNode(running, name);
-  // With `restart: never`, the supervisor would leave a process that has died as it is.
+  // If one of the node's processes has died, stop the node first. Otherwise, with `restart: never`, the supervisor
+  // would not start that process again.
   if (processesOf(running, name).some(({ pid }) => pid === undefined))
     await stopLocalNode(name, context, { clock: context.clock, report, kill: new AbortController().signal });
   await changeNodes(running, (changes) => ({ ...changes, stopped: without(changes.stopped, name) }));
   await untilReady(name, context);
 }
 
-/** The nodes that run or are stopped. */
+/** Returns the names of the local cluster's nodes, including stopped ones but not removed ones. */
 export function localNodeNames(running: RunningCluster): readonly string[] {
   const { added, removed } = readNodeChanges(stateOf(running));
   return withNodes(configOf(running), added).kubelets.flatMap(({ name }) => (removed.includes(name) ? [] : name));
@@ -109,7 +124,7 @@ const without = (names: readonly string[], name: string): string[] => names.filt
 const stateOf = ({ kubeconfig }: RunningCluster): StateDirectory => stateDirectoryAt(dirname(kubeconfig));
 
 function configOf({ cluster, config }: RunningCluster): ClusterConfig {
-  // The supervisor has written it.
+  // The cast is safe because the supervisor wrote this config to `running.json`.
   if (config) return config as ClusterConfig;
   throw new OperatingError(
     'NOT_UP',
@@ -136,7 +151,7 @@ async function changeNodes(running: RunningCluster, change: (changes: NodeChange
   process.kill(running.pid, nodeChangesSignal);
 }
 
-/** A node's kubelet and proxy, as far as they are launched now. */
+/** Returns the node's kubelet and proxy processes that the supervisor has currently launched. */
 function processesOf(running: RunningCluster, node: string): readonly RunningProcess[] {
   const { processes = [] } = readRunning(stateOf(running).running) ?? {};
   return processes.filter(({ component, name }) =>

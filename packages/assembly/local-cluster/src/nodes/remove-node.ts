@@ -1,4 +1,4 @@
-/** `flotilla node remove` in a local cluster. */
+/** Implements `flotilla node remove` for a local cluster. */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -22,7 +22,7 @@ import { readNodeChanges } from '../config/node-changes.ts';
 import { nodeIdentity } from '../plan/nodes.ts';
 import { localNodeNames, stopLocalNode } from './local-nodes.ts';
 
-/** Drains a node of a local cluster, has the supervisor stop it for good, and revokes its keys. */
+/** Drains a node of a local cluster, makes the supervisor stop it permanently, and revokes its keys. */
 export async function removeLocalNode(
   { api, running }: { readonly api: ApiClient; readonly running: RunningCluster },
   removal: NodeRemoval,
@@ -45,7 +45,10 @@ export async function removeLocalNode(
   await removeNode(api, { ...removal, force: force || isLocal }, context);
 }
 
-/** A local node has the key that the supervisor issued, and perhaps one that its kubelet rotated to. */
+/**
+ * Revokes a local node's client keys: the one that the supervisor issued, and the one that its kubelet may have rotated
+ * to.
+ */
 async function revokeLocalKeys(api: ApiClient, state: StateDirectory, name: string): Promise<void> {
   const [issued, rotated] = [certificateFiles(state.pki, nodeIdentity(name).id), nodeCertificateFile(state, name)];
   const keys = [issued.certificate, rotated]
@@ -55,6 +58,7 @@ async function revokeLocalKeys(api: ApiClient, state: StateDirectory, name: stri
   await ensureObject(api, { type: configMaps, object: { metadata: revokedNodeKeys }, isEditable: true });
   await api.resource(configMaps).patch(revokedNodeKeys, { type: 'application/merge-patch+json', body: { data } });
   await removeTree(dirname(rotated));
-  // A certificate whose key does not fit is reissued when the node comes back.
+  // Replace the key so that it no longer matches the certificate. A new certificate is then issued if the node is added
+  // again.
   replaceFile(issued.key, makeKey());
 }

@@ -1,4 +1,4 @@
-/** The components of a local cluster. */
+/** Defines the catalog of the components that make up a local cluster. */
 import {
   type Catalog,
   addonControllers,
@@ -13,7 +13,10 @@ import * as nodes from './nodes.ts';
 
 const standard = standardComponents;
 
-/** The addresses of a cluster depend on whether the cluster namespaces could be created. */
+/**
+ * Makes a component wait for the cluster namespaces, because the cluster's addresses depend on whether those could be
+ * created.
+ */
 const afterNamespaces = () => ({ waitsFor: ['namespaces'] });
 
 export const localCatalog: Catalog<LocalSpec> = {

@@ -1,7 +1,7 @@
 /**
- * Turns a cluster config into a spec whose machines all live on this one. With the process runtime they share its
- * loopback. With the sandbox runtime the workers are network namespaces with an address
- * space of their own.
+ * Converts a cluster config to a cluster spec whose machines all run on the user's machine. With the process runtime
+ * they share its loopback interface. With the sandbox runtime each worker is a network namespace in a separate address
+ * range.
  */
 import { ipAddressIn, ipv4Text, parseIpv4Range } from '@flotilla/base';
 import {
@@ -25,26 +25,32 @@ import { kubeconfigNames } from '../state/context-name.ts';
 const ipv6Cidrs = { nodes: 'fd00:10:243::/64', pods: 'fd00:10:244::/56', services: 'fd00:10:96::/112' } as const;
 const ipv6PodCidr = (index: number): string => `${ipAddressIn(`fd00:10:244:${index.toString(16)}::/64`, 0)}/64`;
 
-/** Offsets in the nodes' network. The DNS servers follow the gateway. */
+/** The offsets of the fixed addresses within the nodes' CIDR. The DNS servers come right after the gateway. */
 const [gateway, firstDnsServer, ingress, host, firstNode] = [1, 2, 9, 10, 11];
 
 export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory' | 'firstName' | 'grpcEngine'> {
-  /** The context in the administrator's kubeconfig. Default: the cluster's name. */
+  /** The name of the context in the administrator's kubeconfig. Default: the cluster's name. */
   readonly contextName?: string;
   readonly runtime: RuntimeSpec;
-  /** Default: those of the config, and fixed ones for the rest. */
+  /** The cluster's address ranges. Default: the ranges in the config, with fixed defaults for the rest. */
   readonly ranges?: Ranges;
-  /** See `StoreSpec`. */
+  /** The peer port that each store member had at its first start. See `StoreSpec`. */
   readonly firstPeerPorts?: ReadonlyMap<string, number>;
-  /** Default: none. */
+  /** The nodes that `flotilla node` has added, stopped or removed. Default: no changes. */
   readonly nodeChanges?: NodeChanges;
-  /** The number of nodes with which the cluster was started. Default: all. */
+  /**
+   * The number of nodes with which the cluster was started. Any further nodes were added while it was running. Default:
+   * all nodes.
+   */
   readonly initialNodes?: number;
-  /** Default: none. */
+  /** The number of simulated nodes. Default: 0. */
   readonly simulatedNodes?: number | undefined;
 }
 
-/** @param config with all ports set */
+/**
+ * Builds the spec of a local cluster from its config.
+ * @param config the cluster config, in which all ports must already be assigned
+ */
 export function localSpec(config: ClusterConfig, options: LocalSpecOptions): LocalSpec {
   const { stateDirectory, firstName, grpcEngine, contextName, runtime, firstPeerPorts } = options;
   const {
@@ -72,7 +78,8 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Loc
     lateNodes: config.kubelets.slice(initialNodes).map((node) => node.name),
     store: { type: 'replicated', tls, heartbeatIntervalMs, electionTimeoutMs, firstPeerPorts },
     authentication: 'certificates',
-    // Users copy the kubeconfig to places where nothing renews it. The API listens on loopback only.
+    // The administrator's certificate never expires, because users copy the kubeconfig to places where nothing renews
+    // it. That is acceptable because the API listens only on loopback.
     adminKubeconfig: { isPermanent: true, names: contextName === undefined ? undefined : kubeconfigNames(contextName) },
     apiServer: apiServerSpec(config, { ranges, sandbox, state: stateDirectoryAt(stateDirectory) }),
     apiLoadBalancer: {
@@ -103,7 +110,8 @@ function apiServerSpec(
   { apiServerFlags, admissionConfig }: ClusterConfig,
   { ranges, sandbox, state }: Layout,
 ): ApiServerSpec {
-  // Certificates cover both runtimes, because the next start may choose the other one.
+  // The certificate includes the `kubernetes` Service address of both runtimes, because the next start may choose the
+  // other runtime.
   const apiServices = [ranges.processServices, ranges.services].map((cidr) => addressAt(cidr, serviceOffsets.api));
   return {
     certSans: [loopback, addressAt(ranges.nodes, gateway), ...apiServices],
@@ -142,7 +150,8 @@ function sandboxSpec({ dns, dualStack }: ClusterConfig, ranges: Ranges): Sandbox
 function localhostSpec({ network }: ClusterConfig, ranges: Ranges): LocalhostSpec {
   const { ingressPorts, hostPorts } = network;
   const addresses = { ingress: addressAt(ranges.nodes, ingress), host: addressAt(ranges.nodes, host) };
-  // No other running cluster has this number.
+  // The default Ingress ports are derived from the second octet of the load balancer range, because no other running
+  // cluster has the same octet.
   const octet = Number(ranges.loadBalancers.split('.')[1]);
   return {
     ingressAddress: addressAt(ranges.loadBalancers, -2),
@@ -156,7 +165,7 @@ function localhostSpec({ network }: ClusterConfig, ranges: Ranges): LocalhostSpe
 function servers({ brain: { members }, apiServers, schedulers, controllers }: ClusterConfig): readonly Machine[] {
   const length = Math.max(members.length, apiServers.length, schedulers, controllers);
   return Array.from({ length }, (_, i) => ({
-    // A node's name has no dot.
+    // The dot in this name prevents a collision with a node, because local node names cannot contain dots.
     name: `server-${i + 1}.localhost`,
     address: loopback,
     server: {
@@ -183,7 +192,7 @@ function workers({ kubelets, dualStack }: ClusterConfig, runtime: RuntimeSpec, r
   });
 }
 
-/** @param index counts from the end if it is negative */
+/** Returns the address at an offset within an IPv4 CIDR. A negative `index` counts from the end. */
 function addressAt(cidr: string, index: number): string {
   const range = parseIpv4Range(cidr);
   if (!range) throw new Error(`"${cidr}" has passed validation, but is not a CIDR`);

@@ -1,4 +1,7 @@
-/** Plans the components of the user's own machine: the cluster namespaces, DNS, and the access to the cluster from outside. */
+/**
+ * Plans the components that run once on the user's machine: the cluster namespaces, DNS, and access to the cluster from
+ * the host.
+ */
 import {
   type Addition,
   type ComposeOptions,
@@ -31,7 +34,10 @@ function onLocalhost<Options>(plan: (input: LocalInput) => readonly Planned<Opti
   return (input: LocalInput): readonly Planned<Options>[] => (input.machine.isAdmin ? plan(input) : []);
 }
 
-/** Like `onLocalhost`, for a component that uses the administrator's client. It is left out if it gets no options. */
+/**
+ * Like `onLocalhost`, but for a component that uses the administrator's client. The component is not planned if
+ * `options` returns undefined.
+ */
 function withAdminClient<Options>(options: (input: LocalInput) => Options | undefined) {
   return onLocalhost((input) => {
     const given = options(input);
@@ -84,7 +90,8 @@ export const planDns = onLocalhost<PlannedDnsOptions>((input) =>
       kubeconfig: componentKubeconfigPath(input, dnsIdentity),
       address,
       'resolv-conf': input.state.resolver,
-      // The relay on the machine answers from /etc/hosts, after the hosts of the config.
+      // These servers must not read /etc/hosts. The DNS relay on the host does that, and gives the config's
+      // `network.hosts` precedence.
       'hosts-file': '/dev/null',
       ...monitoringOptions(input, { name: `dns-${i + 1}`, address }),
     },
@@ -110,7 +117,7 @@ export const planCsrApprover = withAdminClient<CsrApproverOptions>(({ spec }) =>
 
 export const planHostProxy = withAdminClient<HostProxyOptions>(({ spec }) => {
   const workers = spec.machines.flatMap(({ name, worker }) => (worker ? name : []));
-  // With the process runtime the nodes' own proxies serve host ports.
+  // With the process runtime, the list is empty because each node's own proxy serves its host ports.
   return workers.length === 0 ? undefined : { nodes: spec.sandbox ? workers : [] };
 });
 
@@ -142,10 +149,13 @@ export const planImageRegistry = withAdminClient<ImageRegistryOptions>(({ state 
 
 export const planStorageClass = withAdminClient<object>(() => ({}));
 
-/** The routes are needed only if the nodes have a network of their own. */
+/**
+ * Plans the component that routes Service CIDRs on the nodes. It is needed only with the sandbox runtime, where nodes
+ * have separate network namespaces.
+ */
 export const planServiceRoutes = withAdminClient<object>(({ spec }) => spec.sandbox && {});
 
-/** The controller publishes ports on the user's machine. */
+/** Adds the options that the Compose controller needs in order to publish ports on the user's machine. */
 export function extendCompose({ spec, outputs }: LocalInput): Addition<ComposeOptions> {
   const hasNftables = outputs.namespaces?.hasNftables ?? false;
   const fromPods = spec.sandbox && {

@@ -1,4 +1,7 @@
-/** Plans what the nodes of a local cluster need beyond the standard: credentials from the supervisor, and their network namespaces. */
+/**
+ * Extends the standard kubelet and proxy plans for a local cluster. Their credentials are issued by the supervisor, and
+ * they run in their node's network namespace.
+ */
 import {
   type Addition,
   type CertificateSpec,
@@ -60,9 +63,10 @@ export function extendKubelet(input: LocalInput): Addition<PlannedKubeletOptions
       'tls-private-key-file': serving.key,
     },
     enter: outputs.namespaces?.enterNode(machine.name),
-    // No pod may be scheduled to the node before it has its taints.
+    // The kubelet waits for `node-settings`, so that no pod is scheduled to the node before its taints are set.
     waitsFor: ['late-networks', ...(machine.worker?.settings ? ['node-settings'] : [])],
-    // Pods finish their requests while they terminate.
+    // The kubelet stops before the host's proxy and ingress controller, so that terminating pods can finish their
+    // requests.
     uses: ['host-proxy', 'ingress'],
   };
 }

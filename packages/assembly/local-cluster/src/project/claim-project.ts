@@ -1,4 +1,7 @@
-/** Connects a project to its record, and disconnects it when its last cluster is destroyed. */
+/**
+ * Associates a project directory with its record in the user's state directory, and removes that record when the
+ * project's last cluster is destroyed.
+ */
 import { join } from 'node:path';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { makeDirectory, projectsDirectory } from '@flotilla/cluster';
@@ -7,15 +10,16 @@ import { whileLocked } from '../state/records.ts';
 import { removePointer } from './pointer.ts';
 
 /**
- * Records that a project is at `path`.
- * @param known the record that belongs to the project, perhaps under another path. Default: a new one.
- * @throws OperatingError `STATE_UNUSABLE`, `FILE_LOCKED`
+ * Records that a project is located at `path`.
+ * @param known the project's existing record, which may still have an old path. Default: a record is created if none
+ *   has this path.
+ * @throws OperatingError `STATE_UNUSABLE` if the record cannot be written, or `FILE_LOCKED` if the records stay locked
  */
 export async function claimProject(path: string, known?: Project): Promise<Project> {
   try {
     if (known?.path === path) return recordProject(path, known.id);
     makeDirectory(projectsDirectory());
-    // Two first starts in one project must not give it two records.
+    // Take a lock, so that two concurrent first starts in the same project do not create two records.
     return await whileLocked(join(projectsDirectory(), 'records'), () => {
       const present = listProjects().find((project) => project.path === path);
       if (known && present) forgetEmptyProject(present);
@@ -28,7 +32,7 @@ export async function claimProject(path: string, known?: Project): Promise<Proje
   }
 }
 
-/** Removes the record and the pointer of a project that has no cluster left. */
+/** Removes a project's record and its `.flotilla/project-id` file, unless the project still has a cluster. */
 export function releaseProject(project: Project): void {
   if (hasState(project)) return;
   removePointer(project.path, project.id);

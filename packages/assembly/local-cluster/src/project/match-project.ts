@@ -1,14 +1,17 @@
-/** Decides which recorded project a directory is. A record of its path always counts for more than its untrusted pointer. */
+/**
+ * Determines which recorded project a directory belongs to. A record with the directory's path always takes precedence
+ * over the directory's `.flotilla/project-id` pointer, which is not trusted.
+ */
 import type { Pointer } from './pointer.ts';
 import type { Project } from '../state/project-records.ts';
 
 export interface KnownProject extends Project {
-  /** Whether it has a cluster, or an unfinished migration of one. */
+  /** Whether the project has a cluster or an unfinished cluster migration. */
   readonly hasState: boolean;
 }
 
 export interface ProjectFacts {
-  /** The directory, without symlinks. */
+  /** The path of the directory to match, with symlinks resolved. */
   readonly path: string;
   readonly fingerprint: string | undefined;
   readonly pointer: Pointer;
@@ -17,20 +20,20 @@ export interface ProjectFacts {
 }
 
 export type ProjectMatch =
-  /** Nothing connects the directory to a cluster. */
+  /** The directory is not associated with any cluster. */
   | { readonly type: 'new' }
   | { readonly type: 'own'; readonly project: Project }
-  /** The pointer names a project whose directory is gone. */
+  /** The directory was renamed: its `project-id` file names a project whose recorded directory no longer exists. */
   | { readonly type: 'renamed'; readonly project: Project }
   | ProjectConflict;
 
-/** Only the user can say which clusters are meant. */
+/** An ambiguous match, in which the user must decide which clusters the directory should use. */
 export type ProjectConflict =
-  /** The pointer names a project that still exists. */
+  /** The directory is a copy: its `project-id` file names a project that still exists at another path. */
   | { readonly type: 'copied'; readonly project: Project }
-  /** The directory had clusters under another path, and has lost its pointer. */
+  /** The directory had clusters under another path, but its `project-id` file has been lost. */
   | { readonly type: 'unmarked'; readonly project: Project }
-  /** The pointer is damaged, or names no project of this user and machine. */
+  /** The directory's `project-id` file is damaged, or names no project of this user on this machine. */
   | { readonly type: 'unknown' };
 
 export function matchProject({ path, fingerprint, pointer, projects, exists }: ProjectFacts): ProjectMatch {
@@ -42,7 +45,7 @@ export function matchProject({ path, fingerprint, pointer, projects, exists }: P
   if (pointed) return { type: exists(pointed.path) ? 'copied' : 'renamed', project: pointed };
   const former = withState.find((project) => fingerprint !== undefined && project.fingerprint === fingerprint);
   if (former) return { type: 'unmarked', project: former };
-  // A first start that has failed leaves a record without state.
+  // A record without any cluster can exist for this path, because a failed first start leaves one behind.
   const empty = projects.find((project) => project.path === path);
   if (pointer.type !== 'missing' && !projects.some(({ id }) => id === pointedId)) return { type: 'unknown' };
   return empty ? { type: 'own', project: empty } : { type: 'new' };

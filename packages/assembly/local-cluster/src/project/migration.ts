@@ -1,16 +1,18 @@
 /**
- * Moves a stopped cluster from `PROJECT/.flotilla/NAME`, where older versions kept it, to the user's state directory.
+ * Moves a stopped cluster from `PROJECT/.flotilla/NAME`, where older Flotilla versions kept it, to the user's state
+ * directory.
  *
- * Within one file system that is one rename. Otherwise it takes these steps, each of which is on disk before the next:
+ * Within one file system this is a single rename. Otherwise it takes the following steps, each of which is synced to
+ * disk before the next:
  *
  *   1. The cluster is copied to `BASE/.migration/draft-…/NAME`, and the copy is compared with the original.
- *   2. The copy becomes `BASE/.migration/verified/NAME`.
- *   3. The original becomes `PROJECT/.flotilla/.migrated/NAME`. From now on no version starts it.
- *   4. The copy becomes `BASE/NAME`.
+ *   2. The copy is renamed to `BASE/.migration/verified/NAME`.
+ *   3. The original is renamed to `PROJECT/.flotilla/.migrated/NAME`. From then on no Flotilla version starts it.
+ *   4. The copy is renamed to `BASE/NAME`.
  *   5. The original is removed.
  *
- * After an interruption before step 3 the original counts, because it may have run again, and the migration starts over.
- * After step 3 the copy counts, and the migration is finished.
+ * After an interruption before step 3, the original is authoritative because it may have run again, so the migration
+ * starts over. After step 3, the copy is authoritative and the remaining steps are completed.
  */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, renameSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -46,7 +48,10 @@ export type MigrationStep = 'copy' | 'verify' | 'retire' | 'commit' | 'remove';
 const verifiedDirectory = (project: Project): string => join(migrationDirectory(project), 'verified');
 const retiredDirectory = ({ path }: Project): string => join(path, projectMarker, '.migrated');
 
-/** Says why a cluster can't be moved now, and what to do about it. */
+/**
+ * Returns the reason why a cluster cannot be migrated now, with advice for the user, or undefined if it can be
+ * migrated.
+ */
 export function migrationObstacle(state: StateDirectory): string | undefined {
   const real = realpathSync(state.root);
   if (real !== state.root) return `it is a link to ${real}, which commands reach with --state-dir`;
@@ -59,9 +64,11 @@ export function migrationObstacle(state: StateDirectory): string | undefined {
 }
 
 /**
- * Finishes or undoes an interrupted migration, and then moves the given clusters, which must have no obstacle.
+ * Completes or rolls back an interrupted migration, and then moves the given clusters. `migrationObstacle` must return
+ * undefined for each of them.
  * @returns the new state directories
- * @throws OperatingError `MIGRATION_FAILED`; each cluster is then complete in one of its two places
+ * @throws OperatingError `MIGRATION_FAILED` if a step fails. Each cluster is then still complete in either its old or
+ *   its new location.
  */
 export async function migrateClusters(
   project: Project,
@@ -114,7 +121,8 @@ async function recover(project: Project): Promise<readonly StateDirectory[]> {
 async function migrate(project: Project, name: string, options: MigrationOptions): Promise<StateDirectory> {
   const original = stateDirectory(name, join(project.path, projectMarker));
   const target = stateDirectory(name, project.base);
-  // They are found by the path, which is about to change.
+  // Remove the cluster's memory-backed directories now. They are looked up by the state directory's path, which is
+  // about to change.
   await removeMemoryDirectoriesBelow(original.root);
   try {
     await renameDurably(original.root, target.root);
@@ -124,7 +132,7 @@ async function migrate(project: Project, name: string, options: MigrationOptions
   }
   await makeVerifiedCopy(project, original, options);
   options.onStep(name, 'retire');
-  // If it was started meanwhile, the copy is out of date.
+  // Abort if the cluster was started during the copy, because the copy would be out of date.
   if (readRunning(original.running)) throw new Error(`cluster ${name} was started during the move`);
   mkdirSync(retiredDirectory(project), { recursive: true, mode: 0o700 });
   requireRealDirectory(retiredDirectory(project));
@@ -146,7 +154,8 @@ async function makeVerifiedCopy(project: Project, original: StateDirectory, opti
     onStep(name, 'verify');
     const [expected, found] = await Promise.all([digestTree(original.root, signal), digestTree(draft.root, signal)]);
     if (found !== expected) throw new Error('the copy differs from the original');
-    // The start of a copy gives up the original's addresses. This one replaces the original, and keeps them.
+    // Mark the copy as the original, which it replaces. Otherwise its next start would detect a copy and choose new
+    // addresses.
     if (!isCopy(original)) markAsOriginal(draft);
     await renameDurably(draft.root, join(verifiedDirectory(project), name));
   } finally {
@@ -160,7 +169,7 @@ async function commit(project: Project, name: string): Promise<StateDirectory> {
   return target;
 }
 
-/** Removes the originals whose copies are in their final place. */
+/** Removes the old state directories of clusters whose copies have reached their final location. */
 async function removeRetired(project: Project): Promise<void> {
   const retired = retiredDirectory(project);
   if (!existsSync(retired)) return;
@@ -170,7 +179,10 @@ async function removeRetired(project: Project): Promise<void> {
   if (readdirSync(retired).length === 0) await removeTree(retired);
 }
 
-/** A container may have put a symlink into the project, through which nothing must be moved or removed. */
+/**
+ * Throws if the path contains a symlink. A container could have planted one in the project, and nothing must be moved
+ * or deleted through it.
+ */
 function requireRealDirectory(path: string): void {
   if (realpathSync(path) !== path) throw new Error(`${path} leads through a symlink`);
 }

@@ -1,6 +1,7 @@
 /**
- * `PROJECT/.flotilla/project-id`: the id by which a renamed project finds its clusters. It is no secret. It is not trusted
- * either, because a container that mounts the project can put anything in its place.
+ * Reads and writes the pointer file `PROJECT/.flotilla/project-id`, which contains the ID by which a renamed project
+ * finds its clusters. The ID is not secret. The file is not trusted, because a container that mounts the project can
+ * replace it with anything.
  */
 import {
   closeSync,
@@ -24,7 +25,10 @@ const pointerMaxBytes = 64;
 
 export const pointerFile = (project: string): string => join(project, projectMarker, 'project-id');
 
-/** Follows no symlink, never blocks, and reads only a few bytes. */
+/**
+ * Reads a project's pointer file. Because the file is untrusted, this follows no symlinks, never blocks, and reads only
+ * a few bytes.
+ */
 export function readPointer(project: string): Pointer {
   const file = pointerFile(project);
   let descriptor: number;
@@ -49,7 +53,11 @@ function pointsTo(project: string, id: string): boolean {
   return pointer.type === 'valid' && pointer.id === id;
 }
 
-/** Also makes Git ignore the pointer. Writes through no symlink. @throws OperatingError `STATE_UNUSABLE`, and Node's errors */
+/**
+ * Writes a project's pointer file, and a `.gitignore` that hides it from Git. It never writes through a symlink. Node's
+ * file system errors are rethrown.
+ * @throws OperatingError `STATE_UNUSABLE` if `.flotilla` is not a directory
+ */
 export function writePointer(project: string, id: string): void {
   const file = pointerFile(project);
   const directory = dirname(file);
@@ -63,7 +71,10 @@ export function writePointer(project: string, id: string): void {
   writeFileAtomically(file, `${id}\n`, { mode: 0o666, flush: true });
 }
 
-/** Removes the pointer if it has this id. Its directory stays, and keeps marking the top of the project. */
+/**
+ * Removes the pointer file if it contains this ID. The `.flotilla` directory is kept, because it still marks the
+ * project's root.
+ */
 export function removePointer(project: string, id: string): void {
   if (pointsTo(project, id)) rmSync(pointerFile(project));
 }

@@ -1,4 +1,4 @@
-/** Finds the clusters of a project. Nothing here changes a file. */
+/** Finds the clusters that belong to a project. The code in this file only reads. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { type StateDirectory, isLocalCluster, projectMarker, stateDirectory } from '@flotilla/cluster';
@@ -9,18 +9,26 @@ import { readPointer } from './pointer.ts';
 
 export interface ProjectClusters {
   readonly match: ProjectMatch;
-  /** The clusters that commands may use. They include `legacy`. */
+  /** The clusters that commands may use, including those in `legacy`. */
   readonly clusters: readonly StateDirectory[];
-  /** The clusters that an older version has started in the project's `.flotilla`, as the user's list of clusters confirms. */
+  /**
+   * The clusters that an older Flotilla version started in the project's `.flotilla` directory, and that also appear in
+   * the user's trusted list of clusters.
+   */
   readonly legacy: readonly StateDirectory[];
   /**
-   * The other directories in `.flotilla` that look like clusters. A container or a cloned repository can forge one, with
-   * keys that it knows and a kubeconfig that runs a program, so no file in them is read unless the user asks for it.
+   * The other directories in `.flotilla` that look like clusters. A container or a cloned repository could forge such a
+   * directory, with keys that it knows and a kubeconfig that runs a program. So no file in these directories is read
+   * unless the user asks for it.
    */
   readonly unconfirmed: readonly StateDirectory[];
 }
 
-/** @param path the project's directory, without symlinks. @throws OperatingError `STATE_BROKEN` */
+/**
+ * Returns the clusters of the project in a directory.
+ * @param path the project's directory, with symlinks resolved
+ * @throws OperatingError `STATE_BROKEN` if a project record is damaged
+ */
 export function findProjectClusters(path: string): ProjectClusters {
   const match = matchProject({
     path,
@@ -43,7 +51,7 @@ function clustersIn(base: string): readonly StateDirectory[] {
     .filter(isLocalCluster);
 }
 
-/** All local clusters of the user, in projects and elsewhere. */
+/** Returns all of the user's local clusters, whether or not they belong to a project. */
 export function listedClusters(): readonly StateDirectory[] {
   return [...listProjects().flatMap(({ base }) => clustersIn(base)), ...linkedClusters()];
 }

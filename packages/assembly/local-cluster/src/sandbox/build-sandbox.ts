@@ -1,4 +1,7 @@
-/** The sandbox of one image build: namespaces of its own, with the egress and the name resolution that pods have. */
+/**
+ * Creates the sandbox for one image build: separate Linux namespaces with the same egress and DNS resolution that pods
+ * have.
+ */
 import {
   type Clock,
   type EndStep,
@@ -16,7 +19,10 @@ import { createStepRunner, toEgressGateway, tryClusterNamespaces } from '@flotil
 import { freeNodeRange } from '../config/ranges.ts';
 import { startHostDns } from './host-dns.ts';
 
-/** @throws OperatingError `SANDBOX_UNAVAILABLE` */
+/**
+ * Creates the namespaces for a build, and returns a runner that executes the build's steps in them.
+ * @throws OperatingError `SANDBOX_UNAVAILABLE` if this machine cannot create the namespaces
+ */
 export async function openBuildSandbox(options: {
   readonly clock: Clock;
   readonly report: (line: string) => void;

@@ -1,4 +1,7 @@
-/** Lets the cluster namespaces resolve what this machine resolves, also after its settings have changed. */
+/**
+ * Relays DNS queries from the cluster namespaces to the host's resolver, and follows changes to the host's DNS
+ * settings.
+ */
 import { unwatchFile, watchFile } from 'node:fs';
 import {
   type Clock,
@@ -15,21 +18,30 @@ import { type ConfiguredNames, hostResolver, startDnsRelay } from '@flotilla/dns
 import type { OwnedNamespaces } from '@flotilla/runtime';
 
 const resolvConf = '/etc/resolv.conf';
-/** The file is polled: it is often a symlink, whose target is replaced. */
+/**
+ * How often /etc/resolv.conf is checked for changes. It is polled because it is often a symlink whose target gets
+ * replaced.
+ */
 const pollMs = 2000;
 
 export interface HostDnsOptions {
-  /** The nodes' resolv.conf. It gets the gateway as its name server, and the machine's search domains and options. */
+  /**
+   * The path of the resolv.conf to write for the nodes. It lists the gateway as the name server, and copies the host's
+   * search domains and options.
+   */
   readonly resolverFile: string;
   /** The gateway's address. */
   readonly address: string;
-  /** These go before the machine's hosts file and name servers. Default: none. */
+  /** Configured hosts and zones, which take precedence over the host's /etc/hosts and name servers. Default: none. */
   readonly names?: ConfiguredNames;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Answers queries at the gateway's address. `settings` names it as the name server. */
+/**
+ * Starts a DNS relay at the gateway's address. The returned `settings` function gives the host's resolver settings with
+ * this relay as the name server.
+ */
 export async function startHostDns(
   namespaces: OwnedNamespaces,
   { address, names, clock, logger }: Omit<HostDnsOptions, 'resolverFile'>,

@@ -1,4 +1,7 @@
-/** `host.flotilla.internal`: forwards the chosen TCP ports from the cluster namespaces to this machine's localhost. */
+/**
+ * Implements `network.hostPorts`: forwards these TCP ports of `host.flotilla.internal` from the cluster namespaces to
+ * this machine's localhost.
+ */
 import type { Socket } from 'node:net';
 import { type EndStep, type Logger, dialTcp, joinSockets, limitConnections, errorMessageOf } from '@flotilla/base';
 import { loopback } from '@flotilla/cluster';
@@ -28,7 +31,7 @@ async function forward(client: Socket, port: number, logger: Logger): Promise<vo
   if (client.destroyed) return;
   client.allowHalfOpen = true;
   client.setNoDelay().on('error', () => client.destroy());
-  // A server that listens at `localhost` may have only the IPv6 address.
+  // Fall back to ::1, because a server that listens on `localhost` may have bound only the IPv6 address.
   const upstream = await dialTcp({ host: loopback, port }).catch((ipv4: unknown) =>
     dialTcp({ host: '::1', port }).catch((ipv6: unknown) => {
       logger.debug('failed to connect to a host port', {

@@ -1,16 +1,25 @@
 /**
- * Makes `host.flotilla.internal` lead to the programs that listen at all addresses of the machine, as Docker's `host-gateway` does. Each
- * node translates it to one of the machine's own addresses, which pods reach anyway. The ports of `network.hostPorts` are left out:
- * they lead to the machine's localhost (`host-ports.ts`). So do these ports of a node's own 127.0.0.1, for the pods on the node's network.
+ * Lets pods use `host.flotilla.internal` to reach programs that listen on all of the machine's addresses, like Docker's
+ * `host-gateway`. Each node DNATs that name's address to one of the machine's own addresses, which pods can already
+ * reach.
+ *
+ * The ports in `network.hostPorts` are excluded, because `host-ports.ts` forwards them to the machine's localhost. For
+ * pods on a node's network, the same ports on the node's 127.0.0.1 are forwarded there too.
  */
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { type Clock, type EndStep, type Logger, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import type { OwnedNamespaces } from '@flotilla/runtime';
 
-/** A laptop gets another address in each network, and nodes can be added. */
+/**
+ * How often the rules are checked. They must be updated when a laptop moves to another network and gets a new address,
+ * and when nodes are added.
+ */
 const pollMs = 5_000;
 
-/** Arguments: the rules; further rules that a kernel may lack the means for; the names of the nodes' network namespaces. */
+/**
+ * A shell script that loads nftables rules on each node. Its arguments are the required rules, optional rules that the
+ * kernel may not support, and the names of the nodes' network namespaces.
+ */
 const loadRules = `set -e
 rules=$1 optional=$2
 shift 2
@@ -31,7 +40,10 @@ interface MachineAddressOptions {
   readonly logger: Logger;
 }
 
-/** Keeps the current address while the machine has it. Undefined if the machine has only loopback addresses. */
+/**
+ * Chooses one of the machine's IPv4 addresses, keeping `current` as long as the machine still has it. Returns undefined
+ * if the machine has only loopback addresses.
+ */
 export function chooseMachineAddress(
   interfaces: readonly Pick<NetworkInterfaceInfo, 'address' | 'family' | 'internal'>[],
   current: string | undefined,
@@ -52,8 +64,10 @@ function buildRules({ address, ports }: HostAccess, target: string | undefined):
 }
 
 /**
- * A connection to 127.0.0.1 is redirected only if the node has refused it, so a pod that listens there keeps its port. That works as in
- * docs/decisions/one-url-for-an-ingress.md: `probe` spares the client the second after which TCP repeats its SYN.
+ * Builds the nftables rules that redirect the `hostPorts` on a node's 127.0.0.1 to the machine. A connection is
+ * redirected only after the node has refused it, so a pod that listens on such a port keeps it.
+ * docs/decisions/one-url-for-an-ingress.md explains the technique. The `probe` rules save the client the one-second
+ * wait until TCP retransmits its SYN.
  */
 function buildLocalhostRules({ address, ports }: HostAccess): { readonly rules: string; readonly probe: string } {
   const reset = 'add table ip machine-localhost; delete table ip machine-localhost';
@@ -74,7 +88,10 @@ function buildLocalhostRules({ address, ports }: HostAccess): { readonly rules: 
   };
 }
 
-/** Needs nftables. A failure is logged, and tried again when the machine's address or the nodes have changed. */
+/**
+ * Keeps the nftables rules for `host.flotilla.internal` up to date on all nodes, and returns a function that stops
+ * doing so. A failure is logged, and is retried only when the machine's address or the set of nodes changes.
+ */
 export function followMachineAddress(namespaces: OwnedNamespaces, options: MachineAddressOptions): EndStep {
   const { hostAccess, listNetworks, clock, logger } = options;
   const group = createTaskGroup();

@@ -1,9 +1,10 @@
 /**
- * Makes the commands that start or destroy one cluster take turns.
+ * Implements the lock that serializes the commands that start or destroy a cluster.
  *
- * A command creates a file of its own beside the state directory, and then looks for those of others. If it finds one, it removes its own
- * and tries again. So of two commands at least one sees the other. A file's name identifies its process, so the lock of a killed command
- * holds nobody up, and no two commands race to break it.
+ * A command creates its own lock file next to the state directory, and then looks for the lock files of other commands.
+ * If it finds one, it removes its own file and retries. So when two commands race, at least one of them sees the other.
+ * Each file's name identifies its process, so the lock of a killed command blocks nobody, and there is no race to break
+ * a stale lock.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -20,7 +21,7 @@ export interface LockHolder {
 export interface ClusterLock {
   /** True if another command had the lock first, and may have changed the cluster. */
   readonly hasWaited: boolean;
-  /** Idempotent. */
+  /** Releases the lock. Idempotent. */
   readonly release: () => void;
 }
 
@@ -32,14 +33,18 @@ function readLocks(base: string, cluster: string | undefined) {
     const [, ofCluster, command, pid, identity] = /^\.lock-(\w+)-(up|destroy)-(\d+)-(\w+)-\w+$/.exec(name) ?? [];
     const path = join(base, name);
     const isMeant = ofCluster !== undefined && (cluster === undefined || ofCluster === digest(cluster));
-    // Other users can create files in a directory such as /tmp.
+    // Ignore lock files owned by other users, who could create them in a shared directory such as /tmp.
     if (!isMeant || ownerProblem(path) !== undefined) return [];
     const holder: LockHolder = { command: command === 'up' ? 'up' : 'destroy', pid: Number(pid) };
     return { holder, path, isAlive: digest(processIdentity(holder.pid)) === identity };
   });
 }
 
-/** @param base the parent of the state directories. @param cluster Default: any cluster there. */
+/**
+ * Returns the running commands that hold a cluster's lock.
+ * @param base the parent of the state directories
+ * @param cluster the cluster's name. Default: any cluster in `base`.
+ */
 export function findLockHolders(base: string, cluster?: string): readonly LockHolder[] {
   return readLocks(base, cluster).flatMap(({ holder, isAlive }) => (isAlive ? holder : []));
 }
@@ -48,7 +53,10 @@ export function describeHolder({ command, pid }: LockHolder): string {
   return `\`flotilla ${command}\` (process ${pid}) has not finished`;
 }
 
-/** Waits for as long as another command has the lock. @throws the signal's reason */
+/**
+ * Acquires the cluster's lock, waiting for as long as another command holds it.
+ * @throws the abort reason if the signal is aborted
+ */
 export async function lockCluster(
   { root }: StateDirectory,
   command: LockHolder['command'],
@@ -69,7 +77,7 @@ export async function lockCluster(
       release();
       rival = found;
       hide ??= waits?.show(() => describeHolder(rival ?? found));
-      // Two commands that have seen each other must not do so again.
+      // The delay is randomized so that two commands that have collided do not collide again.
       await sleep(clock, pollMs * (0.5 + Math.random()), signal);
       signal.throwIfAborted();
     }
@@ -78,14 +86,15 @@ export async function lockCluster(
   }
 }
 
-/** @returns a function that removes the file */
+/** Creates a lock file, and returns a function that removes it. */
 function createLockFile(path: string): () => void {
   try {
     makeDirectory(dirname(path));
     writeFileSync(path, '', { mode: 0o600 });
     return () => rmSync(path, { force: true });
   } catch {
-    // A full disk must keep no cluster from being started or destroyed. The command reports every other cause when it uses the directory.
+    // Continue without a lock file, so that a full disk does not prevent starting or destroying a cluster. Any other
+    // cause is reported later, when the command uses the directory.
     return () => undefined;
   }
 }

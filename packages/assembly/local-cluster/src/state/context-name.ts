@@ -1,11 +1,17 @@
-/** The names of a local cluster in kubeconfigs and services. They derive from the path of its project or its `--state-dir`. */
+/**
+ * Derives the names that identify a local cluster in kubeconfigs and user services from the path of its project or its
+ * `--state-dir`.
+ */
 import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { type StateDirectory, projectMarker } from '@flotilla/cluster';
 import { pathInProject } from './project-records.ts';
 
-/** `flotilla-shop-single-3fa9c1` for the cluster `single` of the project `~/shop`. Its state must exist. */
+/**
+ * Returns a cluster's kubeconfig context name, such as `flotilla-shop-single-3fa9c1` for the cluster `single` of the
+ * project `~/shop`. The state directory must exist.
+ */
 export function kubeconfigContextName(state: Pick<StateDirectory, 'root'>): string {
   const root = pathInProject(state) ?? realpathSync(state.root);
   const base = dirname(root);
@@ -15,8 +21,12 @@ export function kubeconfigContextName(state: Pick<StateDirectory, 'root'>): stri
   return words.join('-').replace(/[^a-z0-9]+/g, '-');
 }
 
-/** The names of a context's entries in a kubeconfig. All must be unique, because kubectl merges files by them. */
+/**
+ * Returns the names of a kubeconfig's context, cluster and user entries. Each must be unique, because kubectl merges
+ * kubeconfig files by these names.
+ */
 export function kubeconfigNames(contextName: string) {
-  // Tilt takes a cluster for production unless its name has one of a few prefixes: docs/decisions/a-cluster-name-for-tilt.md.
+  // The cluster name has this prefix because Tilt treats a cluster as production unless its name has one of a few known
+  // prefixes. See docs/decisions/a-cluster-name-for-tilt.md.
   return { contextName, clusterName: `krucible-${contextName}`, user: `flotilla-admin@${contextName}` };
 }

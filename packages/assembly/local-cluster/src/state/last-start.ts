@@ -1,13 +1,19 @@
-/** `up.json`: the flags of a local cluster's last successful start, which a plain `flotilla up` repeats. */
+/**
+ * Reads and writes `up.json`, which records the flags of a local cluster's last successful start. `flotilla up` without
+ * flags reuses them.
+ */
 import { basename, dirname, relative, resolve, sep } from 'node:path';
 import { anyNumber, anyText, openRecord, optional } from '@flotilla/base/schema';
 import { type StateDirectory, shippedConfig } from '@flotilla/cluster';
 import { pathInProject } from './project-records.ts';
 import { readRecord, writeRecord } from './records.ts';
 
-/** Its paths are absolute. */
+/** The flags of a cluster's last successful start. All paths are absolute. */
 export interface LastStart {
-  /** Among the clusters of one directory, the last one started has the highest. A time would depend on the clock. */
+  /**
+   * A counter that orders the starts of the clusters in one directory: the most recently started cluster has the
+   * highest value. Unlike a timestamp, it does not depend on the clock.
+   */
   readonly sequence: number;
   readonly config: string;
   readonly registries?: string | undefined;
@@ -32,8 +38,9 @@ export function readLastStart(state: StateDirectory): LastStart | undefined {
 }
 
 /**
- * A shipped config is stored by name, because Flotilla may be installed elsewhere, and a project's file by its relative path.
- * @param directory the one in which `up` was typed
+ * Writes `up.json`. A config shipped with Flotilla is stored by name, because Flotilla may later be installed
+ * elsewhere. A file inside the project is stored as a relative path.
+ * @param directory the working directory in which `flotilla up` was run
  */
 export function writeLastStart(state: StateDirectory, start: LastStart, directory = process.cwd()): void {
   const root = pathInProject(state) ?? state.root;

@@ -8,8 +8,9 @@ import { removeTree } from '@flotilla/linux';
 const moveCheckPeriodMs = 1000;
 
 /**
- * Running components hold absolute paths: after a move they would write to the old place, and find no volumes there.
- * Resolves when the signal is aborted. @throws OperatingError `STATE_MOVED`
+ * Watches the state directory until the signal is aborted. The cluster must stop if the directory moves, because its
+ * components use absolute paths: they would write to the old location and find no volumes there.
+ * @throws OperatingError `STATE_MOVED` if the directory is moved or removed
  */
 export async function failWhenMoved(state: StateDirectory, clock: Clock, signal: AbortSignal): Promise<void> {
   const directoryId = readDirectoryId(state.origin);
@@ -22,7 +23,10 @@ export async function failWhenMoved(state: StateDirectory, clock: Clock, signal:
   }
 }
 
-/** Removes the records by which a copy would adopt or kill the pods of its original. */
+/**
+ * Removes the runtime records from a copied state directory, so that the copy does not adopt or kill the pods of the
+ * original cluster.
+ */
 export async function disownPods(state: StateDirectory): Promise<void> {
   rmSync(state.keptNamespaces, { force: true });
   const nodes = state.node('');

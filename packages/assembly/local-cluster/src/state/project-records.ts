@@ -1,13 +1,13 @@
 /**
- * The user's state directory, which holds the clusters of all projects:
+ * Reads and writes the project records in the user's state directory, which holds the clusters of all projects:
  *
  *   $XDG_STATE_HOME/flotilla/
  *     projects/<id>/project.json   the path of the project
  *     projects/<id>/<name>/        the state directory of one of its clusters
- *     projects/<id>/.migration/    exists while clusters of an older version are moved here
- *     clusters/                    links to the state directories that lie elsewhere
+ *     projects/<id>/.migration/    exists while clusters of an older version are being moved here
+ *     clusters/                    links to the state directories that are located elsewhere
  *
- * No container can write here through a mount of its project, so these records are trusted.
+ * These records are trusted, because a container that mounts a project directory cannot write to them.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
@@ -27,21 +27,27 @@ export const projectIdPattern = /^[0-9a-f]{16}$/;
 
 export interface Project {
   readonly id: string;
-  /** The project's directory when it was last seen, without symlinks. */
+  /** The project's last known directory, with symlinks resolved. */
   readonly path: string;
-  /** See `directoryFingerprint`. */
+  /** Identifies the project's directory even after a rename. See `directoryFingerprint`. */
   readonly fingerprint?: string | undefined;
-  /** The parent of its clusters' state directories. */
+  /** The directory that contains the state directories of the project's clusters. */
   readonly base: string;
 }
 
-/** @throws OperatingError `STATE_BROKEN` */
+/**
+ * Returns all recorded projects.
+ * @throws OperatingError `STATE_BROKEN` if a record is damaged
+ */
 export function listProjects(): readonly Project[] {
   const directory = projectsDirectory();
   return entriesIn(directory).flatMap((id) => readProject(join(directory, id)) ?? []);
 }
 
-/** The names in a directory. None if it is missing, was destroyed just now, is no directory, or belongs to another user. */
+/**
+ * Lists the names in a directory. Returns an empty list if the path is missing, is not a directory, or is not
+ * accessible to this user.
+ */
 export function entriesIn(directory: string): readonly string[] {
   try {
     return readdirSync(directory);
@@ -58,27 +64,37 @@ function readProject(base: string): Project | undefined {
   return record && { ...record, id, base };
 }
 
-/** Undefined for a cluster that lies in a directory of the user's choice, or still in its project. */
+/**
+ * Returns the project that a cluster belongs to. Returns undefined for a cluster in a custom `--state-dir`, or one
+ * whose state is still inside its project directory.
+ */
 export function projectOfCluster({ root }: Pick<StateDirectory, 'root'>): Project | undefined {
   return readProject(dirname(root));
 }
 
 /**
- * The path that stands for a project's cluster, `PROJECT/.flotilla/NAME`. Its context's name and its relative paths derive
- * from this path. Older versions kept the state there, so a migration changes neither.
+ * Returns the nominal path of a project's cluster, `PROJECT/.flotilla/NAME`. The cluster's context name and its
+ * relative paths are derived from it. Older Flotilla versions kept the state at this path, so migrating a cluster
+ * changes neither.
  */
 export function pathInProject(state: Pick<StateDirectory, 'root'>): string | undefined {
   const project = projectOfCluster(state);
   return project && join(project.path, projectMarker, basename(state.root));
 }
 
-/** Inode and birth time, which a rename keeps and a copy does not. Undefined if the file system has no birth times. */
+/**
+ * Returns a directory's inode number and birth time, which a rename preserves and a copy does not. Returns undefined if
+ * the directory is missing or the file system has no birth times.
+ */
 export function directoryFingerprint(path: string): string | undefined {
   const found = statSync(path, { bigint: true, throwIfNoEntry: false });
   return found && found.birthtimeNs > 0n ? `${found.ino}@${found.birthtimeNs}` : undefined;
 }
 
-/** Records that a project is at `path`. Writes nothing if the record says so already. @param id default: a new one */
+/**
+ * Records that a project is located at `path`. Writes nothing if the record is already up to date.
+ * @param id the project's ID. Default: a new random ID.
+ */
 export function recordProject(path: string, id = randomBytes(8).toString('hex')): Project {
   const base = join(projectsDirectory(), id);
   const record = { path, fingerprint: directoryFingerprint(path) };
@@ -93,12 +109,12 @@ export function hasUnfinishedMigration(project: Project): boolean {
   return existsSync(migrationDirectory(project));
 }
 
-/** False if there is nothing but the record: neither a cluster nor an unfinished migration. */
+/** Returns true if the project has any state besides its record, that is, a cluster or an unfinished migration. */
 export function hasState({ base }: Project): boolean {
   return entriesIn(base).some((name) => !name.startsWith(recordName));
 }
 
-/** Removes the record, unless the project still has state. */
+/** Removes a project's record, unless the project still has a cluster or an unfinished migration. */
 export function forgetEmptyProject(project: Project): void {
   if (!hasState(project)) rmSync(project.base, { recursive: true, force: true });
 }

@@ -1,10 +1,15 @@
-/** The small JSON files in which a local cluster keeps what its user has asked for. */
+/**
+ * Reads, writes and locks the small JSON files in which a local cluster saves the settings that its user has chosen.
+ */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock } from '@flotilla/base';
 import { type Schema, checkDocument, pathText } from '@flotilla/base/schema';
 import { replaceFile } from '@flotilla/cluster';
 
-/** Undefined if there is no such file. @throws OperatingError `STATE_BROKEN` */
+/**
+ * Reads a JSON file and validates it against a schema. Returns undefined if the file does not exist.
+ * @throws OperatingError `STATE_BROKEN` if the file is damaged
+ */
 export function readRecord<T>(file: string, schema: Schema<T>): T | undefined {
   if (!existsSync(file)) return undefined;
   try {
@@ -26,7 +31,10 @@ export function writeRecord(file: string, record: object): void {
 
 const [lockAttempts, lockRetryMs] = [100, 30];
 
-/** Runs `change` while holding `FILE.lock`, as kubectl does for a kubeconfig. @throws OperatingError `FILE_LOCKED` */
+/**
+ * Runs `change` while holding the lock file `FILE.lock`, as kubectl does for a kubeconfig.
+ * @throws OperatingError `FILE_LOCKED` if the lock cannot be acquired within about 3 s
+ */
 export async function whileLocked<T>(file: string, change: () => T): Promise<T> {
   const lock = `${file}.lock`;
   for (let attempt = 0; attempt < lockAttempts; attempt++) {

@@ -1,4 +1,4 @@
-/** `members.json`: the members with which a local cluster's store was founded. */
+/** Maintains `members.json`, which lists the members with which the store of a local cluster was bootstrapped. */
 import { existsSync, readdirSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { anyList, anyText } from '@flotilla/base/schema';
@@ -6,9 +6,9 @@ import type { StateDirectory } from '@flotilla/cluster';
 import { readRecord, writeRecord } from './records.ts';
 
 /**
- * Records the members at the first start, and rejects others later: new ones would found an empty store beside the old
- * one, and fewer may have no quorum.
- * @throws OperatingError `MEMBERS_CHANGED`
+ * Records the store members at the first start, and rejects a different list at later starts. New members would
+ * bootstrap an empty store next to the old one, and fewer members might not reach a quorum.
+ * @throws OperatingError `MEMBERS_CHANGED` if the store has data and `members` differs from the recorded list
  */
 export function pinMembers(state: StateDirectory, members: readonly { readonly name: string }[]): void {
   const wanted = members.map(({ name }) => name).toSorted();

@@ -1,4 +1,6 @@
-/** Decides between the sandbox and the process runtime, once the trial pod has run or failed. */
+/**
+ * Chooses between the sandbox runtime and the process runtime, depending on whether a trial pod can start in a sandbox.
+ */
 import { OperatingError } from '@flotilla/base';
 import type { Assembly, RuntimeSpec } from '@flotilla/cluster';
 import { kubeletPorts } from '../config/cluster-config.ts';
@@ -12,12 +14,13 @@ interface RuntimeChoice extends Pick<Preparation, 'config' | 'configFile'> {
 
 const plainPods = 'images will not run, and pods are plain processes that share this machine’s ports and files';
 
-const sandboxedPods = 'pods have a network, files and processes of their own';
+const sandboxedPods = 'pods have their own network, mount and PID namespaces';
 
 /**
- * Waits for the cluster namespaces, and falls back to the process runtime if this machine allows none.
- * @returns what pods have, for the user
- * @throws OperatingError `SANDBOX_UNAVAILABLE` if the config needs the sandbox
+ * Waits for the cluster's Linux namespaces to be created, and falls back to the process runtime if this machine does
+ * not allow them.
+ * @returns a summary for the user of how pods are isolated
+ * @throws OperatingError `SANDBOX_UNAVAILABLE` if the sandbox is unavailable and the config requires it
  */
 export async function settleRuntime(
   assembly: Pick<Assembly, 'ready' | 'shared'>,

@@ -1,6 +1,7 @@
 /**
- * A cluster on this machine, as `flotilla up` runs it. It is ready when the members and the components have leaders,
- * every component serves, every node is Ready, and a first write was answered. It stays up as long as store and API server serve.
+ * Runs a cluster on this machine for `flotilla up`. The cluster is ready when the store, the scheduler and the
+ * controller manager have leaders, every component is serving, every node is Ready, and a first write has been
+ * answered. The cluster keeps running as long as the store and the API server are serving.
  */
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
@@ -50,39 +51,41 @@ import { type Progress, type StatusFile, createStatusFile } from './status-file.
 export interface LocalClusterOptions
   extends Omit<AssemblyOptions, 'onEvent' | 'onProblem' | 'logger'>, Pick<ClusterSpec, 'grpcEngine'> {
   readonly config: ClusterConfig;
-  /** The config's source, for messages. */
+  /** Where the config came from, such as a file path. Used in messages. */
   readonly configFile: string;
   /** The directory that holds the state directories of all clusters. */
   readonly stateBase: string;
-  /** Whether to forget what `flotilla node` has changed. Default: false. */
+  /** If true, discards the changes made with `flotilla node` (added, stopped and removed nodes). Default: false. */
   readonly resetsNodes?: boolean;
-  /** The number of simulated nodes, in addition to the config's. Default: 0. */
+  /** The number of simulated nodes to run in addition to the nodes in the config. Default: 0. */
   readonly simulatedNodes?: number;
-  /** Aborted to stop the cluster. */
+  /** Aborting this signal stops the cluster. */
   readonly signal: AbortSignal;
-  /** Aborted to kill the pods instead of waiting for them when the cluster stops. */
+  /** Aborting this signal kills the pods during shutdown, instead of waiting for them to terminate gracefully. */
   readonly killPods: AbortSignal;
-  /** Tells the user how to abort `killPods`. */
+  /**
+   * A hint, shown during shutdown, that explains how the user can kill the pods immediately (which aborts `killPods`).
+   */
   readonly killHint?: string | undefined;
-  /** Present if a person waits for the start. */
+  /** Monitors the waits during startup. Set only if a user is interactively waiting for the cluster to start. */
   readonly waits?: WaitMonitor | undefined;
   readonly onProgress?: (progress: Progress) => void;
 }
 
-/** A local cluster whose API serves. */
+/** A running local cluster whose API server is serving requests. */
 export interface LocalCluster {
-  /** Says what is missing if the cluster has not become ready in time. */
+  /** Describes what is still missing if the cluster did not become ready in time. Undefined if the cluster is ready. */
   readonly unready: string | undefined;
   readonly state: StateDirectory;
   readonly ranges: Ranges;
   readonly admin: AdminClients;
   readonly processes: () => readonly RunningProcess[];
   readonly control: Assembly['control'];
-  /** Shows a problem in `up` and `status`, until the same source reports undefined. */
+  /** Reports a problem, which `up` and `status` show until the same source reports undefined. */
   readonly onProblem: (source: string, problem: string | undefined) => void;
 }
 
-/** The inputs of the spec that change while the cluster runs. */
+/** The inputs to the cluster spec that can change while the cluster is running. */
 interface Layout {
   readonly config: ClusterConfig;
   readonly nodeChanges: NodeChanges;
@@ -95,7 +98,7 @@ interface Launched {
   readonly state: StateDirectory;
   readonly ranges: Ranges;
   readonly startedAtMs: number;
-  /** The config with all ports set, and without the nodes of `flotilla node add`. */
+  /** The config with all ports assigned. It excludes the nodes that were added with `flotilla node add`. */
   readonly startConfig: ClusterConfig;
   readonly assembly: Assembly<LocalSpec>;
   readonly status: StatusFile;
@@ -104,14 +107,15 @@ interface Launched {
   readonly layout: () => Layout;
   /** Reconciles the components with a changed layout. */
   readonly change: (change: Partial<Layout>) => void;
-  /** Stops the components, and releases what the start has claimed. */
+  /** The shutdown steps, which stop the components and release the resources acquired during startup. */
   readonly closeSteps: readonly EndStep[];
 }
 
 /**
- * Starts the cluster and runs `whileUp` with it. Stops it when that returns, the signal is aborted, a component fails,
- * or its state is moved. The pods stop first, each within its grace period, while all components still serve them.
- * @throws OperatingError whose message has one sentence per problem, for the user
+ * Starts a local cluster and calls `whileUp` with it. Stops the cluster when `whileUp` returns, the signal is aborted,
+ * a component fails, or the state directory is moved. The pods are stopped first, each within its grace period, while
+ * all components are still running.
+ * @throws OperatingError if the cluster fails. The message is meant for the user, and has one sentence per problem.
  */
 export async function withLocalCluster(
   options: LocalClusterOptions,
@@ -138,7 +142,7 @@ async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): 
   const state = stateDirectory(options.config.name, options.stateBase);
   const nodeChanges = resetsNodes ? noNodeChanges : readNodeChanges(state);
   const config = await prepareStart({ ...options, config: withNodes(options.config, nodeChanges.added) }, state);
-  // A cluster that was killed may have left one, of another version.
+  // A cluster that was killed may have left behind its copy of the Node.js executable, possibly of a different version.
   removeNodeCopy(state);
   if (resetsNodes) writeNodeChanges(state, nodeChanges);
   const startConfig = { ...config, kubelets: config.kubelets.slice(0, options.config.kubelets.length) };
@@ -177,7 +181,7 @@ async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): 
   };
   const closeSteps = [
     () => assembly.close(),
-    // A kubelet that was killed, or took too long to stop, has left its pods' Secrets there.
+    // A kubelet that was killed, or took too long to stop, leaves its pods' Secrets in the memory-backed directories.
     () => (config.nodes.keepPods ? undefined : removeMemoryDirectoriesBelow(state.root)),
     release,
     () => removeNodeCopy(state),
@@ -199,7 +203,7 @@ async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): 
   };
 }
 
-/** Waits for the API, and runs `whileUp` once the cluster is ready or late. */
+/** Waits for the API server, then calls `whileUp` as soon as the cluster is ready or its startup has stalled. */
 async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Promise<void>): Promise<void> {
   const { options, state, ranges, assembly, status, startedAtMs } = cluster;
   const { clock, configFile } = options;
@@ -208,13 +212,14 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
   const useRuntime = (runtime: RuntimeSpec): void => cluster.change({ runtime });
   const summary = await settleRuntime(assembly, { config: cluster.layout().config, configFile, useRuntime });
   status.report({ type: 'runtime', summary });
-  // Loaded late, while the processes start.
+  // This module is imported lazily so that it loads while the component processes are starting.
   const { untilReady, untilStarted } = await import('./readiness.ts');
   const signal = AbortSignal.any([options.signal, cluster.ended]);
   const waiting = { assembly, clock, signal, waits: options.waits, logs: state.log('*') };
   await untilStarted(['apiserver'], waiting);
   await untilStarted(['brain', 'admin', 'api-load-balancer'], waiting);
-  // Only now: a directory of an older version may have been renamed, and must start again under its old name.
+  // The name is recorded only after a successful start: a state directory from an older version may have been renamed,
+  // and must still be able to start under its old name.
   if (!existsSync(state.firstName)) replaceFile(state.firstName, options.config.name, { flush: true });
 
   const admin = requireProvided(assembly.shared.admin, "the administrator's client");
@@ -241,7 +246,10 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
   await Promise.race([shown, ready.then(() => shown)]);
 }
 
-/** Applies what `flotilla node` records, one change at a time. @returns a function that ends this */
+/**
+ * Applies the node changes that `flotilla node` records and signals, one change at a time.
+ * @returns a function that stops listening for changes
+ */
 function followNodeChanges(cluster: Launched): () => void {
   const { options, state, startConfig, assembly, status } = cluster;
   const showStoppedNodes = (): void => {
@@ -282,7 +290,7 @@ function followNodeChanges(cluster: Launched): () => void {
   return () => void process.off(nodeChangesSignal, onSignal);
 }
 
-/** Stops the pods of the kubelets in these directories, unless the config keeps them. */
+/** Stops the pods of the kubelets that use the given directories. Does nothing if `nodes.keepPods` is set. */
 async function stopPodsIn(directories: readonly string[], { options }: Launched): Promise<void> {
   if (options.config.nodes.keepPods) return;
   const shutdown = await openPodShutdown(directories, {
@@ -291,12 +299,16 @@ async function stopPodsIn(directories: readonly string[], { options }: Launched)
     killHint: options.signal.aborted ? options.killHint : undefined,
     report: (text) => options.onProgress?.({ type: 'stopping', text }),
   });
-  // The controllers would evict the pods of a node that is NotReady, and the next start would find them gone.
+  // The nodes are not marked NotReady, because the controllers would evict their pods, which would then be missing at
+  // the next start.
   shutdown.begin({ marksNotReady: false });
   await shutdown.follow();
 }
 
-/** Loads code while this thread would only wait for the certificates and the trial pod, so it lets those begin first. */
+/**
+ * Loads the control plane's code while this thread would otherwise be idle, waiting for the certificates and the trial
+ * pod. It yields once so that those two tasks begin first.
+ */
 async function preloadControlPlane(): Promise<void> {
   await setImmediate();
   await Promise.all(

@@ -1,4 +1,4 @@
-/** The checks and the changes to the state directory that come before a local cluster starts. */
+/** Runs the checks, and makes the changes to the state directory, that are needed before a local cluster starts. */
 import { existsSync } from 'node:fs';
 import { type Clock, OperatingError, type Randomness } from '@flotilla/base';
 import {
@@ -18,7 +18,7 @@ import { pinMembers } from '../state/store-members.ts';
 
 export interface Preparation {
   readonly config: ClusterConfig;
-  /** The config's source, for messages. */
+  /** Where the config came from, such as a file path. Used in messages. */
   readonly configFile: string;
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -31,13 +31,13 @@ export class AlreadyUpError extends OperatingError {
   }
 }
 
-/** Makes sure that the cluster can start, and returns its config with all ports set. */
+/** Checks that the cluster can start, prepares its state directory, and returns its config with all ports assigned. */
 export async function prepareStart(options: Preparation, state: StateDirectory): Promise<ClusterConfig> {
   const { configFile, clock } = options;
   const running = readRunning(state.running);
   if (running) throw new AlreadyUpError(running);
   if (existsSync(state.machine)) {
-    const text = `${state.root} is the state of a machine of \`init\` or \`join\`, not of a local cluster: choose another --state-dir`;
+    const text = `${state.root} belongs to a machine that was set up with \`init\` or \`join\`, not to a local cluster: choose another --state-dir`;
     throw new OperatingError('STATE_UNUSABLE', text);
   }
   prepareStateDirectory(state);
@@ -60,8 +60,9 @@ export async function prepareStart(options: Preparation, state: StateDirectory):
 }
 
 /**
- * Members keep the URLs with which they began, scheme included.
- * @throws OperatingError `STORE_TLS_CHANGED`
+ * Checks that `brain.tls` has not changed since the store was created, because store members keep their initial URLs,
+ * including the scheme.
+ * @throws OperatingError `STORE_TLS_CHANGED` if the setting has changed
  */
 function checkStoreTls({ config: { brain, name }, configFile }: Preparation, state: StateDirectory): void {
   const hasData = brain.members.some((member) => existsSync(state.brain(member.name)));
@@ -69,6 +70,6 @@ function checkStoreTls({ config: { brain, name }, configFile }: Preparation, sta
   if (!hasData || hadTls === brain.tls) return;
   const text = hadTls
     ? `the store of cluster ${name} was created with TLS, which can't be turned off: take \`tls: false\` out of ${configFile}`
-    : `the store of cluster ${name} began in clear text, open to every user of this machine, and can't change: write \`tls: false\` below \`brain:\` in ${configFile} to go on with it`;
+    : `the store of cluster ${name} was created without TLS, so every user of this machine can access it, and TLS can't be turned on later: write \`tls: false\` below \`brain:\` in ${configFile} to keep using it`;
   throw new OperatingError('STORE_TLS_CHANGED', `${text}, or remove ${state.root} to start over`);
 }

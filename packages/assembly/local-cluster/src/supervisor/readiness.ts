@@ -8,26 +8,32 @@ import type { ClusterConfig } from '../config/cluster-config.ts';
 
 export interface StartOptions extends WaitContext {
   readonly assembly: Pick<Assembly, 'ready' | 'starting' | 'processes'>;
-  /** The path of the logs, for the message. */
+  /** The path pattern of the log files, which is included in error messages. */
   readonly logs: string;
 }
 
 export interface ReadinessOptions extends StartOptions {
   readonly admin: AdminClients;
   readonly config: ClusterConfig;
-  /** A Lease that was renewed before this is from an earlier run. Milliseconds since the epoch. */
+  /**
+   * When the cluster was started, in milliseconds since the epoch. A Lease last renewed before this time is from an
+   * earlier run.
+   */
   readonly startedAtMs: number;
-  /** Called once the start has stalled, and then every few seconds, with what is missing. */
+  /** Called with a description of what is not ready yet, first when startup has stalled and then every few seconds. */
   readonly onLate: (problem: string) => void;
 }
 
 const [pollMs, latePollMs] = [50, 2_000];
 const stallMs = 60_000;
 
-/** The ConfigMap of the first write. */
+/** The ConfigMap that is written at startup to check that the cluster accepts writes. */
 const recordName = { namespace: 'kube-system', name: 'flotilla-up' } as const;
 
-/** Resolves when the components of these kinds have started. @throws OperatingError `NOT_READY`, listing those that have not */
+/**
+ * Resolves when the components of the given kinds have started.
+ * @throws OperatingError `NOT_READY` if startup stalls. The message lists the components that have not started.
+ */
 export function untilStarted(kinds: readonly string[], options: StartOptions): Promise<void> {
   const { assembly, logs } = options;
   const describe = (): string => `${notStarted(options)}; the logs are ${logs}`;
@@ -35,8 +41,10 @@ export function untilStarted(kinds: readonly string[], options: StartOptions): P
 }
 
 /**
- * Waits without a limit: what is missing may be refused by a webhook, which its owner can delete only while the cluster is up.
- * @throws OperatingError of a component that has failed to start; the signal's reason
+ * Waits until the cluster is ready. There is no timeout, because an admission webhook may be blocking readiness, and
+ * the user can only delete that webhook while the cluster keeps running.
+ * @throws OperatingError if a component fails to start
+ * @throws the signal's reason if the signal is aborted
  */
 export async function untilReady(options: ReadinessOptions): Promise<void> {
   const { assembly, clock, signal, logs, onLate } = options;
@@ -85,7 +93,10 @@ async function whatIsMissing(options: ReadinessOptions): Promise<string | undefi
   return firstWrite(options);
 }
 
-/** The cluster may have thousands of other nodes and pods, which are too many to poll. */
+/**
+ * Returns a reader that fetches only the Nodes named in the config, and no pods. The cluster may have thousands of
+ * other nodes and pods, which would be too many to poll.
+ */
 function ownNodes({ admin, config }: ReadinessOptions): ReadObjects {
   return async (signal) => {
     const lists = await Promise.all(
@@ -97,7 +108,10 @@ function ownNodes({ admin, config }: ReadinessOptions): ReadObjects {
   };
 }
 
-/** @returns undefined when the election has a leader of this run; else a reason to append */
+/**
+ * Checks whether the named leader election has a leader that has renewed its Lease since the cluster was started.
+ * @returns undefined if there is such a leader, otherwise a reason (possibly empty) to append to the message
+ */
 async function whyNotLed(options: ReadinessOptions, name: string): Promise<string | undefined> {
   const { admin, startedAtMs, signal } = options;
   try {
@@ -109,7 +123,10 @@ async function whyNotLed(options: ReadinessOptions, name: string): Promise<strin
   }
 }
 
-/** Records the start as a ConfigMap. @returns why the write failed */
+/**
+ * Tests that the cluster accepts writes by recording the start time in a ConfigMap.
+ * @returns why the write failed, or undefined if it succeeded or was only denied by admission
+ */
 async function firstWrite({ admin, startedAtMs, signal }: ReadinessOptions): Promise<string | undefined> {
   const client = admin.api.resource(configMaps);
   const data = { startedAt: new Date(startedAtMs).toISOString() };
@@ -127,7 +144,10 @@ async function firstWrite({ admin, startedAtMs, signal }: ReadinessOptions): Pro
   }
 }
 
-/** A user's quota, policy or webhook says nothing about the cluster's health. */
+/**
+ * Returns true if a write was denied by a user's quota, admission policy or webhook. Such a denial does not mean that
+ * the cluster is unhealthy.
+ */
 function isRefusedByAdmission(error: unknown): boolean {
   return /webhook "|AdmissionPolicy|quota: /.test(errorMessageOf(error));
 }

@@ -1,4 +1,7 @@
-/** Keeps `running.json` up to date, from which `status` learns what `up` shows in its terminal. */
+/**
+ * Keeps `running.json` up to date. `flotilla status` reads this file to show the same progress and problems that
+ * `flotilla up` prints.
+ */
 import { explainSystemError } from '@flotilla/base';
 import { type ProcessEvent, type RunningCluster, writeRunning } from '@flotilla/cluster';
 
@@ -8,28 +11,34 @@ export type Progress =
   | { readonly type: 'runtime'; readonly summary: string }
   /** Something is stuck and is being retried, or needs the user's attention. */
   | { readonly type: 'problem'; readonly problem: string }
-  /** Says which pods a cluster or a node that stops is waiting for, or has killed. */
+  /** Reports which pods a stopping cluster or node is waiting for, or has killed. */
   | { readonly type: 'stopping'; readonly text: string }
   | { readonly type: 'ready' };
 
 export interface StatusFileOptions {
   readonly file: string;
-  /** The content until the first `save`. */
+  /** The initial content of the status file, until `save` is first called. */
   readonly first: RunningCluster;
-  /** Returns the fields that others keep. */
+  /** Returns the current values of the status fields that are maintained outside this module. */
   readonly current: () => Pick<RunningCluster, 'config' | 'processes'>;
   readonly onProgress: ((progress: Progress) => void) | undefined;
-  /** Once it is aborted, problems are ignored: a cluster that stops has many. */
+  /**
+   * Aborted when the cluster begins to stop. Problems are ignored from then on, because shutdown causes many spurious
+   * ones.
+   */
   readonly ended: AbortSignal;
 }
 
 export interface StatusFile {
   readonly save: () => void;
-  /** Tells the next `up` to wait for this supervisor's end. */
+  /** Marks the cluster as stopping, so that the next `flotilla up` waits for this supervisor to exit. */
   readonly markStopping: () => void;
-  /** Records the progress, and passes it on. */
+  /** Records the progress in the status file, and forwards it to `onProgress`. */
   readonly report: (progress: Progress) => void;
-  /** Records a problem and passes it on. It stays until the same source reports undefined. */
+  /**
+   * Records a problem in the status file, and forwards it to `onProgress`. The problem is cleared when the same source
+   * reports undefined.
+   */
   readonly onProblem: (source: string, problem: string | undefined) => void;
 }
 
@@ -45,7 +54,8 @@ export function createStatusFile({ file, first, current, onProgress, ended }: St
       try {
         save();
       } catch {
-        // The disk is full or the state is gone. Neither may keep the pods from stopping.
+        // The write fails if the disk is full or the state directory was removed. The error is ignored so that the pods
+        // are still stopped.
       }
     },
     report(progress) {

@@ -1,4 +1,7 @@
-/** Links to the user's clusters that are not in the user's state directory: those of `--state-dir` and of older versions. */
+/**
+ * Maintains a list of symlinks to the user's clusters that are stored outside the default state directory. These are
+ * the clusters created with `--state-dir` or by older versions.
+ */
 import { existsSync, mkdirSync, readdirSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorCodeOf } from '@flotilla/base';
@@ -17,7 +20,10 @@ export function linkedClusters(): readonly StateDirectory[] {
     .map((link) => stateDirectoryAt(realpathSync(link)));
 }
 
-/** Also drops the clusters that are gone. One that was moved is listed again at its next start. */
+/**
+ * Adds a cluster to the user's list, and removes the links to clusters that no longer exist. A cluster that was moved
+ * is listed again at its next start.
+ */
 export function addToList(state: StateDirectory): void {
   for (const link of links()) if (!leadsToCluster(link)) removeLink(link);
   if (projectOfCluster(state)) return;
@@ -35,7 +41,7 @@ function removeLink(link: string): void {
   try {
     unlinkSync(link);
   } catch (error) {
-    // Another cluster that starts was quicker.
+    // ENOENT means that another cluster, starting concurrently, has already removed the link.
     if (errorCodeOf(error) !== 'ENOENT') throw error;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Edits a kubeconfig of the user's. Other entries, unknown fields, comments, the file's mode and owner, and a link to it
- * all stay. A file that can't be parsed is left alone.
+ * Edits a user's kubeconfig file. Edits preserve unrelated entries, unknown fields, comments, the file's mode and
+ * owner, and any symlink to the file. A file that cannot be parsed is not modified.
  */
 import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -13,14 +13,19 @@ import { whileLocked } from '../state/records.ts';
 const kinds = ['cluster', 'user', 'context'] as const;
 type EntryKind = (typeof kinds)[number];
 
-/** Creates the file if it is missing. @throws OperatingError `INVALID_KUBECONFIG`, `FILE_LOCKED` */
+/**
+ * Applies `edit` to a kubeconfig while holding its lock, and saves the result if it changed. Creates the file if it is
+ * missing.
+ * @throws OperatingError `INVALID_KUBECONFIG` if the file is not a valid kubeconfig, or `FILE_LOCKED` if the lock
+ *   cannot be acquired
+ */
 export function editKubeconfig<T>(file: string, edit: (document: Document) => T): Promise<T> {
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
   return whileLocked(file, () => {
     const target = lstatSync(file, { throwIfNoEntry: false }) ? realpathSync(file) : file;
     const source = existsSync(target) ? readFileSync(target, 'utf8') : '';
     const isJson = source.trimStart().startsWith('{');
-    // The failsafe schema has no numbers, so a password such as 0123 is written back as it was.
+    // YAML's failsafe schema parses numbers as strings, so a password such as 0123 is written back unchanged.
     const document: Document = parseDocument(source, isJson ? {} : { schema: 'failsafe', customTags: ['null'] });
     document.contents ??= document.createNode({ apiVersion: 'v1', kind: 'Config' });
     checkShape(document, file);
@@ -59,7 +64,10 @@ export function findEntry(document: Document, kind: EntryKind, name: string): YA
     .find((entry) => entry.get('name') === name);
 }
 
-/** Other fields of the entry stay, such as the namespace of a context. */
+/**
+ * Creates a kubeconfig entry, or sets the given fields on an existing one. Other fields, such as the namespace of a
+ * context, are preserved.
+ */
 export function setEntry(
   document: Document,
   kind: EntryKind,
@@ -79,7 +87,7 @@ export function setEntry(
   }
 }
 
-/** Renames the entries of a local cluster, and all references to them. */
+/** Renames the cluster, user and context entries of a local cluster, and updates all references to them. */
 export function renameEntries(document: Document, context: { readonly from: string; readonly to: string }): void {
   const [from, to] = [Object.values(kubeconfigNames(context.from)), Object.values(kubeconfigNames(context.to))];
   visit(document, {
@@ -89,7 +97,10 @@ export function renameEntries(document: Document, context: { readonly from: stri
   });
 }
 
-/** Removes the entries of a local cluster, also a context that the user has renamed. No other context becomes the current one. */
+/**
+ * Removes a local cluster's entries from a kubeconfig, including a context that the user has renamed. If a removed
+ * context was the current one, `current-context` is cleared.
+ */
 export function removeEntries(document: Document, contextName: string): void {
   const { clusterName, user } = kubeconfigNames(contextName);
   const remove = (kind: EntryKind, isOurs: (entry: YAMLMap) => boolean): void => {

@@ -1,9 +1,10 @@
 /**
- * A cluster that an ordinary user starts in a login session, as after `ssh`.
+ * Handles clusters that a non-root user starts in a login session, for example over `ssh`.
  *
- * The session's cgroup belongs to root, so the user can't move a process from it into the cgroups that systemd delegates to
- * `user@UID.service`. systemd can, so `up` asks it for a scope there. The price is that this service stops after the user's last logout,
- * unless the user lingers. See docs/decisions/a-scope-for-login-sessions.md.
+ * The session's cgroup is owned by root, so the user cannot move a process from it into the cgroups that systemd
+ * delegates to `user@UID.service`. systemd itself can, so `flotilla up` requests a scope unit under that service. The
+ * drawback is that the service stops after the user's last logout, unless lingering is enabled for the user. See
+ * docs/decisions/a-scope-for-login-sessions.md.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -11,10 +12,17 @@ import { type Clock, errorMessageOf, sleep } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { hasSystemd, isInstalled, toolEnvironment, userName } from '@flotilla/linux';
 
-/** `session` is a login session of the user, and `user-manager` is any unit of the user's own systemd. */
+/**
+ * Where a process is in the cgroup tree: `session` is a login session of the user, and `user-manager` is any unit of
+ * the user's systemd instance.
+ */
 type CgroupPlace = 'session' | 'user-manager' | 'elsewhere';
 
-/** @param cgroups the content of /proc/PID/cgroup */
+/**
+ * Determines whether a process runs in a login session of the user `uid`, under that user's systemd instance, or
+ * elsewhere.
+ * @param cgroups the content of /proc/PID/cgroup
+ */
 export function findCgroupPlace(cgroups: string, uid: number): CgroupPlace {
   const [, unit = ''] =
     new RegExp(`^(?:0:|\\d+:name=systemd):.*/user-${uid}\\.slice/([^/\\n]+)`, 'm').exec(cgroups) ?? [];
@@ -22,7 +30,10 @@ export function findCgroupPlace(cgroups: string, uid: number): CgroupPlace {
   return /^session-.*\.scope$/.test(unit) ? 'session' : 'elsewhere';
 }
 
-/** Root manages cgroups from anywhere, and logind leaves root's processes alone. */
+/**
+ * Returns where this process is in the cgroup tree. The result is always `elsewhere` for root, because root can manage
+ * cgroups from anywhere and logind does not kill root's processes.
+ */
 function ownPlace(): CgroupPlace {
   const uid = process.getuid?.() ?? 0;
   return uid === 0 || !hasSystemd() ? 'elsewhere' : findCgroupPlace(readFileSync('/proc/self/cgroup', 'utf8'), uid);
@@ -30,7 +41,9 @@ function ownPlace(): CgroupPlace {
 
 export const isInUserManager = (): boolean => ownPlace() === 'user-manager';
 
-/** systemd delegates nothing to users on a machine that mounts cgroup v1. */
+/**
+ * Returns true if the machine uses only cgroup v2. If cgroup v1 is mounted, systemd does not delegate cgroups to users.
+ */
 export const hasOnlyCgroupV2 = (): boolean => existsSync('/sys/fs/cgroup/cgroup.controllers');
 
 async function busctl(...args: readonly string[]): Promise<string> {
@@ -43,13 +56,16 @@ async function busctl(...args: readonly string[]): Promise<string> {
 type ScopeOutcome = { readonly type: 'entered' | 'not-needed' } | { readonly type: 'refused'; readonly reason: string };
 
 /**
- * systemd sends a scope's stop signal to all of its processes at once. Programs ignore this one by default, so the store and the kubelet
- * keep running until the supervisor has stopped the pods.
+ * The signal that systemd uses to stop the scope. systemd sends it to all processes in the scope simultaneously. SIGURG
+ * is ignored by default, so the store and the kubelet keep running until the supervisor has stopped the pods.
  */
 const stopSignal = { name: 'SIGURG', number: 23 } as const;
 const moveTimeoutMs = 30_000;
 
-/** Moves this process from a login session into a delegated scope of the user's systemd. Call it before any child is started. */
+/**
+ * Moves this process from a login session into a delegated scope of the user's systemd instance. Must be called before
+ * any child process is started.
+ */
 export async function enterUserScope(clock: Clock): Promise<ScopeOutcome> {
   if (ownPlace() !== 'session' || !hasOnlyCgroupV2()) return { type: 'not-needed' };
   const manager = ['org.freedesktop.systemd1', '/org/freedesktop/systemd1', 'org.freedesktop.systemd1.Manager'];
@@ -58,7 +74,8 @@ export async function enterUserScope(clock: Clock): Promise<ScopeOutcome> {
     ['PIDs', 'au', '1', String(process.pid)],
     ['Delegate', 'b', 'true'],
     ['KillSignal', 'i', String(stopSignal.number)],
-    // The supervisor waits for each pod, at most for the pod's grace period.
+    // The stop timeout is disabled because the supervisor already limits the wait for each pod to the pod's grace
+    // period.
     ['TimeoutStopUSec', 't', String(2n ** 64n - 1n)],
     ['CollectMode', 's', 'inactive-or-failed'],
   ];
@@ -75,22 +92,31 @@ export async function enterUserScope(clock: Clock): Promise<ScopeOutcome> {
     return { type: 'refused', reason: errorMessageOf(error) };
   }
   process.once(stopSignal.name, () => process.kill(process.pid, 'SIGTERM'));
-  // The call only queues a job.
+  // StartTransientUnit only queues a job, so this loop polls until systemd has moved the process.
   for (const deadlineMs = clock.monotonicMs() + moveTimeoutMs; ownPlace() === 'session'; await sleep(clock, 10)) {
     if (clock.monotonicMs() > deadlineMs) return { type: 'refused', reason: 'systemd did not move this process' };
   }
   return { type: 'entered' };
 }
 
-/** True if the user's systemd runs from the boot on, and not only while the user is logged in. */
+/**
+ * Returns true if lingering is enabled: the user's systemd instance then runs from boot, and not only while the user is
+ * logged in.
+ */
 export const isLingering = (): boolean => existsSync(`/var/lib/systemd/linger/${userName()}`);
 
-/** Without polkit, as on a minimal Debian, only root may let a user linger. */
+/**
+ * Returns the command that enables lingering for the user. Without polkit, as on a minimal Debian system, the command
+ * needs sudo.
+ */
 export function lingerCommand(): string {
   return isInstalled('pkaction') ? 'loginctl enable-linger' : `sudo loginctl enable-linger ${userName()}`;
 }
 
-/** Says why a cluster that this process starts ends when the user logs out, and what prevents that. Undefined if it keeps running. */
+/**
+ * Checks whether a cluster started by this process would be stopped when the user logs out. Returns the cause and the
+ * remedy, or undefined if the cluster would keep running.
+ */
 export async function findLogoutProblem(): Promise<{ readonly cause: string; readonly remedy: string } | undefined> {
   const place = ownPlace();
   const linger = lingerCommand();
@@ -100,10 +126,13 @@ export async function findLogoutProblem(): Promise<{ readonly cause: string; rea
   return { cause: 'logind kills the programs of a session at its end', remedy: `${linger}; flotilla up --service` };
 }
 
-/** The first uid that is no system user's. systemd leaves the shared memory of those alone. */
+/** The lowest uid of a regular (non-system) user. systemd never removes the shared memory of system users. */
 const firstRegularUid = 1000;
 
-/** True if a cluster outlives the user's last logout, at which systemd removes the user's files from /dev/shm. */
+/**
+ * Returns true if a cluster would keep running after the user's last logout, but systemd would remove the user's files
+ * from /dev/shm at that logout.
+ */
 export async function losesSharedMemoryAtLogout(): Promise<boolean> {
   const isRegularUser = (process.getuid?.() ?? 0) >= firstRegularUid;
   if (!isRegularUser || !hasSystemd() || ownPlace() !== 'elsewhere' || isLingering()) return false;
@@ -112,7 +141,8 @@ export async function losesSharedMemoryAtLogout(): Promise<boolean> {
 
 async function isSetInLogind(property: string): Promise<boolean> {
   const logind = ['org.freedesktop.login1', '/org/freedesktop/login1', 'org.freedesktop.login1.Manager'];
-  // A logind that does not answer removes nothing.
+  // If the query to logind fails, the property is treated as false: a logind that is not responding does not clean
+  // anything up.
   const [answer] = await Promise.allSettled([busctl('get-property', ...logind, property)]);
   return answer.status === 'fulfilled' && answer.value === 'b true';
 }

@@ -1,7 +1,7 @@
 /**
- * What a local cluster has outside its state directory: its place in the user's list, entries in kubeconfigs, and a
- * service. `registrations.json` records them, so that they follow a directory that was moved, stay with the original
- * of a copy, and go with `destroy`.
+ * Manages what a local cluster registers outside its state directory: a link in the user's cluster list, kubeconfig
+ * entries, and a user service. `registrations.json` records these registrations, so that they are updated when the
+ * directory is moved, stay with the original when it is copied, and are removed by `flotilla destroy`.
  */
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -17,7 +17,10 @@ import { editKubeconfig, findEntry, removeEntries, renameEntries, setEntry } fro
 import { type ServiceSpec, type UserService, installedFor, userService } from './user-service.ts';
 
 interface Registrations {
-  /** Path of a kubeconfig → the name of the context in it. */
+  /**
+   * Maps the path of each kubeconfig that the cluster was merged into to the name of the cluster's context in that
+   * file.
+   */
   readonly kubeconfigs: Readonly<Record<string, string>>;
   readonly service?: string | undefined;
 }
@@ -31,7 +34,12 @@ function recordKubeconfig(state: StateDirectory, file: string, context: string |
   writeRecord(state.registrations, { ...record, kubeconfigs: { ...record.kubeconfigs, [file]: context } });
 }
 
-/** @returns the context that was current before. @throws OperatingError `INVALID_KUBECONFIG`, `FILE_LOCKED` */
+/**
+ * Adds the cluster's entries to a kubeconfig, and makes its context the current one unless `keepsContext` is set.
+ * @returns the name of the previously current context
+ * @throws OperatingError `INVALID_KUBECONFIG` if the file is not a valid kubeconfig, or `FILE_LOCKED` if its lock
+ *   cannot be acquired
+ */
 export async function mergeKubeconfig(
   state: StateDirectory,
   { file, keepsContext }: { readonly file: string; readonly keepsContext: boolean },
@@ -50,7 +58,10 @@ export async function mergeKubeconfig(
   return previous;
 }
 
-/** The entries name the files of certificates and key, so they stay valid when those are renewed. */
+/**
+ * Sets the cluster and user entries of a kubeconfig. The entries refer to the certificates and the key by path, so they
+ * remain valid when the certificates are renewed.
+ */
 function setCredentials(document: Document, state: StateDirectory, server: string): void {
   const { clusterName, user } = kubeconfigNames(kubeconfigContextName(state));
   const [authority, admin] = [certificateFiles(state.pki, 'ca'), certificateFiles(state.pki, 'admin')];
@@ -58,16 +69,21 @@ function setCredentials(document: Document, state: StateDirectory, server: strin
   setEntry(document, 'user', user, { 'client-certificate': admin.certificate, 'client-key': admin.key });
 }
 
-/** Renames the entries that the cluster had before it or its project was moved. @returns whether the file has entries of the cluster */
+/**
+ * Renames the cluster's kubeconfig entries if they still have the names from before the cluster or its project was
+ * moved.
+ * @returns true if the kubeconfig contains entries for this cluster
+ */
 function adoptEntries(document: Document, state: StateDirectory, file: string): boolean {
   const clusterOf = (context: string) => findEntry(document, 'cluster', kubeconfigNames(context).clusterName);
   const to = kubeconfigContextName(state);
   if (clusterOf(to)) return true;
   const from = read(state).kubeconfigs[file] ?? to;
   const authority = clusterOf(from)?.getIn(['cluster', 'certificate-authority']);
-  // kubectl makes paths below the file's directory relative.
+  // kubectl rewrites paths inside the kubeconfig's directory as relative paths, so the path must be resolved.
   const path = typeof authority === 'string' ? resolve(dirname(file), authority) : undefined;
-  // Any other file that exists belongs to the original of a copy.
+  // If the entry refers to an existing CA file in another directory, this cluster is a copy and the entry belongs to
+  // the original.
   if (path === undefined || (existsSync(path) && dirname(path) !== state.pki)) return false;
   renameEntries(document, { from, to });
   return true;
@@ -78,7 +94,10 @@ const mergedFiles = (state: StateDirectory): readonly string[] =>
 
 export const clusterUserService = (state: StateDirectory): UserService => userService(kubeconfigContextName(state));
 
-/** The service that the cluster had before it or its project was moved. */
+/**
+ * Returns the outdated user service that was installed before the cluster or its project was moved, or undefined if
+ * there is none.
+ */
 function formerService(state: StateDirectory): UserService | undefined {
   const { service } = read(state);
   if (service === undefined) return undefined;
@@ -95,17 +114,25 @@ export async function installService(spec: ServiceSpec): Promise<void> {
   writeRecord(state.registrations, { ...read(state), service: kubeconfigContextName(state) });
 }
 
-/** @returns whether the cluster had a service */
+/**
+ * Stops and uninstalls the cluster's user service.
+ * @returns true if a service was installed
+ */
 export async function uninstallService(state: StateDirectory): Promise<boolean> {
   const service = formerService(state) ?? clusterUserService(state);
   if (!existsSync(service.file)) return false;
-  // One that keeps failing would be restarted. Without a service manager there is nothing to stop.
+  // The service is stopped first, because a failing service would keep being restarted. Errors are ignored, because
+  // there is nothing to stop if no service manager is running.
   await Promise.allSettled([service.stop()]);
   await service.uninstall();
   return true;
 }
 
-/** Called at each start, when the cluster may have another path or port. Tries all steps. @throws the first failure */
+/**
+ * Updates the cluster list, the kubeconfig entries and the user service. Called at every start, because the cluster's
+ * path or port may have changed. All steps run even if one fails.
+ * @throws the first error, if any step failed
+ */
 export async function refreshRegistrations(service: ServiceSpec): Promise<void> {
   const { state } = service;
   const refresh = async (file: string): Promise<void> => {
@@ -124,7 +151,11 @@ export async function refreshRegistrations(service: ServiceSpec): Promise<void> 
   ]);
 }
 
-/** Tries all steps. @throws the first failure */
+/**
+ * Removes the cluster's user service, its kubeconfig entries and its link in the cluster list. All steps run even if
+ * one fails.
+ * @throws the first error, if any step failed
+ */
 export async function removeRegistrations(state: StateDirectory): Promise<void> {
   const remove = (file: string): Promise<void> =>
     editKubeconfig(file, (document) => {

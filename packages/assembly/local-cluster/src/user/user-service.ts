@@ -1,4 +1,7 @@
-/** The service that runs a local cluster for its user: a systemd user unit, or a launchd agent on macOS. */
+/**
+ * Installs and controls the service that runs a local cluster for a user: a systemd user unit on Linux, or a launchd
+ * agent on macOS.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -14,17 +17,20 @@ export interface ServiceSpec {
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** Its methods throw OperatingError `SERVICE_FAILED`. */
+/**
+ * A systemd user unit or launchd agent that runs a cluster. The methods throw OperatingError `SERVICE_FAILED` on
+ * failure.
+ */
 export interface UserService {
-  /** Exists while it is installed. */
+  /** The path of the unit file or property list. The file exists only while the service is installed. */
   readonly file: string;
-  /** It starts at the next login. */
+  /** Installs the service without starting it. The service starts automatically at the user's next login. */
   install(spec: ServiceSpec): Promise<void>;
   start(): Promise<void>;
   isRunning(): Promise<boolean>;
-  /** Also ends the restarts of one that fails. */
+  /** Stops the service. This also ends the automatic restarts of a service that keeps failing. */
   stop(): Promise<void>;
-  /** A cluster that runs keeps running. */
+  /** Uninstalls the service without stopping it, so a running cluster keeps running. */
   uninstall(): Promise<void>;
 }
 
@@ -32,13 +38,16 @@ export function userService(name: string): UserService {
   return process.platform === 'darwin' ? launchAgent(name) : systemdUnit(name);
 }
 
-/** The state directory for which the service is installed, if it is. */
+/** Returns the state directory for which the service is installed, or undefined if the service is not installed. */
 export function installedFor({ file }: UserService): string | undefined {
   const root = existsSync(file) ? /Written for (\S+)/.exec(readFileSync(file, 'utf8'))?.[1] : undefined;
   return root && decodeURIComponent(root);
 }
 
-/** An XML comment must not contain two dashes in a row. */
+/**
+ * Returns the comment text that records the state directory in a service file. Double dashes are escaped because XML
+ * comments must not contain them.
+ */
 const origin = ({ root }: StateDirectory): string => `Written for ${encodeURI(root).replaceAll('--', '%2D%2D')}`;
 
 async function run(...argv: readonly string[]): Promise<string> {
@@ -77,18 +86,21 @@ function systemdUnit(name: string): UserService {
     stop: async () => void (await systemctl('stop', unit)),
     async uninstall() {
       for (const path of [join(units, 'default.target.wants', unit), file]) rmSync(path, { force: true });
-      // A systemd that does not run has nothing to forget.
+      // Errors are ignored because no reload is needed if systemd is not running.
       await Promise.allSettled([systemctl('daemon-reload')]);
     },
   };
 }
 
-/** For the settings that take no quotes. A line break would begin another setting, and a last backslash would swallow one. */
+/**
+ * Escapes a path for systemd unit settings that do not support quoting. Rejects a path that would corrupt the unit: a
+ * line break would start a new setting, and a trailing backslash would swallow the next one.
+ */
 function path(text: string): string {
   if (/[\r\n]|[\\ \t]$/.test(text))
     throw new OperatingError(
       'SERVICE_FAILED',
-      `a systemd unit can't name ${JSON.stringify(text)}: rename the directory`,
+      `the path ${JSON.stringify(text)} can't be written in a systemd unit: rename the directory`,
     );
   return text.replaceAll('%', '%%');
 }
@@ -127,7 +139,7 @@ WantedBy=default.target
 function launchAgent(label: string): UserService {
   const file = join(homedir(), 'Library/LaunchAgents', `${label}.plist`);
   const domain = `gui/${process.getuid?.()}`;
-  /** Empty unless the agent is loaded. */
+  /** Returns the output of `launchctl print` for the agent, or an empty string if the agent is not loaded. */
   const status = (): Promise<string> => run('launchctl', 'print', `${domain}/${label}`).catch(() => '');
   const stop = async (): Promise<void> => {
     if ((await status()) !== '') await run('launchctl', 'bootout', `${domain}/${label}`);
