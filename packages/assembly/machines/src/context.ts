@@ -1,4 +1,4 @@
-/** The context of every command on a machine. */
+/** Defines the context that every command on a machine receives, and the checks of the machine's record. */
 import { OperatingError } from '@flotilla/base';
 import {
   type CommandContext,
@@ -15,24 +15,35 @@ export interface MachineContext extends CommandContext {
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** Returns the machine's supervisor and the processes that it runs. A command waits longer while they are busy. */
+/**
+ * Returns the PIDs of the machine's supervisor and of the processes that it runs. Commands extend their timeouts while
+ * these processes are busy.
+ */
 export function machinePids({ state }: Pick<MachineContext, 'state'>): readonly number[] {
   const running = readRunning(state.running);
   return running ? [running.pid, ...running.processes.flatMap(({ pid }) => pid ?? [])] : [];
 }
 
-/** @throws OperatingError `NOT_A_MACHINE`, `STATE_COPIED`, and what `readMachineRecord` throws */
+/**
+ * Returns the machine's record from `machine.json`.
+ * @throws OperatingError `NOT_A_MACHINE` if there is no record, `STATE_COPIED` if the state directory is a copy, and
+ *   the errors of `readMachineRecord`
+ */
 export function requireRecord(state: StateDirectory): MachineRecord {
   const record = readMachineRecord(state);
   if (record) {
     refuseCopiedState(state);
     return record;
   }
-  const text = `this machine is in no cluster of \`init\` or \`join\`: ${state.root} has no machine.json. If it was set up with --state-dir, give that again`;
+  const text = `this machine was not set up with \`init\` or \`join\`: ${state.root} has no machine.json. If it was set up with --state-dir, pass the same --state-dir again`;
   throw new OperatingError('NOT_A_MACHINE', text);
 }
 
-/** Two members with one id could both vote, and an old copy lacks writes that its member has acknowledged. @throws OperatingError `STATE_COPIED` */
+/**
+ * Refuses to use a state directory that is a copy. Two store members with the same ID could both vote, and an old copy
+ * lacks writes that its member has acknowledged.
+ * @throws OperatingError `STATE_COPIED` if the state directory is a copy
+ */
 export function refuseCopiedState(state: StateDirectory): void {
   if (!isCopy(state)) return;
   throw new OperatingError(

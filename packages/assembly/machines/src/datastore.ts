@@ -1,4 +1,7 @@
-/** `init --datastore-endpoint`: an existing etcd in place of the servers' members. Its files travel with the cluster's keys. */
+/**
+ * Saves and reads the settings of `init --datastore-endpoint`, which uses an external etcd instead of store members on
+ * the servers. The etcd endpoints and TLS files are distributed to other servers together with the cluster's keys.
+ */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type StateDirectory, type StoreSpec, replaceFile } from '@flotilla/cluster';
@@ -12,7 +15,7 @@ function filesOf({ pki }: StateDirectory) {
   return { directory, tls, endpoints: join(pki, 'datastore.json') };
 }
 
-/** Copies the user's files into the state directory. */
+/** Saves the endpoints of the external etcd, and copies the user's TLS files for it into the state directory. */
 export function saveDatastore(state: StateDirectory, { endpoints, tls }: Datastore): void {
   const files = filesOf(state);
   mkdirSync(files.directory, { recursive: true, mode: 0o700 });
@@ -23,7 +26,10 @@ export function saveDatastore(state: StateDirectory, { endpoints, tls }: Datasto
   replaceFile(files.endpoints, `${JSON.stringify({ endpoints })}\n`, { flush: true });
 }
 
-/** Undefined if the cluster has a store of its own, and on a worker. */
+/**
+ * Returns the connection settings of the external etcd. Returns undefined if the cluster uses the built-in store, and
+ * on a worker.
+ */
 export function readDatastore(state: StateDirectory): Datastore | undefined {
   const files = filesOf(state);
   if (!existsSync(files.endpoints)) return undefined;

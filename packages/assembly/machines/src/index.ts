@@ -1,4 +1,7 @@
-/** The commands that change a machine's place in a cluster. README.md lists the other entry points. */
+/**
+ * The package's main entry point. It exports the commands that add a machine to a cluster or remove it. README.md lists
+ * the other entry points.
+ */
 export { faultTolerance, promotionsDue, removalProblem } from './membership/voters.ts';
 export { parseJoinString } from './trust/join-string.ts';
 export { leaveCluster } from './set-up/leave.ts';

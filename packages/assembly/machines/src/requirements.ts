@@ -1,4 +1,4 @@
-/** The ports and programs that the node of a machine needs. */
+/** Lists the ports, programs and directories that a machine needs in order to run a node. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { metricsPorts } from '@flotilla/cluster';
@@ -10,11 +10,14 @@ export const dataPlanePorts = { vxlan: 4789, dns: 10053, ingressHttp: 10080, ing
 export interface NodePort {
   readonly protocol: 'tcp' | 'udp';
   readonly port: number;
-  /** Completes "Flotilla needs it for …". */
+  /** What the port is used for, as a noun phrase for messages, such as "cluster DNS". */
   readonly purpose: string;
 }
 
-/** The ports that the data plane and the metrics servers bind at the node's address. Only servers run the ingress controller. */
+/**
+ * Returns the ports that the data plane and the metrics servers bind on the node's address. The ingress controller's
+ * ports are included only for servers.
+ */
 export function nodePorts(role: 'server' | 'worker'): readonly NodePort[] {
   const { vxlan, dns, ingressHttp, ingressHttps } = dataPlanePorts;
   const ingress = role === 'server' ? [ingressHttp, ingressHttps] : [];
@@ -29,10 +32,13 @@ export function nodePorts(role: 'server' | 'worker'): readonly NodePort[] {
   ];
 }
 
-/** Program → its Debian package. */
+/** Maps each program that a node needs to the Debian package that provides it. */
 export const nodeTools: Readonly<Record<string, string>> = { ip: 'iproute2', bridge: 'iproute2', nft: 'nftables' };
 
-/** Why containerd could not connect pods, with the remedy; undefined if the CNI plugins are there. */
+/**
+ * Checks that the CNI plugins that containerd needs are installed. Returns a message with the remedy if they are
+ * missing, and undefined otherwise.
+ */
 export function cniPluginsProblem(): string | undefined {
   const [directories, plugins] = [
     ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'],
@@ -42,19 +48,30 @@ export function cniPluginsProblem(): string | undefined {
   return `containerd needs the CNI plugins ${plugins.join(', ')} in one of ${directories.join(', ')}: install the package containernetworking-plugins`;
 }
 
-/** The ingress controller reads TLS Secrets, which no node's credential may. So it has its own, and runs on servers only. */
+/**
+ * The user name of the ingress controller. The controller needs its own credential because it reads TLS Secrets, which
+ * a node's credential may not. For that reason it runs only on servers.
+ */
 export const ingressUser = 'flotilla:ingress-controller';
 /** The LoadBalancer Service in front of the ingress controllers. */
 export const ingressService = { namespace: 'kube-system', name: 'flotilla-ingress' };
 
-/** The proxy creates this file, and the kubelet starts no pod before. A reboot removes it together with the kernel's rules. */
+/**
+ * The marker file that the proxy creates once it has loaded the network policies. The kubelet starts no pod until the
+ * file exists. A reboot removes the file along with the kernel's rules.
+ */
 export const policiesLoadedFile = '/run/flotilla/policies-loaded';
 
-/** The path that the manifests of CSI drivers name. It must be the same on every node, which the state directory is not. */
+/**
+ * The kubelet directory that the manifests of CSI drivers expect. It must be the same on every node, so it cannot be
+ * inside the state directory, whose path varies.
+ */
 export const csiDirectory = '/var/lib/kubelet';
 
-/** Log collectors read the containers' logs in `pods` and `containers` below this directory. */
+/**
+ * The directory whose `pods` and `containers` subdirectories hold the container logs, where log collectors expect them.
+ */
 export const nodeLogDirectory = '/var/log';
 
-/** Device plugins look for the kubelet's socket here. */
+/** The directory in which device plugins look for the kubelet's socket. */
 export const devicePluginDirectory = '/var/lib/kubelet/device-plugins';

@@ -1,10 +1,10 @@
-/** Repeats a step of a command that has failed only because the cluster is slow, or is electing a leader. */
+/** Retries a step of a command if it failed only because the cluster is slow or is electing a leader. */
 import { ApiError } from '@flotilla/api';
 import { isUnreachable } from '@flotilla/api-client';
 import { errorCodeOf } from '@flotilla/base';
 import { type WaitContext, waitUntil } from '@flotilla/cluster';
 
-/** The code of an error that says that a server was reached, but is not able to answer now. */
+/** The error code for a server that was reached but is temporarily unable to handle the request. */
 export const serverUnavailable = 'SERVER_UNAVAILABLE';
 
 const transientCodes: ReadonlySet<string | undefined> = new Set([
@@ -22,7 +22,10 @@ export function isUnavailableStatus(status: number): boolean {
   return status === 429 || status >= 500;
 }
 
-/** True if the same call may succeed later. A call to several servers may if it may at one of them. */
+/**
+ * Returns true if retrying the failed call may succeed. An error from a call to several servers is transient if the
+ * error from any one of them is.
+ */
 export function isTransient(error: unknown): boolean {
   if (error instanceof ApiError) return isUnavailableStatus(error.code);
   if (error instanceof Error && error.cause instanceof AggregateError && errorCodeOf(error) === 'DISCOVERY_FAILED')
@@ -31,8 +34,9 @@ export function isTransient(error: unknown): boolean {
 }
 
 /**
+ * Runs `step`, and retries it for as long as it fails with a transient error.
  * @param step must be safe to repeat after any failure
- * @throws an error of the step that is not transient, and what `waitUntil` throws
+ * @throws any non-transient error of `step`, and the errors of `waitUntil`
  */
 export async function retryWhileUnavailable<T>(context: WaitContext, step: () => Promise<T>): Promise<T> {
   let result!: T;

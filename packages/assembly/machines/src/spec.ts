@@ -1,4 +1,7 @@
-/** Turns a machine's record into the spec of that one machine. `init` and `join` differ only in the record that they write. */
+/**
+ * Converts a machine's record into the cluster spec for that single machine. `init` and `join` differ only in the
+ * record that they write.
+ */
 import { join } from 'node:path';
 import { ipAddressIn } from '@flotilla/base';
 import {
@@ -20,7 +23,10 @@ import {
 } from '@flotilla/cluster';
 import { type MachineConfig, configuredTimings, defaultMachineConfig } from './config/machine-config.ts';
 
-/** All clusters of machines have this name. It is part of the CAs' subjects. */
+/**
+ * The fixed name of every cluster that is created with `flotilla init`. It is part of the subjects of the cluster's
+ * CAs.
+ */
 const machineClusterName = 'flotilla';
 
 export const machinePorts = {
@@ -46,33 +52,39 @@ export const machineTimings: Timings = {
   shutdownGraceSeconds: 0,
 };
 
-/** The spec of one machine. It lists no other machine, because those come and go. */
+/** The cluster spec of one machine. It does not list other machines, because they can join and leave at any time. */
 export interface MachineSpec extends ClusterSpec {
   /** Port of the API load balancer on the machine's loopback. */
   readonly balancerPort: number;
   /** ClusterIP of the Service `kube-dns`. */
   readonly dnsAddress: string;
-  /** The interface of the machine's address. */
+  /** The name of the network interface that has the machine's address. */
   readonly interface: string;
   /** The addresses at which clients reach the machine through NAT. */
   readonly externalAddresses: readonly string[];
   readonly virtualAddress: string | undefined;
   readonly config: MachineConfig;
-  /** The reason why the config file was rejected, if `config` is an earlier one. */
+  /**
+   * Why the config file was rejected. Set only if `config` is the previously accepted config instead of the current
+   * file.
+   */
   readonly configProblem?: string | undefined;
 }
 
-/** The id of a machine's one credential, which all components of its node share. */
+/** The ID of the node's credential, which all node components on a machine share. */
 export const nodeCredentialId = 'node';
 
 export interface MachineSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> {
-  /** Addresses of the servers that the machine knows. They may include its own. */
+  /** The addresses of the servers that this machine knows about, possibly including its own. */
   readonly servers: readonly string[];
-  /** The machine's host name, its addresses and the cluster's generation, for the API server's certificate. */
+  /**
+   * Additional SANs for the API server's certificate: the machine's host name, its addresses, and a name that encodes
+   * the cluster's generation.
+   */
   readonly ownNames: readonly string[];
-  /** Present if the cluster runs on an existing etcd. */
+  /** The connection settings of the external etcd, if the cluster uses one. */
   readonly datastore: Extract<StoreSpec, { type: 'external' }> | undefined;
-  /** Default: that of a machine without a config file. */
+  /** The machine's config. Default: the settings of a machine that has no config file. */
   readonly config?: MachineConfig;
 }
 
@@ -142,7 +154,10 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
   };
 }
 
-/** The API server listens on all addresses, and trusts no node beyond what that node needs. */
+/**
+ * Returns the API server options for a server. The API server listens on all addresses, and restricts each node to the
+ * access that it needs.
+ */
 function apiServerOptions({ pki, sharedImages }: StateDirectory, address: string): ApiServerSpec['options'] {
   return {
     'bind-address': '0.0.0.0',

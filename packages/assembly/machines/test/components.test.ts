@@ -1,3 +1,4 @@
+/** Tests two components of a machine with real sockets and files: the loopback API load balancer and log rotation. */
 import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:https';
@@ -17,47 +18,51 @@ async function start(t: Test, kind: string, options: object, clock = systemClock
   t.teardown(() => started.close?.());
 }
 
-void t.test('the loopback balancer cuts the connections to a silent server, and returns to its own', async (t) => {
-  const [stateDirectory, servername] = [t.testdir({ pki: {} }), 'kubernetes.default.svc'];
-  const directory = join(stateDirectory, 'pki');
-  const specs = [
-    { id: 'api', subject: { commonName: 'api' }, purpose: { type: 'server', hosts: [servername] } },
-  ] as const;
-  await ensureClusterCertificates({ directory, clusterName: 'test', specs, nowMs: Date.now() });
-  const [authorityFile, files] = [certificateFiles(directory, 'ca').certificate, certificateFiles(directory, 'api')];
-  const silent = new Set<string>();
-  const serve = async (name: string): Promise<string> => {
-    const tls = { cert: readFileSync(files.certificate), key: readFileSync(files.key) };
-    const server = createServer(tls, ({ url }, response) => {
-      if (url === '/watch') response.write(name);
-      else if (!silent.has(name)) response.end(name);
-    }).listen(0, '127.0.0.1');
-    t.teardown(() => server.close().closeAllConnections());
-    await once(server, 'listening');
-    return `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  };
-  const [own, other, port] = await Promise.all([serve('own'), serve('other'), reservePort()]);
-  const serversFile = join(stateDirectory, 'api-servers.json');
-  // Only the probes may end a connection here. The forwarder's own interval would end a handshake that a busy machine delays by 2 s.
-  const clock: Clock = { ...systemClock, every: () => ({ cancel: () => undefined }) };
-  await start(t, 'loopback-balancer', { port, stateDirectory, own, probePeriodMs: 200 }, clock);
-  const ask = (path: string): Promise<string> =>
-    new Promise((resolve, reject) => {
-      const options = { host: '127.0.0.1', port, path, servername, ca: readFileSync(authorityFile), agent: false };
-      get(options, (response) => resolve(text(response))).on('error', reject);
-    });
+void t.test(
+  'the loopback balancer closes its connections to an unresponsive API server, and switches back to the local one when it recovers',
+  async (t) => {
+    const [stateDirectory, servername] = [t.testdir({ pki: {} }), 'kubernetes.default.svc'];
+    const directory = join(stateDirectory, 'pki');
+    const specs = [
+      { id: 'api', subject: { commonName: 'api' }, purpose: { type: 'server', hosts: [servername] } },
+    ] as const;
+    await ensureClusterCertificates({ directory, clusterName: 'test', specs, nowMs: Date.now() });
+    const [authorityFile, files] = [certificateFiles(directory, 'ca').certificate, certificateFiles(directory, 'api')];
+    const silent = new Set<string>();
+    const serve = async (name: string): Promise<string> => {
+      const tls = { cert: readFileSync(files.certificate), key: readFileSync(files.key) };
+      const server = createServer(tls, ({ url }, response) => {
+        if (url === '/watch') response.write(name);
+        else if (!silent.has(name)) response.end(name);
+      }).listen(0, '127.0.0.1');
+      t.teardown(() => server.close().closeAllConnections());
+      await once(server, 'listening');
+      return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    };
+    const [own, other, port] = await Promise.all([serve('own'), serve('other'), reservePort()]);
+    const serversFile = join(stateDirectory, 'api-servers.json');
+    // Intervals are disabled so that only the probes can close a connection. The forwarder's own periodic check would
+    // abort a handshake that a busy machine delays by 2 s.
+    const clock: Clock = { ...systemClock, every: () => ({ cancel: () => undefined }) };
+    await start(t, 'loopback-balancer', { port, stateDirectory, own, probePeriodMs: 200 }, clock);
+    const ask = (path: string): Promise<string> =>
+      new Promise((resolve, reject) => {
+        const options = { host: '127.0.0.1', port, path, servername, ca: readFileSync(authorityFile), agent: false };
+        get(options, (response) => resolve(text(response))).on('error', reject);
+      });
 
-  t.equal(await ask('/'), 'own');
-  const watch = ask('/watch');
-  writeFileSync(serversFile, JSON.stringify([other, own]));
-  silent.add('own');
-  await t.rejects(watch, { code: 'ECONNRESET' });
-  t.equal(await ask('/'), 'other');
-  silent.clear();
-  while ((await ask('/')) !== 'own') await setTimeout(100);
-});
+    t.equal(await ask('/'), 'own');
+    const watch = ask('/watch');
+    writeFileSync(serversFile, JSON.stringify([other, own]));
+    silent.add('own');
+    await t.rejects(watch, { code: 'ECONNRESET' });
+    t.equal(await ask('/'), 'other');
+    silent.clear();
+    while ((await ask('/')) !== 'own') await setTimeout(100);
+  },
+);
 
-void t.test('a log that has grown is rotated, and two old ones are kept', async (t) => {
+void t.test('log rotation rotates a log that exceeds the size limit, and keeps two old files', async (t) => {
   const directory = t.testdir({
     'big.log': 'the newest',
     'big.log.1': 'older',

@@ -1,4 +1,7 @@
-/** A server deletes its copy of a shared image only if someone has taken the image off the list. */
+/**
+ * Tests that a server deletes its copy of a shared image only if the image was explicitly removed from the list of
+ * shared images.
+ */
 import { join } from 'node:path';
 import type { ConfigMap } from '@flotilla/api';
 import { systemClock } from '@flotilla/base';
@@ -17,35 +20,47 @@ function list(revision: number, digests: readonly string[], uid = 'first'): Conf
   return { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: Object.fromEntries(entries) };
 }
 
-void t.test('only a later version of the same list withdraws an image', async (t) => {
-  const cases = [
-    ['the image is removed', list(6, []), [one]],
-    ['its tag is loaded again', list(6, [two]), [one]],
-    ['another image is added', list(6, [one, two]), []],
-    ['the store is restored to an earlier time', list(4, []), []],
-    ['the list is created anew', list(6, [two], 'second'), []],
-  ] as const;
-  for (const [title, current, expected] of cases)
-    t.same(findWithdrawnDigests(list(5, [one]), current), expected, title);
-});
+void t.test(
+  'findWithdrawnDigests reports a shared image as removed only if a later version of the same ConfigMap drops it',
+  async (t) => {
+    const cases = [
+      ['the image is removed', list(6, []), [one]],
+      ['its tag is loaded again', list(6, [two]), [one]],
+      ['another image is added', list(6, [one, two]), []],
+      ['the store is restored to an earlier time', list(4, []), []],
+      ['the list is created anew', list(6, [two], 'second'), []],
+    ] as const;
+    for (const [title, current, expected] of cases)
+      t.same(findWithdrawnDigests(list(5, [one]), current), expected, title);
+  },
+);
 
-void t.test('an image that is merely unlisted is kept, and a withdrawn one is deleted', async (t) => {
-  const root = temporaryDirectory(t);
-  const [directory, archive] = [join(root, 'images'), join(root, 'image.tar')];
-  const library = openImageLibrary({ directory, clock: systemClock });
-  t.teardown(() => library.close());
-  await writeImageArchive(archive, [{ name: 'app:1', layers: [await packTar([{ name: 'file', text: 'app' }])] }]);
-  await library.load(archive);
-  const storedDigests = () => library.store.list().map(({ manifest }) => manifest);
-  const digests = storedDigests();
-  const tomorrow = { ...systemClock, wallMs: () => systemClock.wallMs() + 86_400_000 };
-  const options = { directory, kubeconfig: '', serversFile: '', clock: tomorrow, signal: new AbortController().signal };
-  await syncImages({ listed: [], withdrawn: new Set() }, options);
-  t.equal(storedDigests().length, 1);
-  const withdrawn = new Set(digests);
-  await syncImages({ listed: [], withdrawn }, { ...options, clock: systemClock });
-  t.same([...withdrawn], digests, 'a digest is remembered while its copy is too young to be deleted');
-  await syncImages({ listed: [], withdrawn }, options);
-  t.same(storedDigests(), []);
-  t.equal(withdrawn.size, 0);
-});
+void t.test(
+  'syncImages keeps an image that is merely missing from the shared list, and deletes one that was explicitly removed',
+  async (t) => {
+    const root = temporaryDirectory(t);
+    const [directory, archive] = [join(root, 'images'), join(root, 'image.tar')];
+    const library = openImageLibrary({ directory, clock: systemClock });
+    t.teardown(() => library.close());
+    await writeImageArchive(archive, [{ name: 'app:1', layers: [await packTar([{ name: 'file', text: 'app' }])] }]);
+    await library.load(archive);
+    const storedDigests = () => library.store.list().map(({ manifest }) => manifest);
+    const digests = storedDigests();
+    const tomorrow = { ...systemClock, wallMs: () => systemClock.wallMs() + 86_400_000 };
+    const options = {
+      directory,
+      kubeconfig: '',
+      serversFile: '',
+      clock: tomorrow,
+      signal: new AbortController().signal,
+    };
+    await syncImages({ listed: [], withdrawn: new Set() }, options);
+    t.equal(storedDigests().length, 1);
+    const withdrawn = new Set(digests);
+    await syncImages({ listed: [], withdrawn }, { ...options, clock: systemClock });
+    t.same([...withdrawn], digests, 'a digest is remembered while its copy is too young to be deleted');
+    await syncImages({ listed: [], withdrawn }, options);
+    t.same(storedDigests(), []);
+    t.equal(withdrawn.size, 0);
+  },
+);

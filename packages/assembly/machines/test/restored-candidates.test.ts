@@ -1,26 +1,30 @@
+/** Tests that a restore revokes the leases of the old cluster's leader election candidates. */
 import { startBrain } from '@flotilla/brain/embedded';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import t from 'tap';
 import { revokeRestoredCandidates } from '../dist/backup/new-store.js';
 
-t.test("a restore ends the old cluster's candidacies, and no other lease", async (t) => {
-  const brain = await startBrain();
-  const etcd = openStoreClient({ endpoints: brain.endpoints.map((one) => `http://${one}`), tls: undefined });
-  t.teardown(async () => {
-    etcd.close();
-    await brain.close();
-  });
-  const putWithOneLease = async (...keys: readonly string[]): Promise<void> => {
-    const { id: lease } = await etcd.lease.grant({ ttlSeconds: 3_600 });
-    for (const key of keys) await etcd.kv.put({ key, lease });
-  };
-  const readAll = () => etcd.kv.range({ key: '/', rangeEnd: '0' });
-  await putWithOneLease('/registry/events/a');
-  await putWithOneLease('/flotilla/elections/first/old', '/flotilla/elections/second/old');
-  const { revision } = (await readAll()).header;
-  await putWithOneLease('/flotilla/elections/first/new');
+t.test(
+  "revokeRestoredCandidates revokes the leases of the old cluster's election candidates, and no other leases",
+  async (t) => {
+    const brain = await startBrain();
+    const etcd = openStoreClient({ endpoints: brain.endpoints.map((one) => `http://${one}`), tls: undefined });
+    t.teardown(async () => {
+      etcd.close();
+      await brain.close();
+    });
+    const putWithOneLease = async (...keys: readonly string[]): Promise<void> => {
+      const { id: lease } = await etcd.lease.grant({ ttlSeconds: 3_600 });
+      for (const key of keys) await etcd.kv.put({ key, lease });
+    };
+    const readAll = () => etcd.kv.range({ key: '/', rangeEnd: '0' });
+    await putWithOneLease('/registry/events/a');
+    await putWithOneLease('/flotilla/elections/first/old', '/flotilla/elections/second/old');
+    const { revision } = (await readAll()).header;
+    await putWithOneLease('/flotilla/elections/first/new');
 
-  await revokeRestoredCandidates(etcd, revision, new AbortController().signal);
-  const keys = (await readAll()).kvs.map(({ key }) => Buffer.from(key).toString());
-  t.strictSame(keys, ['/flotilla/elections/first/new', '/registry/events/a']);
-});
+    await revokeRestoredCandidates(etcd, revision, new AbortController().signal);
+    const keys = (await readAll()).kvs.map(({ key }) => Buffer.from(key).toString());
+    t.strictSame(keys, ['/flotilla/elections/first/new', '/registry/events/a']);
+  },
+);

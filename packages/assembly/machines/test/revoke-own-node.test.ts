@@ -1,3 +1,4 @@
+/** Tests that a node can revoke its own identity even though the API server closes its connections in the process. */
 import { unauthorized } from '@flotilla/api';
 import { apiUnreachable, createMemoryServer } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -13,7 +14,10 @@ function revokeWithCutConnections(count: number): Promise<void> {
   return revokeOwnNode(server.client(), 'w');
 }
 
-t.test('a node that revokes itself outlasts the end of several of its connections', async (t) => {
-  await t.resolves(revokeWithCutConnections(2));
-  await t.rejects(revokeWithCutConnections(Infinity), /socket hang up/);
-});
+t.test(
+  'revokeOwnNode retries when the API server closes its connections, and gives up if that keeps happening',
+  async (t) => {
+    await t.resolves(revokeWithCutConnections(2));
+    await t.rejects(revokeWithCutConnections(Infinity), /socket hang up/);
+  },
+);

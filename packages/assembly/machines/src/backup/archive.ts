@@ -1,6 +1,6 @@
 /**
- * A backup file: a tar archive, encrypted with a passphrase in the age format (https://age-encryption.org/v1), so that
- * `age --decrypt FILE | tar -x` reads it without Flotilla.
+ * Reads and writes backup files. A backup file is a tar archive, encrypted with a passphrase in the age format
+ * (https://age-encryption.org/v1), so `age --decrypt FILE | tar -x` can extract it without Flotilla.
  */
 import { createReadStream, createWriteStream, mkdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -15,16 +15,19 @@ export interface Archive {
   readonly passphrase: string;
 }
 
-/** Name in the archive → path of the file. */
+/** The files of an archive, as a map from the name in the archive to the path on disk. */
 export type Members = ReadonlyMap<string, string>;
 
-/** The members that `names` lists are unpacked into `directory`, and all others are skipped. */
+/**
+ * Specifies what to extract from an archive: the files listed in `names` are written to `directory`, and all other
+ * files are skipped.
+ */
 export interface Unpacking {
   readonly directory: string;
   readonly names: readonly string[];
 }
 
-/** Returns a plain tar stream, which throws if a file can't be read. */
+/** Returns an unencrypted tar stream of the given files. The stream throws if a file cannot be read. */
 export function packMembers(members: Members): AsyncIterable<Uint8Array> {
   const tar = pack();
   const fill = async (): Promise<void> => {
@@ -59,7 +62,11 @@ export async function writeArchive({ file, passphrase }: Archive, members: Membe
   await writeFileDurably(file, await encrypter.encrypt(webStream(packMembers(members))), { temporary: `${file}.part` });
 }
 
-/** @throws OperatingError `WRONG_PASSPHRASE`, `BACKUP_DAMAGED` */
+/**
+ * Decrypts a backup file and extracts the requested files.
+ * @throws OperatingError `WRONG_PASSPHRASE` if the passphrase is wrong, or `BACKUP_DAMAGED` if the file cannot be
+ *   extracted
+ */
 export async function readArchive({ file, passphrase }: Archive, unpacking: Unpacking): Promise<void> {
   const decrypter = new Decrypter();
   decrypter.addPassphrase(passphrase);

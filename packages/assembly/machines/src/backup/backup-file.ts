@@ -1,4 +1,7 @@
-/** The content of a backup: a manifest, the cluster's keys under `pki/`, and a snapshot of the store. */
+/**
+ * Defines, assembles and opens the content of a cluster backup: a manifest, the cluster's keys under `pki/`, and a
+ * snapshot of the store.
+ */
 import { createHash } from 'node:crypto';
 import { createReadStream, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,16 +16,22 @@ const format = 1;
 const manifestName = 'backup.json';
 export const snapshotName = 'snapshot.db';
 
-/** A restored cluster has a store of its own with a new CA, which refuses the servers from before. */
+/**
+ * The key files that go into a backup. The store's keys are excluded: a restored cluster gets a new store with a new
+ * CA, which rejects the servers of the old cluster.
+ */
 const keyFiles = clusterKeyFiles.filter((name) => !/^(store|datastore)\b/.test(name));
 
 export interface BackupManifest {
   readonly takenAt: string;
   readonly settings: ClusterSettings;
   readonly tlsSans: readonly string[];
-  /** Present if the snapshot was copied from an existing etcd, whose revisions it does not keep. */
+  /**
+   * The revision of the external etcd from which the snapshot was copied, if the cluster uses one. The snapshot itself
+   * does not preserve that etcd's revisions.
+   */
   readonly datastoreRevision?: number | undefined;
-  /** Present in a backup in a restic repository. */
+  /** The cluster's backup schedule. Present only in backups that are stored in a restic repository. */
   readonly schedule?: { readonly interval: string; readonly keep: number } | undefined;
 }
 
@@ -48,7 +57,10 @@ export interface OpenedBackup extends BackupManifest {
   readonly revision: number;
 }
 
-/** Writes the manifest, and returns all files of a backup. @param directory a private one that has the snapshot */
+/**
+ * Writes the manifest into `directory`, and returns all files that make up the backup.
+ * @param directory a private directory that already contains the snapshot
+ */
 export function gatherMembers(state: StateDirectory, manifest: BackupManifest, directory: string): Members {
   writeFileSync(join(directory, manifestName), `${JSON.stringify({ format, ...manifest }, undefined, 2)}\n`);
   const own = [manifestName, snapshotName].map((name) => [name, join(directory, name)] as const);
@@ -56,21 +68,28 @@ export function gatherMembers(state: StateDirectory, manifest: BackupManifest, d
   return new Map([...own, ...keys.filter(([, path]) => existsSync(path))]);
 }
 
-/** A backup file, or a backup in a repository. */
+/** A source from which a backup can be extracted: a backup file, or a backup in a restic repository. */
 interface BackupSource {
   readonly id: string;
-  /** Names it in messages. */
+  /** The name of the backup in error messages. */
   readonly title: string;
   unpack(unpacking: Unpacking): Promise<void>;
 }
 
-/** @throws OperatingError `WRONG_PASSPHRASE`, and what `openBackup` throws */
+/**
+ * Decrypts a backup file into `directory` and verifies it.
+ * @throws OperatingError `WRONG_PASSPHRASE` if the passphrase is wrong, and the errors of `openBackup`
+ */
 export async function openBackupFile(archive: Archive, directory: string): Promise<OpenedBackup> {
   const unpack = (unpacking: Unpacking): Promise<void> => readArchive(archive, unpacking);
   return await openBackup({ id: await backupId(archive.file), title: archive.file, unpack }, directory);
 }
 
-/** @throws OperatingError `BACKUP_DAMAGED`, `BACKUP_TOO_NEW`, `SNAPSHOT_DAMAGED` */
+/**
+ * Extracts a backup into `directory`, and verifies its manifest and snapshot.
+ * @throws OperatingError `BACKUP_DAMAGED` or `SNAPSHOT_DAMAGED` if the content is incomplete or invalid, or
+ *   `BACKUP_TOO_NEW` if the format is from a newer version
+ */
 export async function openBackup(source: BackupSource, directory: string): Promise<OpenedBackup> {
   const { id, title } = source;
   await source.unpack({ directory, names: [manifestName, snapshotName, ...keyFiles.map((name) => `pki/${name}`)] });
@@ -82,7 +101,12 @@ export async function openBackup(source: BackupSource, directory: string): Promi
   return { ...manifest, id, directory, revision };
 }
 
-/** @param title names the backup in messages. @throws OperatingError `BACKUP_DAMAGED`, `BACKUP_TOO_NEW` */
+/**
+ * Parses and validates the manifest of a backup.
+ * @param title the name of the backup in error messages
+ * @throws OperatingError `BACKUP_DAMAGED` if the manifest is invalid, or `BACKUP_TOO_NEW` if its format is from a newer
+ *   version
+ */
 export function parseManifest(text: string, title: string): BackupManifest {
   const invalid = `${title} has an invalid ${manifestName}`;
   let content: unknown;
@@ -109,7 +133,11 @@ export async function installKeys({ directory }: OpenedBackup, state: StateDirec
   }
 }
 
-/** Identifies a backup without its passphrase: the first bytes hold a random salt. @throws OperatingError `BACKUP_DAMAGED` */
+/**
+ * Returns a unique ID for a backup file without needing its passphrase. The ID is a hash of the first bytes, which
+ * contain a random salt.
+ * @throws OperatingError `BACKUP_DAMAGED` if the file cannot be read
+ */
 export async function backupId(file: string): Promise<string> {
   const start = await buffer(createReadStream(file, { end: 1023 })).catch((cause: unknown) => {
     throw new OperatingError('BACKUP_DAMAGED', `${file} can't be read: ${errorMessageOf(cause)}`, { cause });

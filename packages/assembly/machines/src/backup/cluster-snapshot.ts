@@ -1,4 +1,7 @@
-/** Gathers the store and the cluster's keys on a server, for a backup file or a repository. */
+/**
+ * Collects a snapshot of the store and the cluster's keys on a server, to be written to a backup file or a restic
+ * repository.
+ */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { assert } from '@flotilla/base';
@@ -12,9 +15,11 @@ import { saveSnapshot } from './snapshots.ts';
 
 /** A server's connection to the store. */
 export interface ServerStore {
-  /** Its first endpoint is the server's own member, unless the store is a datastore. */
+  /**
+   * The store client. Its first endpoint is this server's own store member, unless the cluster uses an external etcd.
+   */
   readonly etcd: EtcdClient;
-  /** True for an existing etcd. */
+  /** True if the cluster uses an external etcd instead of the built-in store. */
   readonly isDatastore: boolean;
 }
 
@@ -24,7 +29,10 @@ interface SnapshotContext extends ServerStore {
   readonly report: (text: string) => void;
 }
 
-/** Runs `use` with a private directory for a backup's plain content, and removes it. */
+/**
+ * Calls `use` with a private temporary directory for a backup's unencrypted content, and removes the directory
+ * afterward.
+ */
 export async function withScratch<T>(directory: string, use: (directory: string) => Promise<T>): Promise<T> {
   await removeTree(directory);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
@@ -35,7 +43,10 @@ export async function withScratch<T>(directory: string, use: (directory: string)
   }
 }
 
-/** Saves a snapshot of the store in a private directory. @returns it with the manifest and the cluster's keys */
+/**
+ * Saves a snapshot of the store in the private `directory`.
+ * @returns the files of the backup: the snapshot, the manifest and the cluster's keys
+ */
 export async function snapshotCluster(
   { etcd, isDatastore, state, signal, report }: SnapshotContext,
   directory: string,

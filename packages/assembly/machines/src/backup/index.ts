@@ -1,4 +1,7 @@
-/** `@flotilla/machines/backups`: restic repositories and the decisions about backups. None of it needs a cluster. */
+/**
+ * The entry point `@flotilla/machines/backups`. It exports the operations on restic repositories and the backup
+ * policies, none of which need a running cluster.
+ */
 export {
   type RepositoryAccess,
   type RepositoryFlags,

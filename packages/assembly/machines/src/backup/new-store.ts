@@ -1,4 +1,7 @@
-/** Makes the data of a new store's only member, from a snapshot, from what is left of a lost store, or from an etcd. */
+/**
+ * Creates the data directory for the single member of a new store. The data comes from a snapshot, from a surviving
+ * member of a lost store, or from an external etcd.
+ */
 import { randomUUID } from 'node:crypto';
 import { cp } from 'node:fs/promises';
 import { errorCodeOf, silentLogger as logger } from '@flotilla/base';
@@ -7,8 +10,9 @@ import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-clie
 import { removeTree } from '@flotilla/linux';
 
 /**
- * Clients may have seen any revision of the old store, and must not see one twice. Kubernetes' documentation advises this
- * much: it is more than a week of 1,500 writes a second.
+ * The amount by which the revision is increased in a restored store. Clients may have seen any revision of the old
+ * store, so no revision may be reused. The Kubernetes documentation recommends this value, which covers more than a
+ * week of 1,500 writes per second.
  */
 const revisionGap = 1_000_000_000;
 const keysPerPage = 100;
@@ -17,11 +21,14 @@ interface NewStore {
   readonly directory: string;
   readonly name: string;
   readonly peerUrl: string;
-  /** The revision of the etcd from which the snapshot's keys were copied, if they were. */
+  /** If the snapshot's keys were copied from an external etcd, the revision of that etcd at the time of the copy. */
   readonly datastoreRevision?: number | undefined;
 }
 
-/** The store gets a new cluster ID, and all its old revisions count as compacted. Replaces `directory`. */
+/**
+ * Restores a snapshot as a new single-member store, replacing `directory`. The store gets a new cluster ID, and all
+ * earlier revisions are marked as compacted.
+ */
 export async function createStore(
   snapshot: string,
   { directory, name, peerUrl, datastoreRevision = 0 }: NewStore,
@@ -33,13 +40,13 @@ export async function createStore(
     'initial-advertise-peer-urls': [peerUrl],
     'initial-cluster': `${name}=${peerUrl}`,
     'initial-cluster-token': randomUUID(),
-    // An https URL is valid only with TLS. Nothing listens here.
+    // The settings accept an https peer URL only if TLS is enabled. No listener is actually started here.
     'peer-auto-tls': true,
   });
   await restoreMember(settings, { file: snapshot, logger, bumpRevisionBy: datastoreRevision + revisionGap });
 }
 
-/** Writes a snapshot of all that a stopped member has, and leaves its directory untouched. */
+/** Writes a snapshot of all data of a stopped store member, without modifying the member's data directory. */
 export async function snapshotOfStopped(directory: string, file: string): Promise<void> {
   const copy = `${directory}.copy`;
   try {
@@ -52,9 +59,9 @@ export async function snapshotOfStopped(directory: string, file: string): Promis
 }
 
 /**
- * Writes a snapshot of the cluster's objects in an existing etcd, all as of one revision. Keys with a lease, such as
- * Events, are left out: they would never expire.
- * @returns that revision
+ * Writes a snapshot of the cluster's objects in an external etcd, all read at the same revision. Keys with a lease,
+ * such as Events, are skipped, because they would never expire after a restore.
+ * @returns the revision at which the objects were read
  */
 export async function snapshotOfDatastore(etcd: EtcdClient, file: string, signal: AbortSignal): Promise<number> {
   const objects = prefixRange('/registry/');
@@ -78,9 +85,10 @@ export async function snapshotOfDatastore(etcd: EtcdClient, file: string, signal
 }
 
 /**
- * Revokes the leases of the candidates that a restored snapshot has brought back. Their processes ran in the old cluster, and the
- * leaders of a lone server would otherwise keep a server with another name waiting for 90 s.
- * @param snapshotRevision the snapshot's last revision. Candidates that have entered since then are left alone.
+ * Revokes the leases of the leader election candidates that were restored from a snapshot. Those candidates ran in the
+ * old cluster. If the old cluster had a single server, its leases would otherwise keep a server with a different name
+ * waiting for 90 s.
+ * @param snapshotRevision the snapshot's last revision. Candidates that registered after it are not affected.
  */
 export async function revokeRestoredCandidates(
   etcd: EtcdClient,
@@ -90,7 +98,7 @@ export async function revokeRestoredCandidates(
   const { kvs } = await etcd.kv.range(prefixRange('/flotilla/elections/'), { signal });
   for (const { lease } of kvs.filter((kv) => kv.lease !== 0n && kv.createRevision <= snapshotRevision)) {
     await etcd.lease.revoke(lease, { signal }).catch((error: unknown) => {
-      // The lease has expired, or a replica with the same name has revoked it.
+      // The lease may already have expired, or have been revoked by a replica with the same name. Neither is an error.
       if (errorCodeOf(error) !== 'ETCD_LEASE_NOT_FOUND') throw error;
     });
   }

@@ -1,4 +1,6 @@
-/** A server's snapshots of the store: `snapshots/TIME.db` in its state directory. */
+/**
+ * Lists and names a server's snapshots of the store, which are the files `snapshots/TIME.db` in its state directory.
+ */
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -8,7 +10,7 @@ export interface Snapshot {
   readonly sizeBytes: number;
 }
 
-/** Oldest first. */
+/** Returns the snapshots in a directory, oldest first. */
 export function listSnapshots(directory: string): readonly Snapshot[] {
   const snapshots = (existsSync(directory) ? readdirSync(directory) : []).flatMap((name) => {
     const takenMs = Date.parse(name.replace(/^(.{13})-(..)-([\d.]+Z)\.db$/, '$1:$2:$3'));
@@ -19,8 +21,9 @@ export function listSnapshots(directory: string): readonly Snapshot[] {
 }
 
 /**
- * Returns the file for a snapshot of this time. Its name has milliseconds only if that second already has a snapshot, which must not be
- * replaced. Creates the directory, and removes what an interrupted snapshot has left.
+ * Returns the path for a new snapshot taken at `nowMs`. The file name includes milliseconds only if a snapshot from the
+ * same second exists, which must not be overwritten. Also creates the directory, and removes partial files of
+ * interrupted snapshots.
  */
 export function snapshotFile(directory: string, nowMs: number): string {
   mkdirSync(directory, { recursive: true, mode: 0o700 });

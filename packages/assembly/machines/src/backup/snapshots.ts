@@ -1,4 +1,4 @@
-/** Takes snapshots of the store, by the schedule that all servers follow. */
+/** Takes snapshots of the store, and manages the snapshot schedule that all servers share. */
 import { rmSync, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { configMaps } from '@flotilla/api';
@@ -10,7 +10,7 @@ import { snapshotSchedule } from '../trust/objects.ts';
 import type { Snapshot } from './snapshot-files.ts';
 
 export interface Schedule {
-  /** A Go duration; `0` turns scheduled snapshots off. */
+  /** The time between scheduled snapshots, as a Go duration. `0` disables scheduled snapshots. */
   readonly interval: string;
   /** Number of snapshots that each server keeps. */
   readonly retention: number;
@@ -18,7 +18,7 @@ export interface Schedule {
 
 const defaultSchedule: Schedule = { interval: '6h', retention: 8 };
 
-/** A snapshot must not take the last of the space that the store itself needs. */
+/** The disk space that must remain free after a snapshot, so that the store itself does not run out of space. */
 const spareBytes = 64 * 1024 ** 2;
 
 export async function readSchedule(api: ApiClient, signal: AbortSignal): Promise<Schedule> {
@@ -26,7 +26,10 @@ export async function readSchedule(api: ApiClient, signal: AbortSignal): Promise
   return checkedSchedule({ ...defaultSchedule, ...data });
 }
 
-/** @throws OperatingError `INVALID_SCHEDULE` */
+/**
+ * Validates a snapshot schedule, and converts its retention to a number.
+ * @throws OperatingError `INVALID_SCHEDULE` if the interval or the retention is invalid
+ */
 function checkedSchedule(given: { readonly interval: string; readonly retention: number | string }): Schedule {
   const invalid = (problem: string) =>
     new OperatingError('INVALID_SCHEDULE', `the snapshot schedule is invalid: ${problem}`);
@@ -40,7 +43,11 @@ function checkedSchedule(given: { readonly interval: string; readonly retention:
   return { interval, retention };
 }
 
-/** Changes the given fields of the schedule. @returns the whole schedule. @throws OperatingError `INVALID_SCHEDULE` */
+/**
+ * Updates the given fields of the snapshot schedule.
+ * @returns the complete new schedule
+ * @throws OperatingError `INVALID_SCHEDULE` if a value is invalid
+ */
 export async function changeSchedule(
   api: ApiClient,
   { interval, retention }: { readonly interval?: string; readonly retention?: string },
@@ -55,10 +62,11 @@ export async function changeSchedule(
 }
 
 /**
- * Saves and verifies a snapshot of the member at the client's first endpoint. It has all writes that were acknowledged
- * before the call.
- * @returns its revision
- * @throws OperatingError `NO_SPACE`, `STORE_BEHIND`, `SNAPSHOT_DAMAGED`, and the client's errors if the store has no quorum
+ * Saves and verifies a snapshot of the store member at the client's first endpoint. The snapshot contains all writes
+ * that were acknowledged before the call.
+ * @returns the snapshot's revision
+ * @throws OperatingError `NO_SPACE`, `STORE_BEHIND`, `SNAPSHOT_DAMAGED`, and the client's errors if the store has no
+ *   quorum
  */
 export async function saveSnapshot(etcd: EtcdClient, file: string, signal: AbortSignal): Promise<number> {
   const [own = ''] = etcd.endpoints;
@@ -81,7 +89,10 @@ export async function saveSnapshot(etcd: EtcdClient, file: string, signal: Abort
   }
 }
 
-/** Snapshots from the future, left by a wrong clock, neither count as recent nor stay for ever. */
+/**
+ * Decides whether a snapshot is due, and which snapshots have expired. Snapshots dated in the future, which come from a
+ * wrong clock, do not count as recent and expire first.
+ */
 export function planSnapshots(
   snapshots: readonly Snapshot[],
   { interval, retention }: Schedule,

@@ -1,4 +1,4 @@
-/** Finds out which API servers are ready, by `/readyz`. It needs no credential. */
+/** Probes API servers with `/readyz` to find out which of them are ready. The probes need no credentials. */
 import { readFileSync } from 'node:fs';
 import { Agent, get } from 'node:https';
 import { createConnection } from 'node:net';
@@ -6,33 +6,44 @@ import { TLSSocket } from 'node:tls';
 import { type StateDirectory, apiServerName, certificateFiles, splitHostPort } from '@flotilla/cluster';
 import { generationIn, newestGeneration, rememberGeneration } from '../trust/generation.ts';
 
-/** Servers are `host:port`. */
+/** Checks the readiness of API servers, which are given as `host:port`. */
 export interface ApiProbe {
-  /** False also for a server of another cluster or an older generation, and for one without a quorum. */
+  /**
+   * Resolves to true if the API server is ready. Resolves to false also if the server has no quorum, belongs to another
+   * cluster, or belongs to an older generation (from before a restore).
+   */
   readonly isReady: (server: string) => Promise<boolean>;
-  /** False if the cluster was restored, and the server has not shown that it belongs to the newest generation. */
+  /**
+   * Returns false if the cluster has been restored, and no probe has yet confirmed that the server belongs to the
+   * restored cluster (the newest generation).
+   */
   readonly isCurrent: (server: string) => boolean;
-  /** The first to answer that it is ready; undefined if none does. */
+  /** Probes all servers concurrently. Resolves to the first server that reports ready, or to undefined if none does. */
   firstReady(servers: readonly string[]): Promise<string | undefined>;
   close(): void;
 }
 
 export interface ProbeLimits {
-  /** The time that a server gets to answer. */
+  /** The timeout for a server's response to a probe, in milliseconds. */
   readonly answerMs: number;
   /**
-   * The time that a silent server's machine gets to accept a TCP connection. A kernel does that however slow the server is, so this
-   * tells a dead machine from a slow one. Default: it is not tried.
+   * The timeout, in milliseconds, for an extra TCP connection to a server that has not responded yet. The kernel
+   * accepts connections even if the server is slow, so this check distinguishes a dead machine from a slow one.
+   * Default: no extra connection is tried.
    */
   readonly connectMs?: number;
 }
 
-/** Most probes are answered sooner, and then need no further connection. */
+/**
+ * How long a probe waits for a response before it also tests the machine with a TCP connection. Most probes finish
+ * sooner, and so need no extra connection.
+ */
 const silentAfterMs = 250;
 
 export function openApiProbe(state: StateDirectory, { answerMs, connectMs }: ProbeLimits): ApiProbe {
   const ca = readFileSync(certificateFiles(state.pki, 'ca').certificate);
-  // A resumed TLS session has no certificate to read the generation from.
+  // TLS session resumption is disabled, because the server's generation is read from its certificate, which a resumed
+  // session does not provide.
   const agent = new Agent({ keepAlive: true, ca, servername: apiServerName, maxCachedSessions: 0 });
   const generations = new Map<string, number>();
   let isClosed = false;
@@ -54,7 +65,8 @@ export function openApiProbe(state: StateDirectory, { answerMs, connectMs }: Pro
       });
       const ended = new AbortController();
       const giveUp = (): void => void request.destroy();
-      // `setImmediate` lets a response through that arrived while this process was stalled.
+      // The timeout is deferred with `setImmediate`, so that a response that arrived while this process was stalled is
+      // still processed first.
       const timers = [setTimeout(() => setImmediate(giveUp), answerMs)];
       if (connectMs !== undefined) {
         const checkMachine = () =>

@@ -1,4 +1,7 @@
-/** The clients of a command on a machine. They go directly to a server, because the machine's own processes may not run. */
+/**
+ * Opens the API and store clients for a command that runs on a machine. The clients connect directly to a server,
+ * because the machine's own Flotilla processes may not be running.
+ */
 import { readFileSync } from 'node:fs';
 import { type ApiClient, createApiClient } from '@flotilla/api-client';
 import { OperatingError, endAll, sleep, systemClock, unlessAborted } from '@flotilla/base';
@@ -21,21 +24,27 @@ import { machinePorts } from '../spec.ts';
 import { type ApiProbe, openApiProbe } from './api-probe.ts';
 
 export interface ClusterClients {
-  /** With the administrator's credential on a server, and the node's on a worker. */
+  /** The API client. It uses the administrator's credentials on a server, and the node's credentials on a worker. */
   readonly api: ApiClient;
-  /** Absent on a worker, and with a datastore. */
+  /** The store client. Undefined on a worker, and if the cluster uses an external etcd. */
   readonly store: StoreAdmin | undefined;
 }
 
 const probeTimeoutMs = 5_000;
-/** The time that a slow server gets from a command that waits. It is the API client's timeout too. */
+/**
+ * The response timeout for commands that are willing to wait for a slow server. It equals the API client's request
+ * timeout.
+ */
 const slowAnswerMs = 30_000;
-/** Enough for the store to elect a leader. */
+/**
+ * The number of times that the API servers are probed before giving up. This leaves the store enough time to elect a
+ * leader.
+ */
 const probeRounds = 4;
 
 /**
- * Runs `use` with clients of a server that is ready: another than this machine, if there is one.
- * @throws OperatingError `CLUSTER_UNREACHABLE`
+ * Calls `use` with clients that are connected to a ready server. Other servers are preferred to this machine.
+ * @throws OperatingError `CLUSTER_UNREACHABLE` if no API server is ready
  */
 export async function withClients<T>(
   context: MachineContext,
@@ -56,7 +65,7 @@ export async function withClients<T>(
   }
 }
 
-/** Like `withClients`, with the node's credential on a server too. */
+/** Like `withClients`, but always uses the node's credentials, even on a server, and opens no store client. */
 export async function withNodeClient<T>(
   context: MachineContext,
   record: MachineRecord,
@@ -77,7 +86,11 @@ function accessTo(
   return { server: `https://${server}`, tls };
 }
 
-/** @returns `host:port`. @throws OperatingError `CLUSTER_UNREACHABLE` */
+/**
+ * Finds a ready API server, preferring other servers to this machine's own.
+ * @returns the server's `host:port`
+ * @throws OperatingError `CLUSTER_UNREACHABLE` if no API server is ready
+ */
 export async function findServer(context: MachineContext, { role, address }: MachineRecord): Promise<string> {
   const { state, clock, signal, waits } = context;
   signal.throwIfAborted();
@@ -102,7 +115,10 @@ export async function findServer(context: MachineContext, { role, address }: Mac
   throw new OperatingError('CLUSTER_UNREACHABLE', text);
 }
 
-/** Asks the machine's own server only when the others have said that they are not ready, or are late. */
+/**
+ * Returns a ready API server, preferring `others`. This machine's own server is probed only if none of the other
+ * servers is ready, or they are slow to respond.
+ */
 async function probePreferring(
   probe: ApiProbe,
   { others, own }: Record<'others' | 'own', readonly string[]>,
@@ -115,8 +131,9 @@ async function probePreferring(
 }
 
 /**
- * @param first the address of the server whose member is preferred
- * @returns undefined on a worker, and with a datastore
+ * Opens an administrative client for the store's members.
+ * @param first the address of the server whose member is tried first
+ * @returns undefined on a worker, and if the cluster uses an external etcd
  */
 export function openStore(
   { state, clock, signal, waits }: Pick<MachineContext, 'state' | 'clock' | 'signal' | 'waits'>,

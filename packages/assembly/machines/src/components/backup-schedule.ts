@@ -1,6 +1,7 @@
 /**
- * Starts scheduled backups, and cleans up after one whose server has died. It runs on every server, and the backup lock
- * picks one of them. Without a schedule it only holds one watch on the store, and loads nothing else.
+ * This component starts scheduled backups, and cleans up after a backup whose server has died. It runs on every server,
+ * and the backup lock selects the server that does the work. Without a schedule, it only keeps one watch open on the
+ * store, and does not load the backup code.
  */
 import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { type Component, requireProvided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
@@ -11,13 +12,16 @@ import { msUntilDue, needsCleanup } from '../backup/schedule/timing.ts';
 export interface BackupScheduleOptions {
   readonly nodeName: string;
   readonly stateDirectory: string;
-  /** True if the cluster is stored in an existing etcd. */
+  /** True if the cluster is stored in an external etcd. */
   readonly isDatastore: boolean;
 }
 
-/** The pause after a failure, and between two attempts to reach a pod for its post-backup hook. */
+/** The delay after a failure, and between attempts to reach a pod in order to run its post-backup hook. */
 const retryMs = 10_000;
-/** A wait for the next backup is cut into pieces of this length, because the wall clock may jump. */
+/**
+ * The longest wait before the time of the next backup is recalculated. The limit is needed because the wall clock may
+ * jump.
+ */
 const longestWaitMs = 600_000;
 
 export const backupSchedule: Component<BackupScheduleOptions> = {
@@ -26,7 +30,7 @@ export const backupSchedule: Component<BackupScheduleOptions> = {
     const { clock, env } = context;
     const [logger, state, group] = [context.logger(), stateDirectoryAt(stateDirectory), createTaskGroup()];
     const { signal } = group;
-    /** The start of the last run, and the monotonic time at which this server saw it happen. */
+    /** The start time of the last backup run, and the monotonic time at which this server observed that start. */
     let seen: { readonly startedMs: number | undefined; readonly atMs?: number } | undefined;
 
     function dueInMs(records: BackupRecords): number {
@@ -48,7 +52,8 @@ export const backupSchedule: Component<BackupScheduleOptions> = {
           isIdle ? [signal] : [signal, timeoutSignal(Math.min(waitMs, longestWaitMs))],
         );
       }
-      // Until `restore` has completed the record, the schedule is still that of the old cluster.
+      // No backup is taken until `flotilla restore` has marked the machine record as complete, because until then the
+      // schedule is still the old cluster's.
       if (readMachineRecord(state)?.isComplete === true) {
         const [{ runScheduledWork }, { withApiClient }] = await Promise.all([
           import('../backup/run/run.ts'),
@@ -76,7 +81,7 @@ export const backupSchedule: Component<BackupScheduleOptions> = {
   },
 };
 
-/** Resolves when a record has changed, or when one of the signals is aborted. */
+/** Resolves when a backup record in the store changes, or when one of the signals is aborted. */
 async function awaitChange(etcd: EtcdClient, { revision }: BackupRecords, signals: AbortSignal[]): Promise<void> {
   const signal = AbortSignal.any(signals);
   try {

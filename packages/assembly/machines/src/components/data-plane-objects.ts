@@ -1,4 +1,7 @@
-/** The objects through which pods and clients find the data plane of machines. DNS servers and ingress controllers are not pods. */
+/**
+ * Defines the Services, EndpointSlices and RBAC objects for the DNS servers and ingress controllers of a cluster of
+ * machines. These components do not run as pods, so Flotilla maintains their endpoints itself.
+ */
 import { type Node, endpointSlices, internalAddressOf, roleBindings, roles, services } from '@flotilla/api';
 import { defaultIngressClass } from '@flotilla/cluster/ingress-class';
 import { type WantedObject, grantClusterRole, userSubject } from '@flotilla/cluster/objects';
@@ -11,7 +14,10 @@ interface Port {
   readonly targetPort: number;
 }
 
-/** The controller records in ConfigMaps of this namespace which namespace used a host first. */
+/**
+ * The Role that lets the ingress controller manage ConfigMaps in kube-system, where it records which namespace first
+ * used each host name.
+ */
 const ingressRole = { namespace: 'kube-system', name: ingressUser };
 
 export const ingressObjects: readonly WantedObject[] = [
@@ -44,7 +50,10 @@ export const ingressObjects: readonly WantedObject[] = [
   },
 ];
 
-/** Each proxy uses its own machine's DNS server. The endpoints here serve while that one restarts, and on nodes that kubeadm joined. */
+/**
+ * Returns the kube-dns Service and its EndpointSlice. Each proxy normally uses the DNS server on its own machine. The
+ * endpoints are used while that server restarts, and by nodes that joined with kubeadm.
+ */
 export function dnsObjects(clusterIP: string, servers: readonly Node[]): readonly WantedObject[] {
   const ports = [
     { name: 'dns', protocol: 'UDP', port: 53, targetPort: dataPlanePorts.dns },
@@ -58,7 +67,10 @@ export function dnsObjects(clusterIP: string, servers: readonly Node[]): readonl
   ];
 }
 
-/** Every node takes ports 80 and 443 for the servers' ingress controllers. */
+/**
+ * Returns the LoadBalancer Service and the EndpointSlice that make every node forward ports 80 and 443 to the ingress
+ * controllers on the servers.
+ */
 export function ingressLoadBalancer(servers: readonly Node[]): readonly WantedObject[] {
   const ports = [
     { name: 'http', protocol: 'TCP', port: 80, targetPort: dataPlanePorts.ingressHttp },
@@ -68,7 +80,10 @@ export function ingressLoadBalancer(servers: readonly Node[]): readonly WantedOb
   return [{ type: services, object: { metadata: ingressService, spec } }, sliceOf(ingressService, ports, servers)];
 }
 
-/** The hints make a server prefer itself, which also keeps the client's address. */
+/**
+ * Returns an EndpointSlice with one endpoint per server. The topology hints make each server prefer its own endpoint,
+ * which also preserves the client's source address.
+ */
 function sliceOf(service: typeof ingressService, ports: readonly Port[], servers: readonly Node[]): WantedObject {
   const labels = {
     'kubernetes.io/service-name': service.name,

@@ -1,6 +1,7 @@
 /**
- * Creates the allow list for `externalIPs`. Earlier versions served every address, so the first list of a cluster allows each namespace
- * the addresses that its Services have. For a new cluster that list is empty.
+ * Creates the allow list for the `externalIPs` of Services. Earlier versions served every address, so a cluster's
+ * initial list allows each namespace the addresses that its Services already use. In a new cluster, the initial list is
+ * empty.
  */
 import {
   type Service,
@@ -13,10 +14,16 @@ import {
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import type { Logger } from '@flotilla/base';
 
-/** Marks the list's namespace once the first list exists. A list that is deleted must come back empty, and not allow what tenants ask for. */
+/**
+ * The annotation that is set on the allow list's namespace once the initial list has been created. It ensures that a
+ * deleted list is recreated empty, instead of allowing all addresses that tenants have requested since.
+ */
 const importedAnnotation = 'flotilla.dev/external-ips-imported';
 
-/** Idempotent. Several servers may call it at once. */
+/**
+ * Creates the allow list for `externalIPs` if it does not exist. It is idempotent, and several servers may call it
+ * concurrently.
+ */
 export async function ensureExternalIpList(api: ApiClient, logger: Logger, signal?: AbortSignal): Promise<void> {
   const home = { name: externalIpAllowList.namespace };
   const { metadata } = await api.resource(namespaces).get(home, { signal });

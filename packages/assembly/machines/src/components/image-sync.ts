@@ -1,8 +1,9 @@
 /**
- * Keeps a copy of every shared image on this server, so that an image outlives the server on which it was loaded.
+ * This component keeps a copy of every shared image on this server, so that an image survives the loss of the server on
+ * which it was loaded.
  *
- * A copy is deleted only after this process has seen its image being taken off the list. That the list lacks an image is not enough:
- * the store may have been restored to a time before the image was loaded.
+ * A copy is deleted only after this process has observed the image's removal from the list of shared images. Absence
+ * from the list is not enough, because the store may have been restored to a time before the image was loaded.
  */
 import { existsSync } from 'node:fs';
 import { type ConfigMap, configMaps } from '@flotilla/api';
@@ -13,12 +14,15 @@ import { type ImageServerFiles, readImageServers } from '@flotilla/cluster/image
 import { type SharedImage, parseSharedImages, sharedImagesMap, storedImageName } from '@flotilla/oci/shared-images';
 
 export interface ImageSyncOptions extends ImageServerFiles {
-  /** The image store that this server's API server serves. */
+  /** The directory of the image store from which this machine's API server serves the shared images. */
   readonly directory: string;
 }
 
 const intervalMs = 600_000;
-/** `flotilla image load` stores an image before it lists it, so one that was just loaded again is kept for this long. */
+/**
+ * The minimum age of an image before it may be deleted. `flotilla image load` stores an image before adding it to the
+ * shared list, so an image that was just reloaded must not be deleted in between.
+ */
 const unlistedMs = 600_000;
 
 export const imageSync: Component<ImageSyncOptions> = {
@@ -56,7 +60,10 @@ export const imageSync: Component<ImageSyncOptions> = {
   },
 };
 
-/** Returns the digests that a change has taken off the list. A list that has gone back in time, or is another object, withdraws none. */
+/**
+ * Returns the image digests that an update removed from the shared image list. Returns none if the ConfigMap was
+ * recreated, or its resourceVersion went backward.
+ */
 export function findWithdrawnDigests(old: ConfigMap, current: ConfigMap): readonly string[] {
   const revision = ({ metadata }: ConfigMap): number => parseResourceVersion(metadata.resourceVersion);
   if (current.metadata.uid !== old.metadata.uid || revision(current) < revision(old)) return [];
@@ -65,7 +72,10 @@ export function findWithdrawnDigests(old: ConfigMap, current: ConfigMap): readon
   return digests(old).filter((digest) => !remaining.has(digest));
 }
 
-/** Copies the listed images, and deletes those with a withdrawn digest. @returns a message for each image that is still missing */
+/**
+ * Copies the listed images to this server, and deletes the images whose digest was withdrawn from the list.
+ * @returns an error message for each image that could not be copied
+ */
 export async function syncImages(
   { listed, withdrawn }: { readonly listed: readonly SharedImage[]; readonly withdrawn: Set<string> },
   { directory, clock, signal, ...files }: ImageSyncOptions & { readonly clock: Clock; readonly signal: AbortSignal },

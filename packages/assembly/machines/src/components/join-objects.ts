@@ -1,4 +1,7 @@
-/** Keeps the objects that let machines join. It runs on every server; all of them write the same. */
+/**
+ * This component maintains the API objects that machines need in order to join the cluster. It runs on every server,
+ * and all servers write the same objects.
+ */
 import { setMaxListeners } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { configMaps } from '@flotilla/api';
@@ -24,7 +27,7 @@ export const joinObjects: Component<JoinObjectsOptions> = {
   start(options, context) {
     const [api, logger] = [adminApi(context), context.logger()];
     const group = createTaskGroup();
-    // All objects are read at once.
+    // The listener limit is lifted because all objects are read concurrently, and each request listens to this signal.
     setMaxListeners(0, group.signal);
     group.run('join objects', async (signal) => {
       for (let failures = 0; !signal.aborted;) {
@@ -50,7 +53,10 @@ async function reconcile(api: ApiClient, options: JoinObjectsOptions, signal: Ab
   for (const last of objects.slice(-1)) await ensureObject(api, last, signal);
 }
 
-/** `cluster-info` has room for one API server. Without a virtual address, the present one stays as long as it is up. */
+/**
+ * Returns the API server URL to publish in `cluster-info`, which can hold only one. This is the virtual address if
+ * there is one. Otherwise the currently published server is kept as long as it is up.
+ */
 async function publishedServer(api: ApiClient, options: JoinObjectsOptions, signal: AbortSignal): Promise<string> {
   const { address, virtualAddress } = options;
   if (virtualAddress !== undefined) return `https://${virtualAddress}:${splitHostPort(address).port}`;

@@ -1,7 +1,8 @@
 /**
- * The API load balancer on a machine's loopback. It stays with one API server, on a server its own, and probes each one
- * that it uses. When a probe fails and another server is ready, it ends the connections to the first: a machine that
- * lost power sends no reset, and the clients' watches would hang for minutes.
+ * Implements the API load balancer on a machine's loopback address. It sticks to one API server (the local one, on a
+ * server machine), and probes every API server that it has connections to. If a probe fails and another API server is
+ * ready, it closes the connections to the failed server. A machine that has lost power sends no TCP reset, so the
+ * clients' watches would otherwise hang for minutes.
  */
 import { type Logger, createTaskGroup, endAll, sleep, systemRandomness, untilSharedMoment } from '@flotilla/base';
 import { type Component, loopback, readApiServers, splitHostPort, stateDirectoryAt } from '@flotilla/cluster';
@@ -13,12 +14,18 @@ export interface LoopbackBalancerOptions {
   readonly stateDirectory: string;
   /** `host:port` of this machine's API server, if it has one. */
   readonly own: string | undefined;
-  /** While the servers in use are ready. If it divides the period of the node's Lease, each renewal has a probe beside it. */
+  /**
+   * The interval between probes while the API servers in use are ready. If it evenly divides the renewal period of the
+   * node's Lease, each renewal coincides with a probe.
+   */
   readonly probePeriodMs: number;
 }
 
 const retryMs = 1_000;
-/** Leaving a server makes all clients of the machine connect and list again. On a slow cluster that only adds to the load. */
+/**
+ * The probe timeouts. They are generous because switching servers makes all clients on the machine reconnect and
+ * relist, which only adds load to a cluster that is already slow.
+ */
 const probeLimits = { connectMs: 1_500, answerMs: 5_000 };
 
 export const loopbackBalancer: Component<LoopbackBalancerOptions> = {
@@ -57,12 +64,12 @@ interface Probing {
 }
 
 interface Round {
-  /** The server for new connections. */
+  /** The API server to use for new connections. */
   readonly next: string | undefined;
   readonly allReady: boolean;
 }
 
-/** Leaves the servers that are not ready, if another one is. */
+/** Probes the API servers in use, and disconnects from those that are not ready, unless no server is ready. */
 async function probeRound(current: string | undefined, probing: Probing): Promise<Round> {
   const { forwarder, servers, own, probe, logger } = probing;
   const used = [...new Set([own, current, ...forwarder.backendsInUse()])].filter((server) => server !== undefined);
@@ -72,12 +79,13 @@ async function probeRound(current: string | undefined, probing: Probing): Promis
   const next = used.find((_, i) => results[i]) ?? (await probe.firstReady(others()));
   if (next === undefined) return { next: current, allReady: false };
   if (next !== current) logger.info('switched to another API server', { from: current, to: next });
-  // Clients reconnect in a later turn, when the caller has made `next` the current server.
+  // The clients reconnect in a later turn of the event loop, by which time the caller has made `next` the current
+  // server.
   for (const server of failed) forwarder.disconnect(server);
   return { next, allReady: failed.length === 0 };
 }
 
-/** Workers spread over the servers. */
+/** Picks a random API server, so that the workers' load is spread across the servers. */
 function anyOf(servers: readonly string[]): string | undefined {
   return servers[Math.floor(systemRandomness.next() * servers.length)];
 }

@@ -1,4 +1,7 @@
-/** Applies a server's folder of manifests, and notes on its Node what fails. It never deletes an object. */
+/**
+ * This component applies a server's folder of manifests, and reports failures in an annotation on the server's Node. It
+ * never deletes an object.
+ */
 import { existsSync } from 'node:fs';
 import { createTaskGroup, endAll, sleep } from '@flotilla/base';
 import { type Component, requireProvided } from '@flotilla/cluster';
@@ -10,12 +13,12 @@ import { configReport } from '../config/agreement.ts';
 export interface ManifestsOptions {
   readonly nodeName: string;
   readonly folder: string;
-  /** Whether the config names the folder. If not, it is no problem that it is missing. */
+  /** True if the config explicitly sets the folder. If false, a missing folder is not reported as a problem. */
   readonly isRequired: boolean;
 }
 
 const missingFolderPollMs = 5_000;
-/** A rejection may quote all of a large object. */
+/** The length to which a reported problem is truncated, because an API error may quote a large object in full. */
 const problemMaxLength = 1_000;
 
 export const manifests: Component<ManifestsOptions> = {
@@ -34,7 +37,7 @@ export const manifests: Component<ManifestsOptions> = {
     const group = createTaskGroup();
     group.run('manifests', async (signal) => {
       while (!signal.aborted && !isWanted()) await sleep(clock, missingFolderPollMs, signal);
-      const tell = (result: string): void => logger.info('a file of manifests is applied', { result });
+      const tell = (result: string): void => logger.info('applied a manifest file', { result });
       const connect = () => connectionTo(admin.access);
       await followManifestFolder({ folder, connect, server: nodeName, tell, onProblem, clock, signal });
     });

@@ -1,6 +1,7 @@
 /**
- * Looks after a machine's own member: tells the store its peer URL when the address has changed, and gets it promoted when
- * there are enough learners. It ends once the member is a voter at the right URL, so it costs a voter nothing.
+ * This component maintains the machine's own store member. It updates the member's peer URL if the machine's address
+ * has changed, and has the member promoted when there are enough learners. It exits once the member is a voter with the
+ * correct URL, so it adds no overhead on a voter.
  */
 import { createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import {
@@ -34,7 +35,10 @@ export const memberUpkeep: Component<MemberUpkeepOptions> = {
     const store: StoreAdmin = { etcd, tls, clock, signal: group.signal };
     let isCandidate = false;
 
-    /** @returns true if nothing is left to do */
+    /**
+     * Updates the member's peer URL, and promotes learners if a promotion is due.
+     * @returns true if the member is a voter, so that nothing is left to do
+     */
     async function reconcile(): Promise<boolean> {
       const members = await listMembers(store);
       const own = members.find((member) => member.name === name);

@@ -1,4 +1,7 @@
-/** Provides the node's kubeconfig, which all components of the agent share. A server gets its node's certificate itself. */
+/**
+ * This component writes the node's kubeconfig, which all components in the agent process share. On a server, it first
+ * obtains the node's client certificate if there is no valid one.
+ */
 import { readFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';
 import { type Logger, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
@@ -49,7 +52,8 @@ export const nodeCredential: Component<NodeCredentialOptions> = {
       };
       await enrollWithoutLimit(enrollment, logger());
     }
-    // The kubelet replaces this file when it rotates its certificate.
+    // The kubeconfig refers to the certificate by path, because the kubelet replaces that file when it rotates the
+    // certificate.
     const pair = relative(dirname(kubeconfig), file);
     const content = buildKubeconfig({
       clusterName: 'default',
@@ -64,7 +68,10 @@ export const nodeCredential: Component<NodeCredentialOptions> = {
   },
 };
 
-/** A failure would end the supervisor, and with it the slow control plane that it is waiting for. */
+/**
+ * Obtains the node's certificate, and retries indefinitely on timeouts. Failing would terminate the supervisor, and
+ * with it the slow control plane that this function is waiting for.
+ */
 async function enrollWithoutLimit(enrollment: Enrollment, logger: Logger): Promise<void> {
   for (;;) {
     try {

@@ -23,7 +23,7 @@ export interface NodeObjectsOptions {
   readonly dnsAddress: string;
 }
 
-/** Objects that somebody has deleted or edited are back after this long. */
+/** The interval between full reconciliations. Objects that were deleted or edited are restored within this time. */
 const resyncMs = 60_000;
 
 export const nodeObjects: Component<NodeObjectsOptions> = {
@@ -55,7 +55,8 @@ export const nodeObjects: Component<NodeObjectsOptions> = {
         .list()
         .filter((node) => addresses.includes(internalAddressOf(node) ?? ''))
         .sort((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
-      // Without an Ingress, ports 80 and 443 are free for the users' own LoadBalancers.
+      // The ingress LoadBalancer exists only while there is an Ingress, so that ports 80 and 443 are otherwise free for
+      // users' LoadBalancers.
       const hasIngress =
         isEnabled('ingress') && ownIngresses(informers.ingresses.list(), informers.classes.list()).length > 0;
       const wanted =

@@ -1,4 +1,7 @@
-/** Notes on a machine's Node when its first certificate expires, and when it took its last snapshot. */
+/**
+ * This component annotates a machine's Node with the earliest expiry time of its certificates, and the time of its last
+ * snapshot.
+ */
 import { nodes } from '@flotilla/api';
 import { type Component, firstExpiryMs, stateDirectoryAt } from '@flotilla/cluster';
 import { startWithClient } from '@flotilla/cluster/api-client';
@@ -10,7 +13,9 @@ export interface NodeReportOptions {
   readonly nodeName: string;
   readonly kubeconfig: string;
   readonly stateDirectory: string;
-  /** Further annotations, which do not change while the machine runs. Null removes one. */
+  /**
+   * Additional Node annotations, which are constant while the machine is running. A null value removes the annotation.
+   */
   readonly annotations?: Readonly<Record<string, string | null>>;
 }
 

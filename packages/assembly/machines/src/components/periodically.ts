@@ -1,16 +1,20 @@
+/** Provides `runPeriodically`, which components use to run a task at a fixed interval and to log its failures. */
 import { type Clock, type Logger, type Running, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 
 interface Period {
-  /** Completes "failed to …" in the log. */
+  /** The task as a verb phrase, such as "take a snapshot". Failures are logged as "failed to" followed by this text. */
   readonly task: string;
   readonly periodMs: number;
-  /** Default: one period. */
+  /** The delay before the first run, in milliseconds. Default: `periodMs`. */
   readonly firstMs?: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** A component that runs `work` again and again. A failure is logged, unless it is the same as the one before. */
+/**
+ * Starts a component that runs `work` periodically. A failure is logged unless it has the same message as the previous
+ * run's failure.
+ */
 export function runPeriodically(
   { task, periodMs, firstMs = periodMs, clock, logger }: Period,
   work: (signal: AbortSignal) => Promise<void>,

@@ -1,9 +1,9 @@
 /**
- * What machines publish for `flotilla status`, so that a kubeconfig is enough for it: annotations on each Node, and the
- * ConfigMap `kube-system/flotilla-status` for the cluster.
+ * Defines the reports that machines publish for `flotilla status`, so that the command needs only a kubeconfig. The
+ * reports are annotations on each Node, and the cluster-wide ConfigMap `kube-system/flotilla-status`.
  */
 
-/** Their values are RFC 3339 times. */
+/** The keys of the Node annotations in which a machine reports its status. The values are RFC 3339 timestamps. */
 export const nodeReport = {
   certificatesExpire: 'flotilla.dev/certificates-expire',
   lastSnapshot: 'flotilla.dev/last-snapshot',
@@ -14,8 +14,11 @@ export interface MemberReport {
   readonly address: string;
   readonly isLearner: boolean;
   readonly state: 'leader' | 'follower' | 'no leader' | 'down';
-  /** Entries that it has applied fewer than the member that is furthest; 0 while it keeps up. */
+  /**
+   * The number of applied log entries by which this member trails the most advanced member. It is 0 while the member
+   * keeps up.
+   */
   readonly lag: number;
-  /** Alarms, such as NOSPACE. */
+  /** The member's active alarms, such as NOSPACE. */
   readonly errors: readonly string[];
 }

@@ -1,4 +1,7 @@
-/** Follows the endpoints of the Service `default/kubernetes`, and keeps them on disk for the machine's API load balancer. */
+/**
+ * This component watches the endpoints of the Service `default/kubernetes`, and saves them to disk for the machine's
+ * API load balancer.
+ */
 import { endpointSlices } from '@flotilla/api';
 import { createInformer } from '@flotilla/api-client';
 import { createTaskGroup, errorMessageOf } from '@flotilla/base';

@@ -1,4 +1,7 @@
-/** Takes a server's scheduled snapshots, and removes the old ones. Without a quorum it does neither. */
+/**
+ * This component takes a server's scheduled snapshots of the store, and removes expired ones. It does neither while the
+ * store has no quorum.
+ */
 import { rmSync } from 'node:fs';
 import { type Component, requireProvided } from '@flotilla/cluster';
 import { listSnapshots, snapshotFile } from '../backup/snapshot-files.ts';

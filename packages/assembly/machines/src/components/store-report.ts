@@ -1,4 +1,6 @@
-/** Publishes the state of the store's members. Only the server whose member leads does so. */
+/**
+ * This component publishes the status of the store's members. Only the server whose member is the leader publishes it.
+ */
 import { type Component, type StoreTlsFiles, requireProvided } from '@flotilla/cluster';
 import type { Member, MemberStatus } from '@flotilla/etcd-client';
 import { type MemberStatuses, openMemberStatuses } from '../membership/member-statuses.ts';
@@ -12,7 +14,10 @@ export interface StoreReportOptions {
 }
 
 const periodMs = 10_000;
-/** The members are not asked at the same instant, so under load they always differ a little. */
+/**
+ * A lag below this number of log entries is reported as 0. The members are not queried at exactly the same time, so
+ * under load their applied indexes always differ slightly.
+ */
 const keepsUpEntries = 100;
 
 export const storeReport: Component<StoreReportOptions> = {
@@ -32,7 +37,7 @@ export const storeReport: Component<StoreReportOptions> = {
   },
 };
 
-/** Asks each member. It needs no quorum. */
+/** Queries every store member for its status, and returns a report for each. Works without a quorum. */
 export function observeMembers(store: StoreAdmin): Promise<readonly MemberReport[]> {
   const asking = openMemberStatuses(store.tls);
   return reportsOf(store, asking).finally(() => asking.close());

@@ -1,6 +1,7 @@
 /**
- * Lets a server hold the cluster's virtual address. It runs in the supervisor's process, which has little else to do, and which goes on
- * while the control plane waits for a quorum. docs/decisions/the-virtual-address.md explains the design.
+ * This component lets a server hold the cluster's virtual IP address. It runs in the supervisor's process, which is
+ * mostly idle, and which keeps running while the control plane waits for a quorum.
+ * docs/decisions/the-virtual-address.md explains the design.
  */
 import { Agent, get } from 'node:https';
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
@@ -11,18 +12,24 @@ import { keepVirtualAddress } from '../virtual-address/keeper.ts';
 export interface VirtualAddressOptions {
   readonly address: string;
   readonly nodeName: string;
-  /** The interface to use if several are in the address's subnet. */
+  /** The network interface to use if several interfaces are in the virtual address's subnet. */
   readonly preferredLink: string;
   /** Path of the administrator's kubeconfig. */
   readonly kubeconfig: string;
   /** The URL of this machine's own API server. */
   readonly server: string;
-  /** The URL that answers 200 while this machine's agent works and its proxy has its rules. */
+  /**
+   * The readiness URL of this machine's agent process. It returns 200 while the agent is working and its proxy has
+   * installed its rules.
+   */
   readonly agentReadiness: string;
 }
 
 const probeEveryMs = 1_000;
-/** An agent that restarts is back sooner, and its rules go on working meanwhile. */
+/**
+ * How long the agent may fail its readiness probes before the server counts as unhealthy. An agent restart takes less
+ * time, and the proxy's rules keep working meanwhile.
+ */
 const agentSilenceMs = 7_000;
 
 export const virtualAddress: Component<VirtualAddressOptions> = {
@@ -35,11 +42,15 @@ export const virtualAddress: Component<VirtualAddressOptions> = {
   },
 };
 
-/** Returns a function that tells whether the agent has lately said that it is ready. */
+/**
+ * Starts polling the agent's readiness URL. Returns a function that returns true if the agent has recently reported
+ * ready.
+ */
 function watchAgent(group: TaskGroup, url: string, clock: Clock): () => boolean {
   let readyMs = -Infinity;
   group.run('agent probes', async (signal) => {
-    // The proxy signs its own certificate. The connection does not leave this machine, and carries no secret.
+    // The certificate is not verified, because the proxy's certificate is self-signed. This is safe because the
+    // connection stays on this machine and carries no secrets.
     const agent = new Agent({ keepAlive: true, rejectUnauthorized: false, ca: [] });
     signal.addEventListener('abort', () => agent.destroy());
     const isReady = (): Promise<boolean> =>

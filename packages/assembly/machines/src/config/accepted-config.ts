@@ -1,6 +1,7 @@
 /**
- * A machine runs from a copy of the last config that passed its checks, with copies of the files that it names. So a mistake in
- * `/etc/flotilla` stops neither a process that restarts nor a machine that reboots.
+ * Stores the accepted config: a copy of the last machine config that passed validation, with copies of the files that
+ * it refers to. The machine runs from this copy, so a mistake in `/etc/flotilla` cannot break a process restart or a
+ * reboot.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, readdirSync, rmSync } from 'node:fs';
@@ -11,28 +12,28 @@ import { type StateDirectory, makeDirectory, replaceFile } from '@flotilla/clust
 import { type MachineConfig, defaultMachineConfig, machineConfigSchema } from './machine-config.ts';
 
 export interface CheckedFlag {
-  /** With an absolute path, if it has one. */
+  /** The flag as `--name=value`. If the value is a path, it has been made absolute. */
   readonly text: string;
-  /** The file that the flag names, if the API server reads it. */
+  /** The flag's name and the content of the file that it refers to, if the API server reads that file. */
   readonly file?: { readonly flag: string; readonly content: string };
 }
 
 export interface CheckedConfig {
-  /** The file's own keys. The defaults are not kept, so that an upgrade can change them. */
+  /** The fields that the config file itself sets. Defaults are not included, so that an upgrade can change them. */
   readonly fields: Readonly<Record<string, unknown>>;
   readonly config: MachineConfig;
-  /** The `apiServerFlags`; none on a worker. */
+  /** The validated `apiServerFlags`. Empty on a worker. */
   readonly flags: readonly CheckedFlag[];
-  /** A sentence for each key that has no effect on this machine. */
+  /** A warning for each config key that has no effect on this machine. */
   readonly warnings: readonly string[];
 }
 
 const fieldsFileName = 'config.json';
 
 /**
- * Makes a config the one that the machine starts with. It needs no disk space if nothing has changed.
+ * Saves a validated config as the one that the machine starts with. Needs no free disk space if nothing has changed.
  * @param checked undefined if the machine has no config file
- * @returns whether the config has changed
+ * @returns true if the config has changed
  */
 export function acceptConfig(state: StateDirectory, checked: CheckedConfig | undefined): boolean {
   const directory = state.acceptedConfig;
@@ -53,7 +54,10 @@ export function acceptConfig(state: StateDirectory, checked: CheckedConfig | und
   return fields !== before;
 }
 
-/** Call it only while no API server runs, which might restart with the copies of an earlier config. */
+/**
+ * Removes the file copies that the accepted config no longer refers to. Call it only while no API server is running,
+ * because an API server might restart with the files of an earlier config.
+ */
 export function removeUnusedCopies(state: StateDirectory): void {
   const fields = readFields(state) ?? '';
   const names = existsSync(state.acceptedConfig) ? readdirSync(state.acceptedConfig) : [];
@@ -61,14 +65,17 @@ export function removeUnusedCopies(state: StateDirectory): void {
     rmSync(join(state.acceptedConfig, name));
 }
 
-/** Returns the defaults if the machine has never had a valid config. @throws OperatingError `STATE_BROKEN` */
+/**
+ * Returns the last config that passed validation, or the defaults if the machine has never had a valid config.
+ * @throws OperatingError `STATE_BROKEN` if the saved config is invalid for this version
+ */
 export function readAcceptedConfig(state: StateDirectory): MachineConfig {
   const fields = readFields(state);
   if (fields === undefined) return defaultMachineConfig();
   const { value, problems } = checkDocument(machineConfigSchema, JSON.parse(fields));
   const [problem] = problems;
   if (!problem) return value;
-  const text = `the config in ${state.acceptedConfig} is not one of this version (${pathText(problem.path)} ${problem.message}): correct what \`flotilla check-config\` reports, and restart`;
+  const text = `the config in ${state.acceptedConfig} is not valid for this version of Flotilla (${pathText(problem.path)} ${problem.message}): correct what \`flotilla check-config\` reports, and restart`;
   throw new OperatingError('STATE_BROKEN', text);
 }
 

@@ -1,6 +1,7 @@
 /**
- * Each machine has a config file of its own, but some settings must be the same on all. A machine publishes its values on its Node.
- * `join` refuses a machine whose values are those of no server, and `flotilla status` reports a difference that arises later.
+ * Checks that machines agree on shared settings. Each machine has its own config file, but some settings must be the
+ * same on all machines, so each machine publishes its values on its Node. `flotilla join` rejects a machine with a
+ * value that no server has, and `flotilla status` reports differences that arise later.
  */
 import { createHash } from 'node:crypto';
 import type { Finding, Node } from '@flotilla/api';
@@ -8,17 +9,20 @@ import { isRecord } from '@flotilla/base';
 import type { ClusterSpec } from '@flotilla/cluster';
 import { machineConfigFile } from './machine-config.ts';
 
-/** Annotations of a Node. */
+/** The keys of the Node annotations in which a machine reports the state of its config. */
 export const configReport = {
-  /** The JSON of `SharedSettings`. */
+  /** The annotation that holds the machine's `SharedSettings` as JSON. */
   settings: 'flotilla.dev/shared-settings',
-  /** Present while the machine runs with an earlier config, because its file was rejected. */
+  /**
+   * The annotation that holds the error while the machine runs with an earlier config because its config file was
+   * rejected.
+   */
   problem: 'flotilla.dev/config-problem',
-  /** Present while a server can't apply all of its manifests. */
+  /** The annotation that holds the error while a server cannot apply all of its manifests. */
   manifestsProblem: 'flotilla.dev/manifests-problem',
 } as const;
 
-/** Key of the config → its value in effect. */
+/** The settings that must be the same on all machines, as a map from config key to effective value. */
 export type SharedSettings = Readonly<Record<string, number | string | undefined>>;
 
 export function sharedSettings({ machines, timings, store, apiServer }: ClusterSpec): SharedSettings {
@@ -37,7 +41,11 @@ export function sharedSettings({ machines, timings, store, apiServer }: ClusterS
   };
 }
 
-/** Each server may keep its audit log in its own way. The copy of a file is named for its content, in a directory that may differ. */
+/**
+ * Returns a short hash of the API server flags, for comparison between servers. The `--audit-log-*` flags are excluded,
+ * because they may differ per server. Copied files are compared by name only, because the name is a content hash and
+ * the directory may differ.
+ */
 function summarizeFlags(flags: readonly string[]): string {
   const shared = flags
     .filter((flag) => !flag.startsWith('--audit-log-'))
@@ -46,7 +54,10 @@ function summarizeFlags(flags: readonly string[]): string {
   return `version ${createHash('sha256').update(shared.toSorted().join('\n')).digest('hex').slice(0, 8)}`;
 }
 
-/** Empty for a node of kubeadm or of an older Flotilla. A worker may have written anything. */
+/**
+ * Returns the shared settings that a Node publishes, which are empty for a kubeadm node or an older Flotilla version.
+ * Invalid entries are dropped, because a worker can write anything into its annotation.
+ */
 function publishedSettings({ metadata }: Node): SharedSettings {
   try {
     const parsed: unknown = JSON.parse(metadata.annotations?.[configReport.settings] ?? '{}');
@@ -59,7 +70,7 @@ function publishedSettings({ metadata }: Node): SharedSettings {
   }
 }
 
-/** The text of a value → the names of the nodes that have it. */
+/** Maps each value of one setting, as a string, to the names of the nodes that have that value. */
 type NodesByValue = Map<string, string[]>;
 
 function groupSettings(all: readonly Node[]): ReadonlyMap<string, NodesByValue> {
@@ -84,7 +95,9 @@ function describeValues(values: NodesByValue): string {
 const remedyFor = (key: string): string =>
   key === 'apiServerFlags' ? 'the same flags and the same files' : 'the same value';
 
-/** Returns a sentence for each setting of a joining machine that no server shares. */
+/**
+ * Returns an error message for each setting whose value on the joining machine differs from the value on every server.
+ */
 export function joinDisagreements(own: SharedSettings, servers: readonly Node[]): readonly string[] {
   const ofServers = groupSettings(servers);
   return Object.entries(own).flatMap(([key, value]) => {

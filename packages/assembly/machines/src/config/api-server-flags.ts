@@ -1,4 +1,7 @@
-/** Checks the `apiServerFlags` of a machine's config with the API server's own code, without starting one. */
+/**
+ * Validates the `apiServerFlags` of a machine's config with the API server's own option parser, without starting an API
+ * server.
+ */
 import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { apiServerOptionTable, apiServerOptions } from '@flotilla/cluster/apiserver';
@@ -7,13 +10,19 @@ import type { Report } from '@flotilla/base/schema';
 import type { CheckedFlag } from './accepted-config.ts';
 import { resolveConfigPath } from './machine-config.ts';
 
-/** The other flags set ports, certificates and the store, on which the machines of a cluster depend. */
+/**
+ * Matches the API server flags that a machine's config may set. Other flags are not allowed because they set ports,
+ * certificates and the store, on which the cluster's machines depend.
+ */
 const allowedFlag = /^--(oidc-|audit-|authentication-config=)/;
 const inputFileFlags = ['--oidc-ca-file', '--audit-policy-file', '--authentication-config'];
 const logFlag = '--audit-log-path';
 const key = ['apiServerFlags'];
 
-/** The result is only of use if nothing was reported. */
+/**
+ * Validates the API server flags, and passes each problem to `report`. The returned flags are only usable if no problem
+ * was reported.
+ */
 export async function checkApiServerFlags(flags: readonly string[], report: Report): Promise<readonly CheckedFlag[]> {
   const checked = flags.flatMap((text, i) => {
     try {
@@ -31,7 +40,11 @@ export async function checkApiServerFlags(flags: readonly string[], report: Repo
   return checked;
 }
 
-/** @throws Error whose message follows the flag's place in the config */
+/**
+ * Validates one API server flag, makes its path absolute, and reads the input file that it refers to.
+ * @throws Error if the flag is invalid. The message is worded to follow the flag's config path, as in
+ *   "apiServerFlags[0] must be …".
+ */
 function checkFlag(text: string): CheckedFlag {
   const [, flag = '', value = ''] = /^([^=]*)=?(.*)$/s.exec(text) ?? [];
   if (!allowedFlag.test(text)) {
@@ -53,13 +66,19 @@ function checkFlag(text: string): CheckedFlag {
   }
 }
 
-/** Reading a FIFO or a device might never end, and the machine would not start. */
+/**
+ * Reads a file, and throws if it is not a regular file. Reading a FIFO or a device could block forever, and keep the
+ * machine from starting.
+ */
 export function readRegularFile(path: string): string {
   if (!statSync(path).isFile()) throw new Error(`${path} is not a regular file`);
   return readFileSync(path, 'utf8');
 }
 
-/** Leaves nothing behind. The API server creates the log and its directories. */
+/**
+ * Throws if the audit log could not be written. It leaves no files behind, because the API server creates the log and
+ * its directories itself.
+ */
 function checkWritable(log: string): void {
   if (existsSync(log)) {
     if (!statSync(log).isFile()) throw new Error(`${log} is not a regular file`);
@@ -70,9 +89,12 @@ function checkWritable(log: string): void {
   rmdirSync(mkdtempSync(join(directory, '.flotilla-')));
 }
 
-/** @throws OperatingError `INVALID_OPTIONS`, with a problem on each line */
+/**
+ * Checks the API server flags as a whole, and returns a message for each combination that a machine does not support.
+ * @throws OperatingError `INVALID_OPTIONS` if the API server rejects the flags, with one problem per line
+ */
 async function combinationProblems(flags: readonly string[]): Promise<readonly string[]> {
-  // A machine that is being set up has no certificates yet.
+  // Placeholder TLS files are passed because a machine that is being set up has no certificates yet.
   const argv = [...flags, '--tls-cert-file=/dev/null', '--tls-private-key-file=/dev/null'];
   const options = await apiServerOptions(parseOptions(apiServerOptionTable, { argv, env: {} }));
   const hasLogFlag = flags.some((flag) => flag.startsWith('--audit-log-'));

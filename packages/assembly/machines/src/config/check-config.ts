@@ -1,6 +1,6 @@
 /**
- * Reads `/etc/flotilla/config.yaml` and all the files that it names, and reports every problem with its line. This loads the API
- * server's code, so the supervisor, which runs for months, leaves it to a child process.
+ * Reads `/etc/flotilla/config.yaml` and all files that it refers to, and reports every problem with its line number.
+ * This module loads the API server's code, so the long-running supervisor runs it in a child process.
  */
 import { lstatSync } from 'node:fs';
 import { OperatingError, errorMessageOf, isRecord } from '@flotilla/base';
@@ -15,9 +15,9 @@ export { acceptConfig } from './accepted-config.ts';
 export { machineConfigFile } from './machine-config.ts';
 
 /**
- * Changes nothing.
- * @returns undefined if the machine has no config file
- * @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID`
+ * Reads and validates the machine's config file, without changing anything on the machine.
+ * @returns the validated config, or undefined if the machine has no config file
+ * @throws OperatingError `CONFIG_UNREADABLE` if the file cannot be read, or `CONFIG_INVALID` if it has problems
  */
 export async function checkMachineConfig(
   role: MachineRecord['role'],
@@ -34,7 +34,8 @@ export async function checkMachineConfig(
   };
   refuseProblems();
   validateMachineConfig(config, report);
-  // A worker may have a copy of the servers' config without the files that it names.
+  // The flags are not checked on a worker, which may have a copy of the servers' config without the files that it
+  // refers to.
   const flags = role === 'server' ? await checkApiServerFlags(config.apiServerFlags, report) : [];
   refuseProblems();
   const unused = role === 'worker' ? serverKeys.filter((path) => valueAt(document.value, path) !== undefined) : [];
@@ -42,7 +43,10 @@ export async function checkMachineConfig(
   return { fields: isRecord(document.value) ? document.value : {}, config, flags, warnings };
 }
 
-/** A link that leads nowhere is a broken config, and not a missing one. */
+/**
+ * Returns the text of the config file, or undefined if the file does not exist. A dangling symlink is an error, not a
+ * missing config.
+ */
 function readSource(file: string): string | undefined {
   try {
     return lstatSync(file, { throwIfNoEntry: false }) && readRegularFile(file);

@@ -1,4 +1,4 @@
-/** The keys below `kubelet` in a machine's config, and the kubelet's flags that they stand for. */
+/** Defines the keys under `kubelet` in a machine's config, and converts them to kubelet flags. */
 import { durationMs } from '@flotilla/base';
 import { type Report, type Schema, list, optional } from '@flotilla/base/schema';
 import type { PlannedKubeletOptions } from '@flotilla/cluster';
@@ -8,7 +8,10 @@ import { allowedSysctlsProblem } from '@flotilla/kubelet';
 const quantityPattern = '\\d{1,15}(\\.\\d{1,9})?([KMGT]i|[mkMGT])?';
 const percentPattern = '(100|\\d{1,2}(\\.\\d+)?)%';
 
-/** YAML reads `cpu: 1` as a number. */
+/**
+ * Returns a schema for a string that matches `pattern`. It also accepts a number, because YAML parses `cpu: 1` as a
+ * number.
+ */
 function numberOrText(pattern: string, expected: string): Schema<string> {
   const schema = text(new RegExp(`^(${pattern})$`), expected);
   return (value, path, report) => schema(typeof value === 'number' ? String(value) : value, path, report);
@@ -35,7 +38,7 @@ const sysctlPattern: Schema<string> = (value, path, report) => {
 
 type Amounts = Readonly<Record<string, string>>;
 
-/** A mapping that may have any of these keys. */
+/** Returns a schema for a mapping in which each of the given keys is optional. */
 function someOf(keys: readonly string[], item: Schema<string>): Schema<Amounts> {
   const schema = withDefault(mapping(Object.fromEntries(keys.map((key) => [key, optional(item, '')]))), {});
   return (value, path, report) =>
@@ -52,7 +55,7 @@ const signals = [
   'pid.available',
 ];
 
-/** The defaults of Kubernetes' kubelet. */
+/** The default hard eviction thresholds, which are the same as in the Kubernetes kubelet. */
 const defaultEvictionHard: Amounts = {
   'memory.available': '100Mi',
   'nodefs.available': '10%',
@@ -62,11 +65,11 @@ const defaultEvictionHard: Amounts = {
 };
 
 export const kubeletConfigSchema = mapping({
-  /** A node's pod range is a /24. */
+  /** The maximum number of pods on the node. The upper limit is 250 because a node's pod CIDR is a /24. */
   maxPods: optional(integer(1, 250), undefined),
   kubeReserved: someOf(resources, quantity),
   systemReserved: someOf(resources, quantity),
-  /** A signal that is left out keeps its default. */
+  /** The hard eviction thresholds. An eviction signal that is omitted keeps its default threshold. */
   evictionHard: someOf(signals, threshold),
   evictionSoft: someOf(signals, threshold),
   evictionSoftGracePeriod: someOf(signals, period),

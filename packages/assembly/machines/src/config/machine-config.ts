@@ -1,6 +1,7 @@
 /**
- * The schema of `/etc/flotilla/config.yaml`. docs/machine-config.md documents each key. A key that the config of a local cluster also
- * has is spelt as it is there, and those below `kubelet` as in a KubeletConfiguration.
+ * Defines the schema of `/etc/flotilla/config.yaml`. docs/machine-config.md documents each key. Keys that also exist in
+ * a local cluster's config have the same names as there, and the keys under `kubelet` are named as in a
+ * KubeletConfiguration.
  */
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -21,7 +22,7 @@ import { checkKubeletConfig, kubeletConfigSchema } from './kubelet-config.ts';
 
 export const machineConfigFile = '/etc/flotilla/config.yaml';
 
-/** Relative paths start at the directory of the config. */
+/** Resolves a path from the machine's config relative to the directory of the config file. */
 export const resolveConfigPath = (path: string): string => resolve(dirname(machineConfigFile), path);
 
 export const defaultManifestFolder = (): string => resolveConfigPath('manifests');
@@ -45,11 +46,17 @@ const address: Schema<string> = (value, path, report) => {
 };
 
 export const machineConfigSchema = mapping({
-  /** `api-server-flags.ts` lists those that a machine takes. `{name}` stands for the server's name. */
+  /**
+   * Extra flags for the API server. `api-server-flags.ts` lists the allowed ones. `{name}` is replaced by the server's
+   * name.
+   */
   apiServerFlags: withDefault(apiServerFlagList, []),
-  /** Default: `manifests` beside the config, if it exists. */
+  /**
+   * The folder of manifests that a server applies. Default: the folder `manifests` next to the config file, if it
+   * exists.
+   */
   manifests: optional(folder, undefined),
-  /** They add to those of `--external-address`. */
+  /** Addresses at which clients can reach this machine, in addition to those given with `--external-address`. */
   externalAddresses: withDefault(list(address, { min: 0, max: 16 }), []),
   brain: withDefault(
     mapping({
@@ -58,7 +65,10 @@ export const machineConfigSchema = mapping({
     }),
     {},
   ),
-  /** The defaults of this and of `nodes` are `machineTimings`. */
+  /**
+   * The TTL of leader elections, in seconds. The defaults for this key and for the keys under `nodes` come from
+   * `machineTimings`.
+   */
   electionTtlSeconds: optional(timingSchemas.electionTtlSeconds, undefined),
   nodes: withDefault(
     mapping({
@@ -74,10 +84,10 @@ export const machineConfigSchema = mapping({
 
 export type MachineConfig = Readonly<ReturnType<typeof machineConfigSchema>>;
 
-/** The config of a machine that has no file. */
+/** Returns the default config, which applies to a machine that has no config file. */
 export const defaultMachineConfig = (): MachineConfig => checkDocument(machineConfigSchema, {}).value;
 
-/** These have no effect on a worker, which warns of them. */
+/** The config keys that apply only to servers. A worker ignores them and warns about each one. */
 export const serverKeys: readonly Path[] = [
   ['apiServerFlags'],
   ['manifests'],

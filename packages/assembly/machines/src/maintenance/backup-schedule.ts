@@ -1,4 +1,4 @@
-/** `flotilla backup schedule` and `flotilla backup list`. */
+/** Implements `flotilla backup schedule` and `flotilla backup list`. */
 import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
@@ -13,7 +13,7 @@ import { checkSchedule, defaultSchedule } from '../backup/schedule/timing.ts';
 import { withSession } from './backup.ts';
 import type { MachineContext } from '../context.ts';
 
-/** A field that is undefined keeps its present value. */
+/** A change to the backup schedule. A field that is undefined keeps its current value. */
 export interface ScheduleChange {
   readonly access: RepositoryAccess | undefined;
   readonly interval: string | undefined;
@@ -21,8 +21,9 @@ export interface ScheduleChange {
 }
 
 /**
- * Sets up or changes the schedule of all servers, and creates the repository if it is new. An empty change only reads.
- * @throws OperatingError `INVALID_SCHEDULE`, `NO_REPOSITORY`, and those of `openRepository`
+ * Creates or changes the backup schedule for all servers, and initializes the repository if it is new. If `change` sets
+ * no field, this only returns the current settings.
+ * @throws OperatingError `INVALID_SCHEDULE`, `NO_REPOSITORY`, and the errors of `openRepository`
  */
 export function changeBackupSchedule(change: ScheduleChange, context: MachineContext): Promise<BackupSettings> {
   return withSession(context, async (session) => {
@@ -45,12 +46,18 @@ export function changeBackupSchedule(change: ScheduleChange, context: MachineCon
   });
 }
 
-/** Makes the cluster forget the repository and its password. The backups stay in the repository. */
+/**
+ * Removes the backup schedule, the repository's location and its password from the cluster. Existing backups stay in
+ * the repository.
+ */
 export function removeBackupSchedule(context: MachineContext): Promise<void> {
   return withSession(context, (session) => writeSettings(session, undefined, { clearsHistory: true }));
 }
 
-/** For a cluster that was restored from a file: the original may still run, and write to the same repository. */
+/**
+ * Pauses scheduled backups. This is used after a restore from a file, because the original cluster may still be running
+ * and writing to the same repository.
+ */
 export function pauseBackups(context: MachineContext): Promise<void> {
   return withSession(context, async (session) => {
     const { settings } = await readRecords(session.etcd, session);
@@ -77,7 +84,11 @@ export async function writeSettings(
   await publishReport(session);
 }
 
-/** @returns the repository's ID */
+/**
+ * Opens the restic repository, and initializes it first if it does not exist. Refuses to recreate a repository that the
+ * cluster was already using.
+ * @returns the repository's ID
+ */
 async function openOrCreate(
   restic: Restic,
   before: BackupSettings | undefined,
@@ -99,13 +110,16 @@ async function openOrCreate(
   await restic.run(['init']);
   report('created a new repository');
   if (isDirectory(location) && statSync(location).dev === statSync(context.state.root).dev)
-    report(`warning: ${location} is on the same disk as the cluster's data, so the loss of that disk takes both`);
+    report(
+      `warning: ${location} is on the same disk as the cluster's data, so a failure of that disk destroys the backups too`,
+    );
   return await openRepository(restic);
 }
 
 /**
  * Returns the complete backups, oldest first.
- * @param access lists those of all clusters in that repository, on any machine. Default: this cluster's own.
+ * @param access a repository from which to list the backups of all clusters, which works on any machine. Default: only
+ *   this cluster's backups are listed, from its configured repository.
  */
 export async function listBackups(
   access: RepositoryAccess | undefined,

@@ -1,4 +1,4 @@
-/** `flotilla backup` and `flotilla snapshot`, on a server. */
+/** Implements `flotilla backup` and `flotilla snapshot`, which run on a server. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError, assert, errorMessageOf } from '@flotilla/base';
@@ -16,9 +16,13 @@ import { readDatastore } from '../datastore.ts';
 import { privilegeProblems, throwOnProblems } from '../set-up/preflight.ts';
 import { publishStatusReport } from '../trust/objects.ts';
 
-/** @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER`, `PREFLIGHT_FAILED` */
+/**
+ * Returns the machine's record, after checking that the machine is a server and that the command runs as root.
+ * @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER` or `PREFLIGHT_FAILED` if a check fails
+ */
 function requireServer(state: StateDirectory): MachineRecord {
-  // Without that directory, root would not help.
+  // Root privileges are only demanded if the state directory exists. Otherwise the advice to use sudo would be
+  // misleading.
   if (existsSync(state.root)) throwOnProblems(privilegeProblems());
   const record = requireRecord(state);
   if (record.role !== 'server')
@@ -26,7 +30,10 @@ function requireServer(state: StateDirectory): MachineRecord {
   return record;
 }
 
-/** The record of a server that has a member of the store. @throws OperatingError `NOT_A_SERVER`, `EXTERNAL_DATASTORE` */
+/**
+ * Returns the machine's record, after checking that the machine is a server that runs a store member.
+ * @throws OperatingError `NOT_A_SERVER` on a worker, or `EXTERNAL_DATASTORE` if the cluster uses an external etcd
+ */
 export function requireMember(state: StateDirectory): MachineRecord {
   const record = requireServer(state);
   if (!readDatastore(state)) return record;
@@ -34,7 +41,10 @@ export function requireMember(state: StateDirectory): MachineRecord {
   throw new OperatingError('EXTERNAL_DATASTORE', `this cluster is stored in an existing etcd: ${advice}`);
 }
 
-/** @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER` */
+/**
+ * Calls `use` with this server's connection to the store or to the external etcd, and closes the connection afterward.
+ * @throws OperatingError `NOT_A_MACHINE` or `NOT_A_SERVER` if this machine is not a server
+ */
 async function withServerStore<T>(context: MachineContext, use: (store: ServerStore) => Promise<T>): Promise<T> {
   const [record, datastore] = [requireServer(context.state), readDatastore(context.state)];
   const etcd = datastore ? openStoreClient(datastore) : openStore(context, { record, first: record.address })?.etcd;
@@ -42,7 +52,10 @@ async function withServerStore<T>(context: MachineContext, use: (store: ServerSt
   return await use({ etcd, isDatastore: datastore !== undefined }).finally(() => etcd.close());
 }
 
-/** Opens the session of a command that uses the backup repository. @throws OperatingError `NOT_A_MACHINE`, `NOT_A_SERVER` */
+/**
+ * Calls `use` with a backup session (the store and API clients), for a command that uses the backup repository.
+ * @throws OperatingError `NOT_A_MACHINE` or `NOT_A_SERVER` if this machine is not a server
+ */
 export async function withSession<T>(context: MachineContext, use: (session: BackupSession) => Promise<T>): Promise<T> {
   const { state } = context;
   if (existsSync(state.root)) throwOnProblems(privilegeProblems());
@@ -56,12 +69,18 @@ export async function withSession<T>(context: MachineContext, use: (session: Bac
   return await withServerStore(context, (store) => withApiClient({ ...context, ...store, server }, use));
 }
 
-/** `flotilla backup now`. @returns a sentence for each failure */
+/**
+ * Takes a backup into the repository, for `flotilla backup now`.
+ * @returns a message for each failure
+ */
 export function backUpNow(context: MachineContext): Promise<readonly string[]> {
   return withSession(context, runManualBackup);
 }
 
-/** @returns the file */
+/**
+ * Saves a snapshot of the store in this server's snapshot directory.
+ * @returns the path of the snapshot file
+ */
 export async function takeSnapshot(context: MachineContext): Promise<string> {
   const { state, clock, signal } = context;
   requireMember(state);
@@ -72,7 +91,10 @@ export async function takeSnapshot(context: MachineContext): Promise<string> {
   });
 }
 
-/** @param passphrase is called once the checks have passed */
+/**
+ * Writes an encrypted backup of the store and the cluster's keys to `file`.
+ * @param passphrase returns the passphrase. It is called only after the preflight checks have passed.
+ */
 export async function takeBackup(
   file: string,
   passphrase: () => Promise<string>,

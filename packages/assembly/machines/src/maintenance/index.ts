@@ -1,4 +1,7 @@
-/** `@flotilla/machines/maintenance`: status, snapshots, backups and disaster recovery. `init` and `join` do not load it. */
+/**
+ * The entry point `@flotilla/machines/maintenance`, which exports status, snapshots, backups and disaster recovery.
+ * `init` and `join` do not load this module.
+ */
 export { listSnapshots } from '../backup/snapshot-files.ts';
 export { changeSchedule } from '../backup/snapshots.ts';
 export { faultTolerance } from '../membership/voters.ts';

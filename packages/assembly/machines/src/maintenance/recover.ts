@@ -1,6 +1,7 @@
 /**
- * `flotilla recover`: a server goes on alone as a new store, with its own data or a snapshot. Until the last two renames
- * the old data is in place and the command can be repeated; without data the member refuses to start.
+ * Implements `flotilla recover`, which restarts one server as a new single-member store, from its own data or from a
+ * snapshot. Until the two final directory renames, the old data stays in place and the command can be repeated. A
+ * member that has no data refuses to start.
  */
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -20,22 +21,26 @@ import { beginGeneration, ownGeneration } from '../trust/generation.ts';
 import { requireMember } from './backup.ts';
 
 export interface RecoverRequest {
-  /** A snapshot file to go back to. Default: this server's data. */
+  /** The snapshot file to recover from. Default: this server's current data is used. */
   readonly snapshot: string | undefined;
-  /** Recovers even a cluster that serves. */
+  /** If true, recovers even if the cluster is still serving requests. */
   readonly force: boolean;
 }
 
 export interface Recovered {
-  /** The last revision that was kept. */
+  /** The last revision of the old store that the recovered store contains. */
   readonly revision: number;
-  /** The directory that has the old data; undefined if there was none. */
+  /** The directory in which the member's old data was kept. Undefined if there was no old data. */
   readonly keptIn: string | undefined;
 }
 
 type Recovering = MachineContext & { readonly service: MachineService };
 
-/** @throws OperatingError `PREFLIGHT_FAILED` if the cluster serves, `NO_DATA`, `SNAPSHOT_DAMAGED` */
+/**
+ * Replaces the store with a new one that has this server as its only member, and restarts the machine's processes.
+ * @throws OperatingError `PREFLIGHT_FAILED` if the cluster is still serving, `NO_DATA` if this server's data cannot be
+ *   read, or `SNAPSHOT_DAMAGED` if the snapshot is corrupt
+ */
 export async function recoverCluster({ snapshot, force }: RecoverRequest, context: Recovering): Promise<Recovered> {
   const { state, clock, service, report } = context;
   const record = requireMember(state);
@@ -48,7 +53,7 @@ export async function recoverCluster({ snapshot, force }: RecoverRequest, contex
   const { revision } = await snapshotStatus(file);
   await createStore(file, { directory: `${data}.new`, ...ownMember(record) });
   await beginGeneration(state, clock.wallMs());
-  // The supervisor makes a new CA for the store, which the other servers don't have.
+  // Removing the store's certificates makes the supervisor create a new store CA, which locks out the other servers.
   await removeTree(state.storePki);
   rmSync(state.apiServers, { force: true });
   writeMachineRecord(state, { ...record, initialCluster: resumedCluster(record) });
@@ -83,7 +88,7 @@ async function saveOwnData(data: string, { state, clock }: MachineContext): Prom
     return file;
   } catch (cause) {
     const advice =
-      'recover on another server, or with --snapshot and a file of `flotilla snapshot list`. Flotilla is stopped here';
+      'recover on another server, or pass --snapshot with a file from `flotilla snapshot list`. Flotilla is stopped here';
     throw new OperatingError('NO_DATA', `this server's data can't be read (${errorMessageOf(cause)}): ${advice}`, {
       cause,
     });

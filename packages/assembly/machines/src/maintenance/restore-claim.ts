@@ -1,4 +1,4 @@
-/** `flotilla volume restore`. */
+/** Implements `flotilla volume restore`, which restores one PersistentVolumeClaim from the backup repository. */
 import { type ClaimName, type Replacement, replaceClaim } from '@flotilla/cluster/volumes';
 import { type Backup, describeSubject, filterByCluster } from '../backup/repository/catalog.ts';
 import { chooseClaimBackup, describeBackup } from '../backup/repository/choice.ts';
@@ -11,17 +11,27 @@ import type { MachineContext } from '../context.ts';
 import { withSession } from './backup.ts';
 
 export interface ClaimRestore extends ClaimName {
-  /** The start of a backup's ID. Default: the newest backup of a claim of this name. */
+  /** A prefix of the ID of the backup to restore. Default: the newest backup of a claim with this name. */
   readonly backup: string | undefined;
-  /** For a volume with separate data on each node: the node whose data is restored. For others, the same as `to`. */
+  /**
+   * For a volume with separate data on each node, the node whose data is restored. For other volumes, this means the
+   * same as `to`.
+   */
   readonly node: string | undefined;
-  /** The node that gets the data. Default: the claim's own, or any that suits its pods if that was declared off. */
+  /**
+   * The node to restore the data to. Default: the claim's current node or, if that node was declared powered off, any
+   * node that suits the claim's pods.
+   */
   readonly to: string | undefined;
-  /** Allows the files that the claim has to be discarded. */
+  /** If true, the claim's existing files may be discarded. */
   readonly replace: boolean;
 }
 
-/** @throws OperatingError `NO_REPOSITORY`, and those of `chooseClaimBackup` and `replaceClaim`; the claim is then unchanged */
+/**
+ * Restores the files of a PersistentVolumeClaim from a backup in the cluster's repository.
+ * @throws OperatingError `NO_REPOSITORY`, and the errors of `chooseClaimBackup` and `replaceClaim`. The claim is then
+ *   unchanged.
+ */
 export function restoreClaim(request: ClaimRestore, context: MachineContext): Promise<void> {
   const { namespace, name, node, to, replace } = request;
   return withSession(context, async (session) => {

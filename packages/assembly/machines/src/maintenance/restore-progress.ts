@@ -1,11 +1,19 @@
-/** `restore.json`: exists from a restore out of a repository until it has finished and the old machines are declared off. */
+/**
+ * Reads and writes `restore.json`, which tracks a restore from a repository. The file exists until the restore has
+ * finished and the user has declared the old machines powered off.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { type StateDirectory, replaceFile } from '@flotilla/cluster';
 
 export interface RestoreProgress {
-  /** The UIDs of the Nodes in the backup, so that a machine that joins later is not taken for an old one. */
+  /**
+   * The UIDs of the Nodes in the backup. They are recorded so that a machine that joins later is not mistaken for an
+   * old one.
+   */
   readonly oldNodeUids: readonly string[];
-  /** True once all that could be restored without the old machines being declared off is back. */
+  /**
+   * True once the restore has finished, except for the parts that require the old machines to be declared powered off.
+   */
   readonly isFinished: boolean;
 }
 

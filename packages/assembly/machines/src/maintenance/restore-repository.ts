@@ -1,9 +1,10 @@
 /**
- * `flotilla restore --repository`: an `init` that begins with the store, the keys and the images of a backup, and then
- * brings back the volumes.
+ * Implements `flotilla restore --repository`. It runs `init` with the store, the keys and the images from a backup, and
+ * then restores the volumes.
  *
- * A failure of the `init` undoes everything. After that, the same command goes on where it was interrupted. Once it has
- * finished, it only starts the machine again, unless it now declares the old machines off.
+ * If the `init` phase fails, all changes are undone. After that phase, repeating the command resumes an interrupted
+ * restore. Once the restore has finished, repeating the command only restarts the machine, unless it now declares the
+ * old machines powered off.
  */
 import { rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
@@ -36,34 +37,43 @@ import { readRestoreProgress, writeRestoreProgress } from './restore-progress.ts
 
 export interface RepositoryRestore extends MachineFlags {
   readonly access: RepositoryAccess;
-  /** The start of the ID of a backup of the store. Default: the newest. */
+  /** A prefix of the ID of the store backup to restore. Default: the newest one. */
   readonly backup: string | undefined;
-  /** True if the command line declares the old cluster's machines off. */
+  /** True if the user has declared on the command line that the old cluster's machines are powered off. */
   readonly areOldMachinesOff: boolean;
-  /** Otherwise this asks a person. It gets the machines' names, except this one's. */
+  /**
+   * Asks the user whether the old machines are powered off, if `areOldMachinesOff` is false. `names` lists the old
+   * machines, excluding this one.
+   */
   readonly askIfOff: (names: readonly string[]) => Promise<boolean>;
 }
 
 interface Outcome {
   readonly takenMs: number;
   readonly areOldMachinesOff: boolean;
-  /** A sentence for each thing that was deliberately not restored, with the commands that restore it. */
+  /** A message for each item that was deliberately not restored, including the commands that would restore it. */
   readonly leftOut: readonly string[];
-  /** A sentence for each thing that could not be restored. The command can be repeated. */
+  /** A message for each item that failed to be restored. Repeating the command retries these items. */
   readonly failures: readonly string[];
 }
 
 export interface RepositoryRestoreResult extends SetUpResult {
-  /** Undefined if the restore had finished before, and the machine was only started again. */
+  /**
+   * The outcome of the restore. Undefined if the restore had already finished earlier, and the machine was only
+   * restarted.
+   */
   readonly outcome: Outcome | undefined;
 }
 
 type Restoring = BackupSession & { readonly restic: Restic };
 
-/** Begins a machine record's `backupId`, before the ID of the restic snapshot. */
+/** The prefix that marks a machine record's `backupId` as the ID of a restic snapshot. */
 const idPrefix = 'restic:';
 
-/** @throws OperatingError whose message names the cause */
+/**
+ * Restores a cluster on this machine from a restic repository, or resumes an earlier restore.
+ * @throws OperatingError if the restore fails, with the cause in its message
+ */
 export async function restoreFromRepository(
   request: RepositoryRestore,
   options: SetUpOptions,
@@ -87,7 +97,8 @@ export async function restoreFromRepository(
   return await withRestic(access, options, async (restic) => {
     const catalog = await readCatalog(restic);
     const { backups } = isRunning ? filterByCluster(catalog, readClusterId(state)) : catalog;
-    // By now the retention may have removed the backup with which the restore began.
+    // `earlier` may be undefined even for a repeated restore, because the retention policy may have removed the backup
+    // that the restore began with.
     const earlier = isRepeated ? backups.find(({ id }) => id === earlierId) : undefined;
     const chosen = chooseClusterBackups(backups, earlier?.id ?? (isRunning ? undefined : chosenId));
     report(`${isRunning ? 'going on with' : 'reading'} ${describeBackup(chosen.store)}`);
@@ -119,7 +130,8 @@ function startFromBackup({ restic, chosen, access, flags }: Start, options: SetU
       readonly id: string;
     };
     const restoreSteps = {
-      // The images come first, so that no pod backs off for want of one. `finishRestore` tries again after a failure.
+      // The images are restored before the processes start, so that no pod enters image pull backoff. If this fails,
+      // `finishRestore` retries it.
       beforeStart: () =>
         loadImages(restic, chosen, options).catch((error: unknown) => options.report(errorMessageOf(error))),
       afterStart: () =>
@@ -144,8 +156,9 @@ async function loadImages(
 }
 
 /**
- * The restored store was saved in the middle of a backup run, whose lock and history are dropped. The schedule gets the
- * repository as it was given now, and is paused: a restored copy must not displace the backups of an original that runs.
+ * Resets the backup records in a restored store. The store was saved in the middle of a backup run, so that run's lock
+ * and history are deleted. The schedule is pointed at the repository given for this restore, and is paused, so that the
+ * restored cluster does not push out the backups of an original that is still running.
  */
 async function takeOverRecords(
   session: BackupSession,
@@ -167,7 +180,8 @@ async function finishRestore(session: Restoring, chosen: ClusterBackups, request
   const { items } = await api.resource(nodes).list({ signal });
   const oldNodes = items.filter(({ metadata: { uid = '' } }) => oldNodeUids.includes(uid));
   const oldNames = oldNodes.map(({ metadata }) => metadata.name);
-  // Right after a restore every node still looks Ready. Later, a Ready one has rejoined and has newer data than the backup.
+  // Readiness is only checked after an earlier restore has finished, because right after a restore every node still
+  // looks Ready. Later, a Ready node has rejoined, and has newer data than the backup.
   const returned = oldNodes.filter((node) => isFinished && whyNotReady(node) === undefined);
   throwOnProblems(
     returned.map(
@@ -214,14 +228,20 @@ async function retireOldCluster(session: Restoring, names: readonly string[]): P
     await writeSettings(session, { ...settings, isPaused: false }, { clearsHistory: false });
 }
 
-/** @returns what is missing, if anything */
+/**
+ * Restores the shared images if any are missing on this server.
+ * @returns a message that lists the images that are still missing, or undefined if there are none
+ */
 async function completeImages(session: Restoring, chosen: ClusterBackups): Promise<string | undefined> {
   if ((await findMissingImages(session)).length > 0) await loadImages(session.restic, chosen, session);
   const missing = await findMissingImages(session);
   return missing.length === 0 ? undefined : `lack ${missing.join(', ')}: run \`flotilla image load\` again`;
 }
 
-/** @returns why the claim was not restored, if it has data to restore */
+/**
+ * Restores a claim's volume to this server if that is possible and safe.
+ * @returns why the claim was not restored, or undefined if it was restored or has no data to restore
+ */
 async function restoreOrExplain(
   session: Restoring,
   claim: ClaimInfo,

@@ -1,4 +1,4 @@
-/** `flotilla restore`: an `init` whose cluster begins with the keys and the store of a backup. */
+/** Implements `flotilla restore` from a backup file. It runs `init` with the keys and the store from the backup. */
 import { errorMessageOf } from '@flotilla/base';
 import { readMachineRecord, waitUntil } from '@flotilla/cluster';
 import { listClaims } from '@flotilla/cluster/volumes';
@@ -18,11 +18,18 @@ export interface RestoreRequest extends MachineFlags {
 }
 
 export interface RestoreResult extends SetUpResult {
-  /** Undefined if the machine had been restored from this backup before, and was only resumed. */
+  /**
+   * The backup that was restored. Undefined if the machine had already been restored from this backup, and was only
+   * resumed.
+   */
   readonly backup: Pick<OpenedBackup, 'takenAt'> | undefined;
 }
 
-/** @throws OperatingError whose message names the cause; the machine is then as it was before */
+/**
+ * Restores a cluster on this machine from a backup file.
+ * @throws OperatingError if the restore fails, with the cause in its message. All changes to the machine are then
+ *   undone.
+ */
 export async function restoreCluster(
   { file, passphrase, ...flags }: RestoreRequest,
   options: SetUpOptions,
@@ -52,7 +59,10 @@ export async function restoreCluster(
   });
 }
 
-/** A backup file has no volumes. Those of other machines can't be checked before these have reconnected. */
+/**
+ * Returns a message for each volume that is missing after a restore, since a backup file contains no volumes. Volumes
+ * on other machines cannot be checked until those machines have reconnected.
+ */
 async function missingVolumes(context: MachineContext): Promise<readonly string[]> {
   try {
     const claims = await withClients(context, requireRecord(context.state), ({ api }) =>

@@ -1,4 +1,4 @@
-/** `flotilla image` on a server: the images that all machines of the cluster can run. */
+/** Implements `flotilla image` on a server. It manages the shared images, which all machines of the cluster can run. */
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
@@ -22,9 +22,9 @@ function withApi<T>(context: MachineContext, use: (api: ApiClient) => Promise<T>
 }
 
 /**
- * Loads an image archive, shares its images, and waits until the servers that are up have their copies.
- * @param name for an archive that names no image
- * @returns the images' names
+ * Loads an image archive, shares its images with the cluster, and waits until every running server has a copy.
+ * @param name the image name to use if the archive does not contain one
+ * @returns the names of the images
  * @throws OperatingError `CLUSTER_UNREACHABLE`, `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID`
  */
 export function shareImages(
@@ -68,18 +68,25 @@ async function awaitCopies(
     }
   } catch (error) {
     if (errorCodeOf(error) !== 'NOT_READY') throw error;
-    report(`${errorMessageOf(error)}; the servers go on copying`);
+    report(`${errorMessageOf(error)}; the servers keep copying in the background`);
   }
 }
 
-/** @throws OperatingError `CLUSTER_UNREACHABLE` */
+/**
+ * Returns the cluster's list of shared images.
+ * @throws OperatingError `CLUSTER_UNREACHABLE` if no API server is ready
+ */
 export function listSharedImages(context: MachineContext): Promise<readonly SharedImage[]> {
   return withApi(context, async (api) =>
     parseSharedImages((await unlessNotFound(api.resource(configMaps).get(sharedImagesMap)))?.data),
   );
 }
 
-/** Nodes keep their copies until they collect them. @param names canonical references */
+/**
+ * Removes images from the list of shared images. Nodes keep their copies until their image garbage collection removes
+ * them.
+ * @param names canonical image references
+ */
 export function unshareImages(context: MachineContext, names: readonly string[]): Promise<void> {
   return withApi(context, (api) =>
     patchList(

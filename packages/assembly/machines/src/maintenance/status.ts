@@ -1,4 +1,7 @@
-/** Gathers what `flotilla status` shows of a cluster of machines. Every wait has a limit, because the cluster may be sick. */
+/**
+ * Collects the data that `flotilla status` shows for a cluster of machines. Every wait has a timeout, because the
+ * cluster may be unhealthy.
+ */
 import { dirname } from 'node:path';
 import { type ElectionStatus, type Finding, type Node, internalAddressOf, isReady, nodes } from '@flotilla/api';
 import { errorMessageOf, timeoutSignal, unlessAborted } from '@flotilla/base';
@@ -33,13 +36,15 @@ export interface NodeStatus {
 }
 
 export interface ClusterStatus {
-  /** Causes before their effects. Empty only if every check was made and has passed. */
+  /**
+   * The problems that were found, with causes sorted before their effects. Empty only if every check ran and passed.
+   */
   readonly findings: readonly Finding[];
   readonly members: readonly MemberReport[];
   readonly elections: readonly ElectionStatus[];
   readonly nodes: readonly NodeStatus[];
   readonly lastBackupMs: number | undefined;
-  /** Those of this machine, if it is part of the cluster. */
+  /** The Flotilla processes on this machine. Empty if the machine is not part of the cluster. */
   readonly processes: readonly RunningProcess[];
 }
 
@@ -48,8 +53,10 @@ type StatusContext = Omit<CheckContext, 'clusterType' | 'triesKubeletPorts'>;
 const nothingRead = { findings: [], members: [], elections: [], nodes: [], lastBackupMs: undefined, processes: [] };
 
 /**
- * A server checks the cluster itself. Every other client lets an API server do that, and checks what it may if that server is too old.
- * @param observed on a server, the members as they answer now. Default: as the leading server last published them.
+ * Returns the status of the cluster. On a server, the checks run locally. Any other client requests them from an API
+ * server. If that server is too old, the client runs the checks that its credentials allow.
+ * @param observed on a server, the live status of the store members. Default: the status that the store leader's server
+ *   last published.
  */
 export async function clusterStatus(
   context: StatusContext,
@@ -60,7 +67,7 @@ export async function clusterStatus(
   const published = readPublished(api, limit);
   const getMembers = async (): Promise<readonly MemberReport[]> =>
     observed ?? (JSON.parse((await published)['members'] ?? '[]') as readonly MemberReport[]);
-  // The findings say why a table could not be read.
+  // Failures to read these tables are ignored here, because the findings already report the cause.
   const tables = Promise.allSettled([
     published,
     getMembers(),
@@ -85,7 +92,10 @@ function valueOf<T>(result: PromiseSettledResult<T>): T | undefined {
   return result.status === 'fulfilled' ? result.value : undefined;
 }
 
-/** Undefined if the server does not check the cluster, or not for this client. */
+/**
+ * Requests the cluster checks from the API server. Returns undefined if the server does not offer these checks, or does
+ * not allow this client to request them.
+ */
 async function askServer({ access, timeoutMs, signal }: StatusContext): Promise<readonly Finding[] | undefined> {
   const late = timeoutSignal(timeoutMs);
   return await fetchFindings(access, AbortSignal.any([signal, late])).catch((error: unknown) => {
@@ -101,8 +111,9 @@ function apiUnavailable(cause: string): Finding {
 }
 
 /**
- * Also works while no API server answers. A server asks the members itself.
- * @param timeoutMs limits the search for an API server, and then the checks
+ * Returns the status of the cluster and of this machine. Works even if no API server responds, because a server queries
+ * the store members directly.
+ * @param timeoutMs the timeout for finding an API server, and then again for the checks
  */
 export async function machineStatus(context: MachineContext, timeoutMs: number): Promise<ClusterStatus> {
   const { state } = context;
@@ -118,7 +129,8 @@ export async function machineStatus(context: MachineContext, timeoutMs: number):
     runChecks({ "this machine's disks": checkOwnDisks }, { ...context, timeoutMs }),
   ]);
   const subject = `node/${record.nodeName}`;
-  // The kubelet's report knows the eviction thresholds, but a full disk may keep it from answering.
+  // The local disk check is only a fallback. The kubelet's report is preferred because it uses the eviction thresholds,
+  // but a full disk may keep the kubelet from responding.
   const hasKubeletReported = status.findings.some((one) => one.subject === subject && one.code.startsWith('disk-'));
   const processes = readRunning(state.running)?.processes;
   const findings = [
@@ -173,7 +185,7 @@ async function askCluster(
   const [asked] = await Promise.allSettled([observed]);
   const members = valueOf(asked) ?? [];
   const withoutApi = { ...nothingRead, findings: memberFindings(members), members };
-  // No API server is ready then.
+  // Without a quorum no API server can be ready, so there is no point in looking for one.
   if (withoutApi.findings.some(({ code }) => code === 'quorum-lost')) return withoutApi;
   const search = new AbortController();
   const timer = clock.after(timeoutMs, () => search.abort());

@@ -1,10 +1,13 @@
-/** Asks each member for its status at its own URL. A connection is kept for as long as its member is asked and answers. */
+/**
+ * Queries each store member for its status, at the member's own client URL. A connection is reused for as long as its
+ * member is still queried and responds.
+ */
 import type { StoreTlsFiles } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import type { EtcdClient, Member, MemberStatus } from '@flotilla/etcd-client';
 
 export interface MemberStatuses {
-  /** One call at a time. Undefined for a member that does not answer. */
+  /** Returns the status of each member, or undefined for a member that does not respond. Calls must not overlap. */
   ask(members: readonly Member[], signal: AbortSignal): Promise<readonly (MemberStatus | undefined)[]>;
   close(): void;
 }

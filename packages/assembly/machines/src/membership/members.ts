@@ -1,6 +1,7 @@
 /**
- * Changes the members of a store that runs on machines. A server joins as a learner, and becomes a candidate for promotion
- * only when its join is complete: a join that fails never costs a quorum. One lock in the store serializes all changes.
+ * Changes the membership of the store in a cluster of machines. A server joins as a learner, and becomes a candidate
+ * for promotion only after its join is complete, so a failed join can never break the quorum. A single lock in the
+ * store serializes all membership changes.
  */
 import { type Clock, OperatingError, errorCodeOf, sleep } from '@flotilla/base';
 import type { StoreTlsFiles } from '@flotilla/cluster';
@@ -10,7 +11,7 @@ import { promotionsDue, removalProblem, votingMembers } from './voters.ts';
 
 export interface StoreAdmin {
   readonly etcd: EtcdClient;
-  /** For connections to members that `etcd` does not know. */
+  /** The TLS files for direct connections to members that are not among the endpoints of the `etcd` client. */
   readonly tls: StoreTlsFiles | undefined;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -32,7 +33,10 @@ export function listMembers({ etcd, signal }: StoreAdmin): Promise<readonly Memb
   return etcd.cluster.memberList({ linearizable: true, signal });
 }
 
-/** Waits for the lock, and holds it while `work` runs. That of a killed process expires. */
+/**
+ * Acquires the membership lock, and holds it while `work` runs. If the holder is killed, the lock expires with its
+ * lease.
+ */
 export async function withMembersLock<T>({ etcd, clock, signal }: StoreAdmin, work: () => Promise<T>): Promise<T> {
   const { id: lease, ttlSeconds } = await etcd.lease.grant({ ttlSeconds: lockTtlSeconds }, { signal });
   const keeper = etcd.lease.keepAlive(lease, { ttlSeconds });
@@ -44,16 +48,18 @@ export async function withMembersLock<T>({ etcd, clock, signal }: StoreAdmin, wo
     while (!(await etcd.kv.txn(take, { signal })).succeeded) await sleep(clock, lockPollMs, signal);
     return await work();
   } finally {
-    // A lease that can't be revoked expires, and the outcome of the work matters more.
+    // Cleanup errors are ignored so that they do not hide the result of `work`. A lease that cannot be revoked simply
+    // expires.
     await Promise.allSettled([keeper.close(), etcd.lease.revoke(lease, { timeoutMs: answerTimeoutMs })]);
   }
 }
 
 /**
- * Adds a learner, in place of one from an earlier attempt. Hold the lock until it has started: it refuses to start if
- * the member list changes meanwhile. So a learner that has not started is left from a join that was killed.
- * @returns its `--initial-cluster`
- * @throws OperatingError `MEMBER_EXISTS`
+ * Adds a learner to the store, replacing any learner from an earlier attempt. The caller must hold the membership lock
+ * until the learner has started, because the learner refuses to start if the member list changes in between. Any
+ * learner that has not started is therefore a leftover from a killed join, and is removed.
+ * @returns the `--initial-cluster` value for the new learner
+ * @throws OperatingError `MEMBER_EXISTS` if another member has the same name or peer URL
  */
 export async function addLearner(store: StoreAdmin, { name, peerUrl }: OwnMember): Promise<string> {
   const members = await listMembers(store);
@@ -81,10 +87,10 @@ export async function markCandidate({ etcd, signal }: StoreAdmin, learner: Membe
   await etcd.kv.put({ key: candidateKey(learner) }, { signal });
 }
 
-/** The learners that `promoteLearners` would promote now. */
+/** Returns the learners that `promoteLearners` would promote now. */
 export async function learnersDue(store: StoreAdmin, members: readonly Member[]): Promise<readonly Member[]> {
   const learners = members.filter(({ isLearner }) => isLearner);
-  // Most calls end here, without asking anybody.
+  // This cheap check avoids querying the members in the common case that there are too few learners for a promotion.
   if (promotionsDue(members, learners).length === 0) return [];
   return promotionsDue(members, await answeringAmong(store, await candidatesAmong(store, learners)));
 }
@@ -95,15 +101,18 @@ export function promoteLearners(store: StoreAdmin): Promise<void> {
   });
 }
 
-/** @throws OperatingError `REMOVAL_UNSAFE` if `removeMember` would */
+/**
+ * Checks that the named store member can be removed safely, without removing it.
+ * @throws OperatingError `REMOVAL_UNSAFE` in the same cases as `removeMember`
+ */
 export async function checkRemoval(store: StoreAdmin, name: string): Promise<void> {
   await planRemoval(store, name);
 }
 
 /**
- * Removes the member of this name, if there is one. The only voter hands over to a learner first.
- * @returns whether there was one
- * @throws OperatingError `REMOVAL_UNSAFE`
+ * Removes the named store member, if it exists. If it is the only voter, a learner is promoted first to take over.
+ * @returns true if the member existed
+ * @throws OperatingError `REMOVAL_UNSAFE` if the removal would endanger the quorum
  */
 export function removeMember(store: StoreAdmin, name: string): Promise<boolean> {
   return withMembersLock(store, async () => {
@@ -138,7 +147,8 @@ async function dropMember({ etcd, signal }: StoreAdmin, member: Member): Promise
     await etcd.cluster.memberRemove(member.id, { signal });
   } catch (error) {
     if (errorCodeOf(error) === 'ETCD_MEMBER_NOT_FOUND') return;
-    // A member that removes itself may stop before it answers.
+    // A member that removes itself may shut down before it responds, so the member list decides whether the removal
+    // succeeded.
     const members = await etcd.cluster.memberList({ linearizable: true, signal });
     if (members.some(({ id }) => id === member.id)) throw error;
   }
@@ -150,7 +160,7 @@ async function candidatesAmong({ etcd, signal }: StoreAdmin, members: readonly M
   return members.filter((member) => member.isLearner && keys.has(candidateKey(member)));
 }
 
-/** The members that answer and know a leader. */
+/** Returns the members that respond to a status request and report that they have a leader. */
 async function answeringAmong(store: StoreAdmin, members: readonly Member[]): Promise<readonly Member[]> {
   const asking = openMemberStatuses(store.tls);
   const statuses = await asking.ask(members, store.signal).finally(() => asking.close());

@@ -1,16 +1,22 @@
-/** The rules by which the store's voters grow and shrink on machines. Pure. */
+/**
+ * Contains the pure functions that decide when store members in a cluster of machines are promoted to voters, and when
+ * they may be removed.
+ */
 import type { Member } from '@flotilla/etcd-client';
 
-/** An even number of voters tolerates no more failures than one voter less, and has one more machine that can fail. */
+/**
+ * The voter counts that promotions aim for. They are odd, because an even number of voters tolerates no more failures
+ * than one voter fewer, and adds a machine that can fail.
+ */
 const voterCounts = [5, 3];
 
 export const votingMembers = (members: readonly Member[]): readonly Member[] =>
   members.filter(({ isLearner }) => !isLearner);
 
 /**
- * Returns the learners to promote now, so that the voters reach 3 or 5. With one voter, a single candidate stays a
- * learner; a second one gets both promoted.
- * @param candidates learners that have completed their join and answer
+ * Returns the learners to promote now, so that the store reaches 3 or 5 voters. For example, with one voter, a single
+ * candidate stays a learner, and both candidates are promoted once there is a second one.
+ * @param candidates the learners that have completed their join and are responding
  */
 export function promotionsDue(members: readonly Member[], candidates: readonly Member[]): readonly Member[] {
   const voters = votingMembers(members).length;
@@ -19,8 +25,9 @@ export function promotionsDue(members: readonly Member[], candidates: readonly M
 }
 
 /**
- * Says why a member must not be removed; undefined if it may be. A voter that answers may go only if all the remaining
- * ones answer. One that is silent counts for nothing, so a majority of the remaining ones is enough.
+ * Returns the reason why a member must not be removed, or undefined if the removal is safe. A responding voter may be
+ * removed only if all remaining voters respond. An unresponsive voter contributes nothing to the quorum, so it may be
+ * removed if a majority of the remaining voters respond.
  */
 export function removalProblem(
   member: Member,
@@ -36,7 +43,9 @@ export function removalProblem(
   return `the store would depend on ${names}, which ${silent.length === 1 ? 'does' : 'do'} not answer: bring back or remove the dead servers first`;
 }
 
-/** A sentence for the user, without a full stop. */
+/**
+ * Returns a sentence for the user, without a final period, that states how many server failures the store tolerates.
+ */
 export function faultTolerance(members: readonly Pick<Member, 'isLearner'>[]): string {
   const voters = members.filter(({ isLearner }) => !isLearner).length;
   const [learners, failures] = [members.length - voters, Math.floor((voters - 1) / 2)];

@@ -1,6 +1,7 @@
 /**
- * The components of a machine, and its processes. Each Node process costs some 40 MB, so components share one wherever their
- * failures need not be separate. The member keeps its own, so that a busy API server can't delay its heartbeats.
+ * Lists the components of a machine, and groups them into processes. Each Node.js process uses about 40 MB, so
+ * components share a process unless their failures must be isolated. The store member has its own process, so that a
+ * busy API server cannot delay its heartbeats.
  */
 import {
   type Catalog,
@@ -126,7 +127,8 @@ export const machineCatalog: Catalog<MachineSpec> = {
     ...agent.map((one) => ({ ...one, group: 'agent' })),
   ],
   groups: {
-    // A server whose member is refused, as after a restore elsewhere, must not serve through the other members.
+    // The control plane waits for the local store member. If that member is rejected, for example after a restore on
+    // another machine, this server must not serve the API through the other members.
     'control-plane': { waitsFor: ['kubeconfigs', 'brain'], uses: [] },
     agent: { waitsFor: ['kubeconfigs', 'loopback-balancer'], uses: ['control-plane'] },
   },

@@ -1,4 +1,7 @@
-/** Plans the node of a machine: its credential, its API load balancer, and its kubelet, proxy, DNS server and ingress controller. */
+/**
+ * Plans the node components of a machine: its credential, API load balancer, kubelet, proxy, DNS server and ingress
+ * controller.
+ */
 import {
   type Addition,
   type Identity,
@@ -101,7 +104,8 @@ export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptio
     'cluster-dns': [dnsAddress],
     'pod-cidr': 'auto',
     ...(network.podCidr !== undefined && { 'cluster-cidr': [network.podCidr] }),
-    // The DNS server would be an open resolver on a machine with a public address.
+    // The DNS port is made private because the DNS server would otherwise be an open resolver on a machine with a
+    // public address.
     'private-ports': [String(dataPlanePorts.dns)],
     'policies-loaded-file': policiesLoadedFile,
     'volume-directory': state.volumes,
@@ -128,11 +132,11 @@ export function extendProxy(input: MachineInput): Addition<PlannedProxyOptions> 
     'policies-loaded-file': policiesLoadedFile,
     'reserved-node-ports': reservedPorts(input.machine),
   };
-  // The proxy sends DNS queries to the server beside it.
+  // The proxy waits for the DNS server because it sends DNS queries to the server on the same machine.
   return { options, waitsFor: ['node-credential', 'dns'] };
 }
 
-/** Flotilla's own ports on a machine, such as `6443/TCP`. */
+/** Returns the ports that Flotilla itself uses on a machine, in the form `6443/TCP`. */
 export function reservedPorts(machine: Machine): readonly string[] {
   const ofNode = nodePorts(machine.server ? 'server' : 'worker');
   return [...componentPorts(machine), ...ofNode.map(({ port, protocol }) => `${port}/${protocol.toUpperCase()}`)];

@@ -1,4 +1,7 @@
-/** Plans what a server has beyond the standard control plane: the care of its member, snapshots, backups, shared images, and the objects for joining. */
+/**
+ * Plans the components that a server runs in addition to the standard control plane: store member maintenance,
+ * snapshots, backups, shared images, and the objects that machines need to join.
+ */
 import {
   type Addition,
   type MulticlusterOptions,
@@ -23,34 +26,46 @@ import type { VirtualAddressOptions } from '../components/virtual-address.ts';
 import { defaultManifestFolder } from '../config/machine-config.ts';
 import { type MachineInput, reservedPorts } from './data-plane.ts';
 
-/** Dependencies of a component that uses the administrator's client and the API server beside it. */
+/** The dependencies of a component that uses the administrator's client and the local API server. */
 const needsApi = { waitsFor: ['admin', 'apiserver'] };
 
-/** All servers share one APIService, which names one port. */
+/**
+ * The port of the multicluster hub. It is fixed because all servers share one APIService, which can only specify one
+ * port.
+ */
 const hubPort = 6445;
 
 export function extendMember(): Addition<PlannedMemberOptions> {
   return {
     options: {
-      // `membership/voters.ts` makes its own checks. etcd's let a dead member block its own replacement.
+      // etcd's strict reconfiguration check is disabled because it lets a dead member block its own replacement.
+      // `membership/voters.ts` has its own safety checks.
       'strict-reconfig-check': false,
       'max-learners': 32,
       'follow-peer-urls': true,
-      // The pods of a server share its disk.
+      // Spare log segments reserve disk space for the store, because the pods on a server share its disk and may fill
+      // it.
       'spare-log-segments': 3,
-      // A machine with several addresses may dial from another than its member's.
+      // The SAN check is skipped because a machine with several addresses may connect from an address other than its
+      // member's.
       'peer-skip-client-san-verification': true,
     },
   };
 }
 
-/** The API server checks the cluster for the dashboard, the metrics and the workers. */
+/**
+ * Passes the state directory to the API server, which needs it to run the cluster checks for the dashboard, the metrics
+ * and the workers.
+ */
 export const extendApiServer = ({ state }: MachineInput) => ({ options: { 'cluster-state-dir': state.root } });
 
-/** The scheduler connects directly to the API server beside it. */
+/** Makes the scheduler wait for the local API server, to which it connects directly. */
 export const extendScheduler = () => ({ waitsFor: ['apiserver'] });
 
-/** The controller manager gives nodes their certificates, and approves none that a node's identity does not cover. */
+/**
+ * Returns the extra controller manager options for a server. The controller manager issues node certificates, and
+ * approves only requests that the node's registered identity covers.
+ */
 export function extendControllers({ spec, state, machine }: MachineInput): Addition<PlannedControllersOptions> {
   const { certificate, key } = certificateFiles(state.pki, kubeletAuthority);
   const options: PlannedControllersOptions = {
@@ -86,7 +101,7 @@ export function planVirtualAddress({ spec, state, machine }: MachineInput): read
     server: `https://${machine.address}:${apiServer.port}`,
     agentReadiness: `https://${machine.address}:${metricsPorts.proxy}/readyz`,
   };
-  // It stops first, so that the address moves before anything here stops serving.
+  // `uses` makes this component stop first, so that the virtual address moves away before this server stops serving.
   return [{ waitsFor: ['kubeconfigs'], uses: ['control-plane', 'agent'], options }];
 }
 

@@ -1,4 +1,7 @@
-/** The steps of `init`, `join` and `restore` for the addresses at which users reach a cluster. */
+/**
+ * Contains the steps of `init`, `join` and `restore` that check and publish the addresses at which users reach a
+ * cluster.
+ */
 import { readFileSync } from 'node:fs';
 import { addressSettings, configMaps, isServableAddress, leases, publicAddressesMax } from '@flotilla/api';
 import { type MachineRecord, certificateFiles, waitUntil } from '@flotilla/cluster';
@@ -19,7 +22,11 @@ export function externalAddressProblems(addresses: readonly string[] = []): read
     .map((address) => `--external-address ${address} is not an IPv4 address at which clients can reach a machine`);
 }
 
-/** Checks a joining machine against the cluster's virtual address. @throws OperatingError `PREFLIGHT_FAILED` */
+/**
+ * Checks that a joining machine does not already have the cluster's virtual address, and warns if a server is outside
+ * that address's subnet.
+ * @throws OperatingError `PREFLIGHT_FAILED` if the machine has the virtual address
+ */
 export async function checkBesideVirtualAddress(record: MachineRecord, { report }: MachineContext): Promise<void> {
   const { virtualAddress } = record.settings;
   if (virtualAddress === undefined) return;
@@ -35,14 +42,15 @@ export async function checkBesideVirtualAddress(record: MachineRecord, { report 
 }
 
 /**
- * Lets a new cluster serve LoadBalancers at all addresses, and waits until the API answers at the virtual address. A restored cluster has
- * the settings of its backup, so that a restore publishes nothing new.
+ * Configures a new cluster to serve LoadBalancer Services on all addresses, and waits until the API responds at the
+ * virtual address. A restored cluster keeps the setting from its backup, so that a restore exposes nothing new.
  */
 export async function publishAddresses(record: MachineRecord, context: MachineContext): Promise<void> {
   if (record.origin !== 'init') return;
   const { signal, report } = context;
   if (record.backupId === undefined) {
-    // The server creates the ConfigMap with the values of an upgraded cluster. Until then the patch fails, and is repeated.
+    // The server creates this ConfigMap with the defaults for an upgraded cluster. The patch fails until the ConfigMap
+    // exists, so it is retried.
     const all = { type: 'application/merge-patch+json', body: { data: { loadBalancers: 'all' } } } as const;
     const patch = ({ api }: ClusterClients) => api.resource(configMaps).patch(addressSettings, all, { signal });
     await waitUntil(context, async () => void (await withClients(context, record, patch)));

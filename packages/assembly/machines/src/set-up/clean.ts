@@ -1,4 +1,7 @@
-/** Removes all that Flotilla has put on a machine, except the data of PersistentVolumes. Its supervisor must have stopped. */
+/**
+ * Removes everything that Flotilla has put on a machine, except the data of PersistentVolumes. The machine's supervisor
+ * must already have stopped.
+ */
 import { existsSync, readdirSync, rmSync, rmdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorCodeOf, sleep } from '@flotilla/base';
@@ -15,7 +18,10 @@ import { restoreForwarding } from '../system/forwarding.ts';
 import { cleanNodeNetwork } from '../system/pod-network.ts';
 import { removePodsCgroup } from '../system/systemd-units.ts';
 
-/** The directories that `cleanMachine` removes with all their content. `init` and `join` make sure that none is the user's. */
+/**
+ * Returns the directories that `cleanMachine` removes recursively. `init` and `join` check beforehand that none of them
+ * contains the user's files.
+ */
 export function ownDirectories(state: StateDirectory): readonly string[] {
   const { root, acceptedConfig, logs, snapshots, sharedImages, pki } = state;
   return [
@@ -28,10 +34,16 @@ export function ownDirectories(state: StateDirectory): readonly string[] {
   ];
 }
 
-/** The directory in which `restore` decrypts a backup. The state directory does not exist yet. */
+/**
+ * Returns the directory in which `flotilla restore` decrypts a backup. It is next to the state directory, which does
+ * not exist yet at that point.
+ */
 export const restoreScratch = ({ root }: StateDirectory): string => `${root}.restoring`;
 
-/** The state directory may hold other things too, so only what is known is removed. */
+/**
+ * Removes Flotilla's pods, network configuration and files from a machine. Only known files are removed, because the
+ * state directory may contain other data too.
+ */
 export async function cleanMachine(context: MachineContext, record: MachineRecord): Promise<void> {
   const { state, report } = context;
   const { nodeName, runtime } = record;
@@ -39,9 +51,10 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   const node = state.node(nodeName);
   if (hasNodeRun(state)) {
     await (runtime.type === 'containerd' ? removeContainerdPods(runtime.endpoint, report) : endPods(node));
-    // Another kubelet may own that directory, unless ours has had CSI volumes.
+    // The CSI directories are only unmounted if Flotilla's kubelet has used CSI volumes, because they may otherwise
+    // belong to another kubelet.
     const csi = existsSync(csiRecordsIn(node)) ? ['pods', 'plugins'].map((name) => join(csiDirectory, name)) : [];
-    // A volume may be a bind mount of the user's files, which must not be deleted through it.
+    // Volumes are unmounted first, because a volume may be a bind mount of the user's files, which must not be deleted.
     for (const directory of [node, ...csi]) await unmountBelow(directory);
     await cleanNodeNetwork();
     removeLogsOfKubelet({ logDirectory: nodeLogDirectory, dataDirectory: node });
@@ -53,7 +66,7 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   for (const directory of [...ownDirectories(state), restoreScratch(state)]) await removeTree(directory);
   await removeImages(context, record);
   if (hasSystemd()) await removeCgroupOfPods(context);
-  // The record goes last: until then the command can be repeated.
+  // The machine record is removed last, so that an interrupted cleanup can be repeated.
   const files = [kubeconfig, etcdctl, apiServers, generation, origin, running, join(root, '.gitignore'), machine];
   for (const file of [state.restoreProgress, state.addresses, ...files]) await removeTree(file);
   if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
@@ -61,9 +74,10 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
 }
 
 /**
- * Root's image store lies in the default state directory, and local clusters use it too. The pulled images go when the machine
- * leaves, so that its next cluster can't run private images of this one. Those that were built or loaded here are the user's
- * data, and stay. A set-up that is undone removes only what was pulled since it began.
+ * Removes pulled images when the machine leaves its cluster, so that its next cluster cannot run this cluster's private
+ * images. Images that were built or loaded locally are the user's data, and are kept. When a failed setup is undone,
+ * only the images pulled since it began are removed. The image store is root's: it is in the default state directory,
+ * and local clusters use it too.
  */
 async function removeImages({ state, clock, report }: MachineContext, record: MachineRecord): Promise<void> {
   const directory = defaultImageDirectory();
@@ -78,7 +92,10 @@ async function removeImages({ state, clock, report }: MachineContext, record: Ma
   else await removeTree(directory);
 }
 
-/** The other files in that directory are those of plugins, or the checkpoint of another kubelet, and it may hold a mount. They stay. */
+/**
+ * Removes the sockets from the device plugin directory. Other files are kept, because they belong to plugins or are
+ * another kubelet's checkpoint, and the directory may contain a mount.
+ */
 function removePluginSockets(): void {
   if (!existsSync(devicePluginDirectory)) return;
   for (const entry of readdirSync(devicePluginDirectory, { withFileTypes: true }))
@@ -86,7 +103,10 @@ function removePluginSockets(): void {
   for (const directory of [devicePluginDirectory, dirname(devicePluginDirectory)]) removeIfEmpty(directory);
 }
 
-/** The log process ends by itself, a moment after the last pod. */
+/**
+ * Removes the pods' cgroup, retrying for up to 10 s, because the process that writes the pod logs exits shortly after
+ * the last pod.
+ */
 async function removeCgroupOfPods({ clock, report }: MachineContext): Promise<void> {
   for (const deadlineMs = clock.monotonicMs() + 10_000; !removePodsCgroup(); await sleep(clock, 100)) {
     if (clock.monotonicMs() > deadlineMs) return report('a process is left in the cgroup system.slice/flotilla-pods');

@@ -1,4 +1,7 @@
-/** The checks with which `init` and `join` end. They need only the node's credential, so they are the same on a worker. */
+/**
+ * Contains the checks that run at the end of `init` and `join`. They need only the node's credential, so they work the
+ * same on servers and workers.
+ */
 import { existsSync } from 'node:fs';
 import type { Finding } from '@flotilla/api';
 import { OperatingError, errorMessageOf, ipAddressIn, sleep, timeoutSignal, unlessAborted } from '@flotilla/base';
@@ -9,20 +12,28 @@ import { withNodeClient } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { machinePids } from '../context.ts';
 
-/** A new proxy may need a while for its first rules. */
+/**
+ * How long the pod network check may keep failing before it gives up. A newly started proxy may need some time to
+ * install its first rules.
+ */
 const stallMs = 20_000;
 const serverTimeoutMs = 20_000;
-/** A kubelet that has just started waits for its serving certificate, and a new cluster for its leaders. */
+/**
+ * The retry limits for the final cluster check. Retries are needed because a new kubelet still waits for its serving
+ * certificate, and a new cluster for its leader elections.
+ */
 const settling = { rounds: 4, pauseMs: 1_100, maxMs: 8_000 };
 
 /**
- * Checks that this machine's pods reach the API and DNS. A fault that other nodes have too is not this machine's, and passes.
- * @throws OperatingError `POD_NETWORK_BLOCKED`, with the causes and remedies
+ * Checks that pods on this machine can reach the API and DNS. A fault that other nodes also have is not caused by this
+ * machine, and does not fail the check.
+ * @throws OperatingError `POD_NETWORK_BLOCKED` if the pods cannot, with the causes and remedies in the message
  */
 export async function checkPodServices(record: MachineRecord, context: MachineContext): Promise<void> {
   const { clock, signal } = context;
   const namespace = `/run/netns/${probeNamespace}`;
-  // Other CNI plugins own the pod network then, and `checkWholeCluster` says that it was not checked.
+  // Without the probe namespace, other CNI plugins manage the pod network. `checkWholeCluster` then reports that the
+  // network was not checked.
   if (!existsSync(namespace)) return;
   const { serviceCidr } = record.settings;
   const api = { service: `${ipAddressIn(serviceCidr, serviceOffsets.api)}:443`, servers: [] };
@@ -31,7 +42,7 @@ export async function checkPodServices(record: MachineRecord, context: MachineCo
   let own: readonly Finding[] = [];
   const probe = async (): Promise<string | undefined> => {
     own = serviceFindings(record.nodeName, await probePodNetwork(options), api);
-    // The reasons are left out, because a new one would count as progress.
+    // The message omits the specific reasons, because the wait would treat any changed message as progress.
     return own.length === 0 ? undefined : `pods on ${record.nodeName} do not reach the API or DNS`;
   };
   const waiting = { stallMs, pids: () => machinePids(context), retries: () => false };
@@ -48,8 +59,8 @@ export async function checkPodServices(record: MachineRecord, context: MachineCo
 }
 
 /**
- * Lets a server make the checks of `flotilla status`. What they find does not concern the set-up, which is complete. So this also resolves
- * when the user interrupts it.
+ * Requests the `flotilla status` checks from a server, and returns the findings. The setup is already complete and does
+ * not depend on them, so this function resolves even if the user interrupts it.
  */
 export async function checkWholeCluster(context: MachineContext): Promise<readonly Finding[]> {
   const { clock, signal } = context;

@@ -1,4 +1,7 @@
-/** Words what `init` and `join` tell the user about firewalls: the ports to open on this machine, and whose firewall a failure points to. */
+/**
+ * Builds the firewall advice that `init` and `join` print: which ports to open on this machine and, after a failure,
+ * which machine's firewall is the likely cause.
+ */
 import { readFileSync } from 'node:fs';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { type IpRoute, type MachineRecord, cidrsOverlap, queryIp } from '@flotilla/cluster';
@@ -6,10 +9,10 @@ import { dataPlanePorts } from '../requirements.ts';
 import { machinePorts } from '../spec.ts';
 import { type Firewall, type PortRange, activeFirewall, commandsToOpen } from '../system/firewall.ts';
 
-/** The facts about a machine that the advice depends on. */
+/** The facts about a machine that its firewall advice depends on. */
 export interface FirewallSite extends Pick<MachineRecord, 'role' | 'address'> {
   readonly firewall: Firewall | undefined;
-  /** The subnet of the address. A cloud may give a machine none. */
+  /** The subnet of the machine's address. Undefined if there is none, as on some cloud machines. */
   readonly subnet: string | undefined;
 }
 
@@ -42,7 +45,10 @@ function openForMachines(firewall: Firewall, { role, subnet }: FirewallSite): re
   ];
 }
 
-/** Returns the lines for the end of `init` and `join`. There are none without a firewall. */
+/**
+ * Returns the lines, printed at the end of `init` and `join`, that explain which ports to open. Returns no lines if no
+ * firewall is active.
+ */
 export function describePortsToOpen(site: FirewallSite): readonly string[] {
   const { firewall } = site;
   if (firewall === undefined) return [];
@@ -57,12 +63,18 @@ export function describePortsToOpen(site: FirewallSite): readonly string[] {
   ];
 }
 
-/** Returns the advice for a machine that the others can't reach. There is none without a firewall. */
+/**
+ * Returns firewall advice for when the other machines cannot reach this one. Returns no lines if no firewall is active
+ * here.
+ */
 export function adviseOpeningHere(site: FirewallSite): readonly string[] {
   return site.firewall ? [`${site.firewall} is active on this machine.`, ...openForMachines(site.firewall, site)] : [];
 }
 
-/** This machine can't see the firewall of another one, so the advice covers both. */
+/**
+ * Returns the commands that open ports on another machine. They cover both ufw and firewalld, because this machine
+ * cannot detect which firewall the other one runs.
+ */
 function adviseOpeningThere(ports: readonly PortRange[], ownAddress: string): readonly string[] {
   return (['ufw', 'firewalld'] as const).flatMap((firewall) => [
     `If ${firewall} is active there, run there:`,
@@ -70,14 +82,17 @@ function adviseOpeningThere(ports: readonly PortRange[], ownAddress: string): re
   ]);
 }
 
-/** Returns the advice for a machine that can't reach a server. It opens all of a server's ports, so that the next attempt gets through. */
+/**
+ * Returns firewall advice for when this machine cannot reach a server. The commands open all ports that a server needs,
+ * so that the next attempt succeeds.
+ */
 export function adviseOpeningServer(ownAddress: string): readonly string[] {
   return adviseOpeningThere(portsBetweenMachines('server'), ownAddress);
 }
 
 /**
- * Returns the advice for a pod network that does not work. The other machines probe this one all the time, so the tunnel receives
- * packets if, and only if, its port is open here.
+ * Returns firewall advice for a pod network that does not work. The other machines probe this one continuously, so the
+ * VXLAN device has received packets if and only if its port is open on this machine.
  */
 export function adviseOpeningTunnel(site: FirewallSite, receivedPackets: number): readonly string[] {
   if (receivedPackets === 0) return ['No packet of the pod network has arrived here.', ...adviseOpeningHere(site)];
@@ -91,7 +106,7 @@ export function countTunnelPackets(): number {
   return Number(/^ *flotilla-vxlan: *\d+ +(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1] ?? 0);
 }
 
-/** Returns an error with the same code, whose message ends with the advice. */
+/** Returns a copy of the error, with the same code, that has the advice appended to its message. */
 export function withAdvice(error: unknown, advice: readonly string[]): OperatingError {
   const message = [errorMessageOf(error), ...advice].join('\n');
   return new OperatingError(errorCodeOf(error) ?? 'SET_UP_FAILED', message, { cause: error });

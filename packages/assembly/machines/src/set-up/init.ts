@@ -1,4 +1,4 @@
-/** The steps of `flotilla init` that `join` does not share. */
+/** Contains the steps that are specific to `flotilla init`, and are not shared with `join`. */
 import { errorMessageOf } from '@flotilla/base';
 import type { MachineRecord } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
@@ -10,10 +10,13 @@ import { virtualAddressProblems } from '../virtual-address/checks.ts';
 import { throwOnProblems, settingsProblems } from './preflight.ts';
 import { type InitRequest, newRecord, initialClusterSettings } from './request.ts';
 
-/** The keys of the API server's objects, and of its elections and endpoints. */
+/** The etcd key prefixes under which the API server stores its objects, and its elections and endpoints. */
 const clusterPrefixes = ['/registry/', '/flotilla/'];
 
-/** Changes nothing. @throws OperatingError `PREFLIGHT_FAILED` */
+/**
+ * Runs the preflight checks for `init` without changing anything, and returns the record for the new machine.
+ * @throws OperatingError `PREFLIGHT_FAILED` if a check fails
+ */
 export async function checkInit(request: InitRequest, context: MachineContext): Promise<MachineRecord> {
   const settings = initialClusterSettings(request);
   const overlaps = await overlappingRanges(settings);
@@ -40,7 +43,9 @@ async function datastoreProblems(datastore: Datastore, signal: AbortSignal): Pro
   }
 }
 
-/** Removes what a failed `init` wrote to an etcd that had no cluster before. */
+/**
+ * Deletes the keys that a failed `init` wrote to an external etcd. The etcd is known to have held no cluster before.
+ */
 export async function emptyDatastore(datastore: Datastore): Promise<void> {
   const etcd = openStoreClient(datastore);
   const success = clusterPrefixes.map((prefix) => ({ type: 'deleteRange', ...prefixRange(prefix) }) as const);

@@ -1,4 +1,4 @@
-/** The steps of `flotilla join` that `init` does not share. */
+/** Contains the steps that are specific to `flotilla join`, and are not shared with `init`. */
 import { dirname } from 'node:path';
 import { type Node, configMaps, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient } from '@flotilla/api-client';
@@ -50,7 +50,10 @@ import {
 } from './preflight.ts';
 import { type JoinRequest, newRecord } from './request.ts';
 
-/** It is outside the state directory, so that a server token still works after a failed join has been undone. */
+/**
+ * The file that holds this machine's claim on a server token. It is outside the state directory, so that the token
+ * still works after a failed join has been undone.
+ */
 export const claimFile = '/run/flotilla-server-token.claim';
 
 export interface CheckedJoin {
@@ -59,9 +62,10 @@ export interface CheckedJoin {
 }
 
 /**
- * Finds the cluster and checks the machine against it. Changes nothing. A server can read the cluster's ranges only with
- * its keys, so `obtainCredentials` checks them.
- * @param earlier the record of an attempt that was killed
+ * Discovers the cluster and checks that this machine can join it, without changing anything. A joining server can read
+ * the cluster's address ranges only after it has the cluster's keys, so `obtainCredentials` checks the ranges for
+ * servers.
+ * @param earlier the machine record from a previous attempt that was killed
  */
 export async function checkJoin(
   request: JoinRequest,
@@ -90,7 +94,10 @@ export async function checkJoin(
   return { cluster, record: { ...record, settings } };
 }
 
-/** Returns how far this machine's clock is ahead of the server's. The time that a slow server takes to answer is no skew. */
+/**
+ * Returns how many milliseconds this machine's clock is ahead of the server's. The response time of a slow server is
+ * not counted as skew.
+ */
 async function measureClockSkew(
   { server, authority }: ClusterInfo,
   { clock, signal }: MachineContext,
@@ -102,7 +109,8 @@ async function measureClockSkew(
 
 async function withServerAdvice(error: unknown, { address: given, join }: JoinRequest): Promise<unknown> {
   const peer = new URL(`https://${join.servers[0]}`).hostname;
-  // Without an address there is nothing to open a port for.
+  // If this machine's address cannot be determined, the error is returned without advice, because the firewall commands
+  // need that address.
   return chooseAddress({ given, peer }).then(
     ({ address }) => withAdvice(error, adviseOpeningServer(address)),
     () => error,
@@ -122,7 +130,8 @@ async function checkedSettings(api: ApiClient, { state, signal }: MachineContext
     );
   }
   const settings = { podCidr, serviceCidr, ...(virtualAddress !== '' && { virtualAddress }) };
-  // The routes that an earlier attempt has added are the cluster's own.
+  // The overlap check is skipped after an earlier attempt, because that attempt has added routes for the cluster's own
+  // ranges.
   const overlaps = hasNodeRun(state) ? [] : await overlappingRanges(settings);
   throwOnProblems(
     overlaps.map((problem) => `${problem}: renumber that network, or create the cluster with other ranges`),
@@ -130,7 +139,10 @@ async function checkedSettings(api: ApiClient, { state, signal }: MachineContext
   return settings;
 }
 
-/** Gets the node's certificate, and on a server the cluster's keys. @returns the record with the cluster's settings */
+/**
+ * Obtains the node's certificate and, on a server, the cluster's keys.
+ * @returns the machine record, completed with the cluster's settings
+ */
 export async function obtainCredentials(
   { join }: JoinRequest,
   checked: CheckedJoin,
@@ -164,9 +176,9 @@ export async function obtainCredentials(
 }
 
 /**
- * A server looks for the store at the addresses of the API servers that it knows, and no member listens at the virtual address. So this
- * replaces the virtual address in that list by the servers' own.
- * @returns the address of one of the cluster's servers
+ * Replaces the virtual address with the servers' real addresses in this machine's list of API servers. A server also
+ * uses that list to find the store, and no store member listens on the virtual address.
+ * @returns the real address of one of the cluster's servers
  */
 async function findServerAddress(
   cluster: ClusterInfo,
@@ -181,7 +193,11 @@ async function findServerAddress(
   return found === virtualAddress ? splitHostPort(await findServer(context, record)).host : found;
 }
 
-/** It needs the node's certificate, because a token may not list the Nodes. @throws OperatingError `PREFLIGHT_FAILED` */
+/**
+ * Checks that this machine's shared settings match those of a server. Call it after the node has its certificate,
+ * because a bootstrap token is not allowed to list Nodes.
+ * @throws OperatingError `PREFLIGHT_FAILED` if a setting differs
+ */
 export async function checkSharedSettings(record: MachineRecord, context: MachineContext): Promise<void> {
   const { state, signal } = context;
   let servers: readonly Node[] = [];
@@ -191,7 +207,10 @@ export async function checkSharedSettings(record: MachineRecord, context: Machin
   throwOnProblems(joinDisagreements(sharedSettings(await readMachineSpec(state, record)), others));
 }
 
-/** Runs the supervisor's first jobs ahead of it: a server needs its certificates to add its member. */
+/**
+ * Issues the server's certificates before the supervisor, which normally does that, has started. The server needs them
+ * to add its store member.
+ */
 async function issueCertificates(record: MachineRecord, { state, clock, env }: MachineContext): Promise<void> {
   const context = { env, clock, logger: () => silentLogger, shared: {} };
   const plans = planComponents(await readMachineSpec(state, record), machineCatalog);
@@ -200,7 +219,10 @@ async function issueCertificates(record: MachineRecord, { state, clock, env }: M
   }
 }
 
-/** Adds a server's member to the store as a learner, and runs `start`, which must wait for that member. */
+/**
+ * Adds this server's member to the store as a learner, and calls `start`, which must wait until that member has
+ * started.
+ */
 export function withLearner(record: MachineRecord, context: MachineContext, start: () => Promise<void>): Promise<void> {
   const { state, signal, report } = context;
   const addAndStart = async ({ store }: ClusterClients): Promise<void> => {
@@ -209,7 +231,7 @@ export function withLearner(record: MachineRecord, context: MachineContext, star
       const initialCluster = await addLearner(store, ownMember(record));
       const isDialed = async ({ measure }: Round): Promise<string | undefined> => {
         const [problem] = await peerReachProblems(record.address, signal);
-        // A slow member may dial late.
+        // A slow member may connect late, so the store's response time is measured to extend the wait accordingly.
         if (problem !== undefined) await measure(listMembers(store));
         return problem;
       };
@@ -221,6 +243,6 @@ export function withLearner(record: MachineRecord, context: MachineContext, star
       await start();
     });
   };
-  // No failure of `start` is transient, so it runs only once.
+  // The retry never repeats `start`, because none of its errors count as transient.
   return retryWhileUnavailable(context, () => withClients(context, record, addAndStart));
 }

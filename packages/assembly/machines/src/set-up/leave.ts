@@ -1,4 +1,7 @@
-/** `flotilla leave`, and the undoing of a set-up that failed. Both can be repeated after any interruption. */
+/**
+ * Implements `flotilla leave`, and the rollback of a failed `init` or `join`. Both can safely be repeated after any
+ * interruption.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { isReason, nodes } from '@flotilla/api';
 import { OperatingError, errorCodeOf, endAll, errorMessageOf, systemClock } from '@flotilla/base';
@@ -29,22 +32,28 @@ import { privilegeProblems, throwOnProblems } from './preflight.ts';
 
 export const serverLabel = 'node-role.kubernetes.io/control-plane';
 
-/** The machine is cleaned even if its cluster can't be told. */
+/** How long a rollback waits for the cluster to confirm the changes. After that, the machine is cleaned up anyway. */
 const undoStallMs = 20_000;
 
 export interface LeaveOptions {
-  /** Skips the drain, and cleans the machine even if the cluster can't be told or ends with it. */
+  /**
+   * If true, skips the drain, and cleans up the machine even if the cluster is unreachable or this is its last server.
+   */
   readonly force: boolean;
-  /** Called before anything changes, if the machine has the data of claims. */
+  /**
+   * Asks the user for confirmation before anything changes, if this machine holds the data of any
+   * PersistentVolumeClaims.
+   */
   readonly confirm: Confirm;
-  /** Called when the wait for the pods that no drain has removed begins. */
+  /** Creates the options for waiting on the pods that the drain did not evict. Called when that wait begins. */
   readonly createPodWait: () => PodWait;
 }
 
 /**
- * Drains the node, stops the remaining pods within their grace periods, removes the machine from its cluster, and cleans it.
- * The files of its volumes are kept.
- * @throws OperatingError `NOT_CONFIRMED`, `CLUSTER_UNREACHABLE`, `LAST_SERVER`, `REMOVAL_UNSAFE`, `NOT_READY`; the machine then stays
+ * Drains the node, stops the remaining pods within their grace periods, removes the machine from its cluster, and
+ * cleans up the machine. The files of its volumes are kept.
+ * @throws OperatingError `NOT_CONFIRMED`, `CLUSTER_UNREACHABLE`, `LAST_SERVER`, `REMOVAL_UNSAFE` or `NOT_READY`. The
+ *   machine then remains in the cluster.
  */
 export async function leaveCluster(
   context: MachineContext,
@@ -59,7 +68,8 @@ export async function leaveCluster(
     return left === undefined ? undefined : report(left);
   }
   let stopping: Promise<void> | undefined;
-  // A broken runtime must not keep a machine in its cluster.
+  // A failure to stop the pods is only reported, because a broken runtime must not prevent a machine from leaving its
+  // cluster.
   const stopPods = (): Promise<void> =>
     (stopping ??= stopMachinePods(state, createPodWait()).catch((error: unknown) =>
       report(`the remaining pods can't be stopped gracefully: ${errorMessageOf(error)}`),
@@ -83,13 +93,19 @@ export async function leaveCluster(
   await cleanMachine(context, record);
 }
 
-/** For a machine that can't ask its cluster. A volume's directory has a name that ends with `_NAMESPACE_CLAIM`. */
+/**
+ * Lists the claims that have data on this machine, for when the cluster cannot be queried. It reads the names of the
+ * volume directories, which end with `_NAMESPACE_CLAIM`.
+ */
 function claimsOnDisk(volumes: string): readonly string[] {
   const names = existsSync(volumes) ? readdirSync(volumes).filter((name) => name.startsWith('pvc-')) : [];
   return [...new Set(names.map((name) => name.split('_').slice(-2).join('/')))].sort();
 }
 
-/** False for a node that has been removed. Its name may belong to another machine by now. */
+/**
+ * Returns true if the cluster still accepts this node's credential. If not, the node was removed, and its name may now
+ * belong to another machine.
+ */
 function hasIdentity(record: MachineRecord, context: MachineContext): Promise<boolean> {
   return withNodeClient(context, record, async (api) => {
     try {
@@ -114,9 +130,9 @@ function notToldText({ nodeName }: MachineRecord, error: unknown): string {
 interface Leaving {
   readonly record: MachineRecord;
   readonly force: boolean;
-  /** Lets the user confirm that these claims are stranded. */
+  /** Asks the user to confirm that the given claims will lose access to their data on this machine. */
   askAbout(claims: readonly string[]): Promise<void>;
-  /** Stops the pods that no drain has removed, such as those of DaemonSets. Idempotent. */
+  /** Stops the pods that the drain did not evict, such as DaemonSet pods. Idempotent. */
   readonly stopPods: () => Promise<void>;
 }
 
@@ -138,10 +154,11 @@ async function withdraw(
   await askAbout(await claimsOnNode({ api, signal }, nodeName));
   if (!force && readRunning(state.running)) await drainNode(api, nodeName, context);
   await stopPods();
-  // The member must run until then: its own vote may be needed.
+  // The member is removed before the machine is stopped, because its own vote may be needed to commit the removal.
   if (store && (await removeMember(store, nodeName))) report('left the store');
   await stopMachine(context);
-  // The supervisor has removed the address, but without its member it may have been unable to release the Lease.
+  // The supervisor has removed the virtual address from its interface, but may have failed to release the Lease,
+  // because its store member was already removed.
   if (role === 'server' && record.settings.virtualAddress !== undefined) {
     await releaseLease(api, nodeName, signal).catch((error: unknown) => {
       if (!isReason(error, 'Conflict')) throw error;
@@ -151,7 +168,10 @@ async function withdraw(
   report(`node ${nodeName} is removed from the cluster`);
 }
 
-/** For a node that the cluster no longer accepts. `kubectl delete node` leaves a server's member in the store. */
+/**
+ * Removes only the store member of a machine whose node credential the cluster no longer accepts. This is needed
+ * because `kubectl delete node` leaves a server's member in the store.
+ */
 async function withdrawMember(
   { store }: ClusterClients,
   { record }: Leaving,
@@ -166,8 +186,8 @@ async function withdrawMember(
 }
 
 /**
- * Undoes an `init` or `join` that is not complete. Its supervisor must have stopped.
- * @returns a sentence about what is left in the cluster, if anything is
+ * Rolls back an incomplete `init` or `join`. The machine's supervisor must already have stopped.
+ * @returns a message that describes what could not be removed from the cluster, or undefined if nothing is left
  */
 export async function undoSetUp(interrupted: MachineContext): Promise<string | undefined> {
   const context = withoutInterruption(interrupted);
@@ -195,10 +215,14 @@ async function undoInit({ state }: MachineContext): Promise<void> {
   if (datastore) await emptyDatastore(datastore);
 }
 
-/** The node is revoked with its own credential, so that a join under a taken name can't remove the name's owner. */
+/**
+ * Removes a partly joined machine's learner and node from the cluster. The node is revoked with its own credential, so
+ * that a join under a name that is already taken cannot remove the existing node.
+ */
 async function undoJoin(record: MachineRecord, context: MachineContext): Promise<void> {
   const { state } = context;
-  // Enrollment is the first change to the cluster.
+  // Without a node certificate there is nothing to undo, because enrollment is the first change that a join makes to
+  // the cluster.
   if (!existsSync(nodeCertificateFile(state, record.nodeName))) return;
   const hasStoreAccess = existsSync(certificateFiles(state.storePki, 'admin').certificate);
   await endAll([

@@ -1,4 +1,7 @@
-/** The checks that `init` and `join` make before they change anything. Each returns its problems, a sentence each. */
+/**
+ * Contains the preflight checks that `init` and `join` run before they change anything. Each check returns a list of
+ * problems, one sentence per problem.
+ */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync, readdirSync, statSync } from 'node:fs';
@@ -11,13 +14,19 @@ import { type NodePort, nodePorts, nodeTools } from '../requirements.ts';
 import { machinePorts } from '../spec.ts';
 import { ownDirectories } from './clean.ts';
 
-/** A clock that shows an earlier time than this release has never been set. */
+/** The earliest plausible time. A clock that shows a time before this release has never been set. */
 const earliestMs = Date.UTC(2026, 0);
-/** Leases and tokens compare the clocks of different machines. */
+/**
+ * The largest clock difference that `join` accepts. Leases and tokens rely on the clocks of different machines
+ * agreeing.
+ */
 const maxClockSkewMs = 30_000;
 const connectTimeoutMs = 5_000;
 
-/** @throws OperatingError `PREFLIGHT_FAILED` with all problems, if there are any */
+/**
+ * Throws if the list of problems is not empty.
+ * @throws OperatingError `PREFLIGHT_FAILED` with one problem per line
+ */
 export function throwOnProblems(problems: readonly string[]): void {
   if (problems.length > 0) throw new OperatingError('PREFLIGHT_FAILED', problems.join('\n'));
 }
@@ -32,7 +41,10 @@ export function toolProblems(): readonly string[] {
   return missing.length === 0 ? [] : [`programs are missing: install ${missing.join(', ')}`];
 }
 
-/** For a directory without a record. */
+/**
+ * Checks that a state directory that has no machine record contains neither another cluster's state nor user files that
+ * `flotilla leave` would delete.
+ */
 export function directoryProblems(state: StateDirectory): readonly string[] {
   const { root, pki, running, kubeconfig } = state;
   if (existsSync(join(pki, 'ca.crt')) || existsSync(running)) {
@@ -78,7 +90,7 @@ export const memberPorts = [
   tcp(machinePorts.storePeers, "the store's peers"),
 ];
 
-/** The ports that a machine binds, besides those of its member. */
+/** Returns the ports that a machine with this role binds, excluding the ports of its store member. */
 export function requiredMachinePorts(role: MachineRecord['role']): readonly NodePort[] {
   const api = role === 'server' ? [tcp(machinePorts.api, 'the API server')] : [];
   return [
@@ -112,7 +124,10 @@ async function isFree({ protocol, port }: NodePort): Promise<boolean> {
   }
 }
 
-/** A server that joins must reach the store on the server that it has found. */
+/**
+ * Checks that a joining server can reach the store's ports on the existing server `host`. Returns a message for each
+ * unreachable port.
+ */
 export async function storeReachProblems(host: string): Promise<readonly string[]> {
   const checks = memberPorts.map(async ({ port }) => {
     const problem = await connectProblem(host, port);
@@ -123,7 +138,7 @@ export async function storeReachProblems(host: string): Promise<readonly string[
   return (await Promise.all(checks)).flat();
 }
 
-/** Resolves to why no TCP connection is made within 5 s, or to undefined. */
+/** Tries to open a TCP connection within 5 s. Resolves to the reason for the failure, or to undefined on success. */
 export function connectProblem(host: string, port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = createConnection({ host, port, timeout: connectTimeoutMs });
@@ -136,7 +151,10 @@ export function connectProblem(host: string, port: number): Promise<string | und
   });
 }
 
-/** Call it once the store has added this machine's member, and before that starts: the other members then dial it. */
+/**
+ * Checks that the other store members can reach this machine's peer port, by waiting for one of them to connect. Call
+ * it after this machine's member has been added to the store, but before that member starts.
+ */
 export async function peerReachProblems(address: string, signal: AbortSignal): Promise<readonly string[]> {
   const { storePeers: port } = machinePorts;
   const server = createServer((socket) => socket.destroy()).listen(port, address);

@@ -1,4 +1,4 @@
-/** `flotilla node remove` in a cluster of machines. */
+/** Implements `flotilla node remove` for a cluster of machines. */
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import type { CommandContext } from '@flotilla/cluster';
@@ -9,7 +9,10 @@ import { type StoreAdmin, checkRemoval, listMembers, removeMember } from '../mem
 import { faultTolerance } from '../membership/voters.ts';
 import { serverLabel } from './leave.ts';
 
-/** Removes another machine, from a server. @throws OperatingError `NODE_NOT_FOUND`, `REMOVAL_UNSAFE`, `NOT_READY` */
+/**
+ * Removes another machine from the cluster. Must be run on a server.
+ * @throws OperatingError `NODE_NOT_FOUND`, `REMOVAL_UNSAFE`, `NOT_READY`
+ */
 export function removeMachine(removal: NodeRemoval, context: MachineContext): Promise<void> {
   const record = requireRecord(context.state);
   if (record.nodeName === removal.name) {
@@ -22,7 +25,11 @@ export function removeMachine(removal: NodeRemoval, context: MachineContext): Pr
   );
 }
 
-/** For a user who has only a kubeconfig, and so no access to the store. @throws OperatingError `NOT_A_SERVER` for a server */
+/**
+ * Removes a worker from the cluster using only the API. It is for users who have only a kubeconfig, and therefore no
+ * access to the store.
+ * @throws OperatingError `NOT_A_SERVER` if the node to remove is a server
+ */
 export async function removeWorker(api: ApiClient, removal: NodeRemoval, context: CommandContext): Promise<void> {
   const node = await findNode(api, removal.name, context.signal);
   if (node?.metadata.labels?.[serverLabel] !== undefined) {

@@ -1,4 +1,7 @@
-/** The user's request to `init` or `join`, and the record that follows from it once the machine has been checked. */
+/**
+ * Defines the user's request to `init` or `join`, and builds the machine record from it once the machine has passed its
+ * checks.
+ */
 import { hostname } from 'node:os';
 import type { ClusterSettings, MachineRecord } from '@flotilla/cluster';
 import type { OpenedBackup } from '../backup/backup-file.ts';
@@ -9,7 +12,7 @@ import { chooseAddress, ownAddresses } from '../system/addresses.ts';
 import type { JoinString } from '../trust/join-string.ts';
 import { throwOnProblems } from './preflight.ts';
 
-/** The flags of both commands. Undefined: not given. */
+/** The flags that `init` and `join` have in common. A field is undefined if its flag was not given. */
 export interface MachineFlags {
   /** An address of this machine, or the name of an interface. */
   readonly address?: string | undefined;
@@ -17,7 +20,10 @@ export interface MachineFlags {
   readonly runtime?: MachineRecord['runtime'] | undefined;
   readonly tlsSans?: readonly string[] | undefined;
   readonly externalAddresses?: readonly string[] | undefined;
-  /** An address, or `none`. `join` does not have it. Default: that of the backup, if there is one. */
+  /**
+   * The cluster's virtual IP address, or `none`. `join` does not have this flag. Default: the address in the backup
+   * that is being restored, if any.
+   */
   readonly virtualIp?: string | undefined;
 }
 
@@ -26,16 +32,16 @@ export interface InitRequest extends MachineFlags {
   readonly podCidr?: string | undefined;
   readonly serviceCidr?: string | undefined;
   readonly datastore?: Datastore | undefined;
-  /** For `flotilla restore`. */
+  /** The backup to start the cluster from. Set only by `flotilla restore`. */
   readonly backup?: OpenedBackup | undefined;
-  /** Further steps of a restore. A failure undoes it. */
+  /** Additional steps to run during a restore. If one of them fails, the whole restore is rolled back. */
   readonly restoreSteps?: RestoreSteps | undefined;
 }
 
 export interface RestoreSteps {
   /** Runs when the store and the keys are in place, before any process starts. */
   beforeStart?(): Promise<void>;
-  /** Runs once the API server serves, before the machine's record is complete. */
+  /** Runs once the API server is serving, before the machine's record is marked complete. */
   afterStart(): Promise<void>;
 }
 
@@ -46,7 +52,7 @@ export interface JoinRequest extends MachineFlags {
 
 export type MachineRequest = InitRequest | JoinRequest;
 
-/** kubeadm's Service range, and flannel's pod range. */
+/** The default address ranges: flannel's default pod CIDR and kubeadm's default Service CIDR. */
 const defaultSettings: ClusterSettings = { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' };
 
 export const requestedRole = (request: MachineRequest): MachineRecord['role'] =>
@@ -54,7 +60,10 @@ export const requestedRole = (request: MachineRequest): MachineRecord['role'] =>
 
 export const chooseNodeName = ({ nodeName }: MachineFlags): string => nodeName ?? hostname().toLowerCase();
 
-/** For a machine that joins, they are placeholders until it has read the cluster's. */
+/**
+ * Returns the cluster settings for a new machine record. For a joining machine they are placeholders, until it has read
+ * the cluster's real settings.
+ */
 export function initialClusterSettings(request: MachineRequest): ClusterSettings {
   if (request.type === 'join') return defaultSettings;
   const { podCidr = defaultSettings.podCidr, serviceCidr = defaultSettings.serviceCidr } = request;
@@ -62,14 +71,19 @@ export function initialClusterSettings(request: MachineRequest): ClusterSettings
   return { podCidr, serviceCidr, ...(virtualAddress !== 'none' && { virtualAddress }) };
 }
 
-/** Without the flag, the record keeps the addresses that it has. */
+/**
+ * Applies `--external-address` to a machine record. If the flag was not given, the record keeps its existing addresses.
+ */
 function withExternalAddresses(record: MachineRecord, { externalAddresses }: MachineFlags): MachineRecord {
   if (externalAddresses === undefined) return record;
   const { externalAddresses: _, ...rest } = record;
   return externalAddresses.length === 0 ? rest : { ...rest, externalAddresses };
 }
 
-/** @param peer the address of the server through which the machine joins */
+/**
+ * Chooses the machine's address, and returns a new machine record that is not yet marked complete.
+ * @param peer the address of the server through which the machine joins
+ */
 export async function newRecord(
   request: MachineRequest,
   { clock, report }: MachineContext,
@@ -93,8 +107,9 @@ export async function newRecord(
 }
 
 /**
- * Applies a repeated command to the record. The addresses and the certificate's names may change, and nothing else.
- * @throws OperatingError `PREFLIGHT_FAILED`, `ADDRESS_UNKNOWN`
+ * Applies the flags of a repeated `init` or `join` to the existing machine record. Only the addresses and the
+ * certificate's SANs may change.
+ * @throws OperatingError `PREFLIGHT_FAILED` if a flag would change anything else, or `ADDRESS_UNKNOWN`
  */
 export async function resumedRecord(record: MachineRecord, request: MachineRequest): Promise<MachineRecord> {
   const init = request.type === 'init' ? request : undefined;
@@ -123,7 +138,8 @@ export async function resumedRecord(record: MachineRecord, request: MachineReque
     throwOnProblems([
       `--address ${given} is the cluster's virtual address, which moves between the servers: give this machine's own`,
     ]);
-  // The same command must work after the address that it names has gone.
+  // An `--address` that the machine no longer has is ignored, so that the original command still works after the
+  // address has changed.
   const own = (await ownAddresses())
     .filter(({ address }) => address !== virtualAddress)
     .find((one) => one.address === given || one.interface === given);

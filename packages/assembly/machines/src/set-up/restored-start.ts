@@ -1,4 +1,4 @@
-/** The steps of `flotilla restore` that `init` does not share. */
+/** Contains the steps that are specific to `flotilla restore`, and are not shared with `init`. */
 import { join } from 'node:path';
 import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
@@ -41,7 +41,10 @@ function freeElections({ revision }: OpenedBackup, record: MachineRecord, contex
   });
 }
 
-/** A machine that replaces one of the same name takes its place. That machine's key is revoked. */
+/**
+ * Deletes the restored Node and node identity that have this machine's name, so that this machine can replace the old
+ * one. This revokes the old machine's key.
+ */
 function freeName({ revision }: OpenedBackup, record: MachineRecord, context: MachineContext): Promise<void> {
   const place = nodeIdentityPlace(record.nodeName);
   return withClients(context, record, async ({ api }) => {

@@ -1,4 +1,7 @@
-/** `init` or `join` on a machine that is set up. It starts whatever the cluster's condition, and nothing is undone. */
+/**
+ * Handles `init` or `join` on a machine that is already set up. The machine is started regardless of the cluster's
+ * condition, and nothing is rolled back on failure.
+ */
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { errorMessageOf } from '@flotilla/base';
@@ -28,7 +31,10 @@ type Resuming = MachineContext & { readonly service: MachineService; readonly co
 
 const removedText = 'this server was removed from its cluster: `flotilla leave` cleans it, and it can then join again';
 
-/** A join string adds its servers to those that the machine knows, so that it finds a cluster that has moved. */
+/**
+ * Starts a machine that is already set up. The servers in a join string are added to the machine's list of known
+ * servers, so that it can find a cluster whose addresses have changed.
+ */
 export async function resumeMachine(record: MachineRecord, request: MachineRequest, context: Resuming): Promise<void> {
   const { state, service, report } = context;
   const authority = readFileSync(certificateFiles(state.pki, 'ca').certificate, 'utf8');
@@ -37,7 +43,8 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
   if (request.type === 'join') {
     const isOurs = request.join.caHash === authorityHash(authority);
     throwOnProblems(isOurs ? [] : ['this machine belongs to another cluster: `flotilla leave` that one first']);
-    // A server also looks for the store at these addresses, and no member listens at the virtual one.
+    // A server does not save the virtual address, because it also uses this list to find the store, and no store member
+    // listens on that address.
     const isUsable = (server: string): boolean =>
       record.role === 'worker' || splitHostPort(server).host !== record.settings.virtualAddress;
     rememberApiServers(state.apiServers, request.join.servers.filter(isUsable));
@@ -57,7 +64,10 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
   }
 }
 
-/** Enrolls the node again if the cluster rejects its certificate: it has expired, or a restore has lost its identity. */
+/**
+ * Enrolls the node again if the cluster rejects its certificate, either because the certificate has expired or because
+ * a restore has lost the node's identity.
+ */
 async function renewIdentity(request: MachineRequest, authority: string, context: Resuming): Promise<void> {
   const { state, signal, waits } = context;
   let server = '';

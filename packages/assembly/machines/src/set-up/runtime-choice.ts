@@ -1,4 +1,4 @@
-/** The checks and the advice of `init` and `join` about the container runtime. */
+/** Contains the container runtime checks of `init` and `join`, and their advice on choosing a runtime. */
 import { existsSync } from 'node:fs';
 import type { MachineRecord } from '@flotilla/cluster';
 import { checkContainerd, listContainerdPods } from '@flotilla/runtime';
@@ -7,7 +7,11 @@ import { cniPluginsProblem } from '../requirements.ts';
 const defaultSocket = '/run/containerd/containerd.sock';
 const maxNamedPods = 3;
 
-/** @param isResumed an earlier attempt of the same command may have started pods */
+/**
+ * Returns the problems that prevent the use of the chosen runtime. Only containerd is checked.
+ * @param isResumed true if an earlier attempt of the same command may have started pods, so that existing pods are not
+ *   a problem
+ */
 export async function runtimeProblems(
   runtime: MachineRecord['runtime'],
   { isResumed }: { readonly isResumed: boolean },
@@ -20,7 +24,10 @@ export async function runtimeProblems(
   return problem === undefined ? [] : [`--runtime containerd: ${problem}`];
 }
 
-/** A kubelet stops and removes every pod of its runtime that its own cluster does not know. */
+/**
+ * Returns a problem if containerd already has pods, because a kubelet stops and removes every pod in its runtime that
+ * does not belong to its own cluster.
+ */
 async function foreignPodsProblem(endpoint: string): Promise<string | undefined> {
   const pods = await listContainerdPods(endpoint);
   if (pods.length === 0) return undefined;
@@ -31,7 +38,10 @@ async function foreignPodsProblem(endpoint: string): Promise<string | undefined>
   );
 }
 
-/** The advice for a machine that gets the sandbox by default. Undefined unless `--runtime containerd` would pass the checks. */
+/**
+ * Returns a hint about containerd for a machine that uses the sandbox runtime by default. Returns undefined unless
+ * `--runtime containerd` would pass the checks.
+ */
 export async function suggestContainerd(): Promise<string | undefined> {
   if (!existsSync(defaultSocket)) return undefined;
   const problems = await runtimeProblems(

@@ -1,8 +1,10 @@
 /**
- * `flotilla init` and `flotilla join`: check the machine, write its record, start its supervisor, and wait until it works.
+ * Implements `flotilla init` and `flotilla join`, which check the machine, write its record, start its supervisor, and
+ * wait until the machine works.
  *
- * The record is written before anything else, and marked complete after everything else. So a command that fails or is
- * interrupted knows what to undo, and one that was killed is resumed by the same command or undone by `leave`.
+ * The record is written before any other change, and is marked complete after the last one. A command that fails or is
+ * interrupted can therefore roll back its changes. A command that was killed can be resumed by running it again, or
+ * rolled back with `flotilla leave`.
  */
 import { chmodSync, existsSync, rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
@@ -63,15 +65,15 @@ export interface SetUpOptions extends MachineContext {
 
 export interface SetUpResult {
   readonly record: MachineRecord;
-  /** After `init`: the string with which a worker joins. */
+  /** The join string for workers. Set only after `init`. */
   readonly joinString: string | undefined;
-  /** The lines that say which ports to open, if the machine has a firewall. */
+  /** The lines of text that explain which ports to open, if the machine has an active firewall. */
   readonly firewallAdvice?: readonly string[];
 }
 
 /**
- * Makes this machine part of a cluster, or resumes one that is. The supervisor keeps running afterwards.
- * @throws OperatingError whose message names the cause; the machine is then as it was before
+ * Makes this machine part of a cluster, or resumes it if it is already set up. The supervisor keeps running afterward.
+ * @throws OperatingError if the setup fails, with the cause in its message. All changes to the machine are then undone.
  */
 export async function setUpMachine(request: MachineRequest, options: SetUpOptions): Promise<SetUpResult> {
   const { state, service } = options;
@@ -108,7 +110,8 @@ async function setUp(
     request.type === 'init' ? await initSteps(request, earlier, options) : await joinSteps(request, earlier, options);
   signal.throwIfAborted();
   try {
-    // Its owner has just chosen it, and it holds nothing of ours.
+    // It is safe to tighten the mode of an existing directory here, because the user has just chosen it and it contains
+    // no Flotilla state yet.
     if (!earlier && existsSync(state.root)) chmodSync(state.root, 0o700);
     prepareStateDirectory(state);
     writeMachineRecord(state, steps.record);
@@ -130,7 +133,10 @@ async function setUp(
   await awaitPromotions(options);
 }
 
-/** Stops what an attempt that was killed has left running. */
+/**
+ * Stops the processes that a killed `init` or `join` left running, and returns the record with which to resume the
+ * setup.
+ */
 async function takeOver(known: MachineRecord, request: MachineRequest, options: SetUpOptions): Promise<MachineRecord> {
   const command = known.backupId === undefined ? known.origin : 'restore';
   if (known.origin !== request.type || (request.type === 'init' && known.backupId !== request.backup?.id)) {
@@ -141,7 +147,8 @@ async function takeOver(known: MachineRecord, request: MachineRequest, options: 
   const record = await resumedRecord(known, request);
   options.report(`resuming the ${command} that did not finish`);
   await stopMachine(options);
-  // The processes of a supervisor that was killed are still ending. The checks report a port that stays in use.
+  // The processes of a killed supervisor may still be exiting, so this waits for their ports. If a port stays in use,
+  // the preflight checks report it.
   const ports = [...preflight.requiredMachinePorts(record.role), ...preflight.memberPorts].filter(
     ({ protocol }) => protocol === 'tcp',
   );
@@ -163,7 +170,8 @@ async function checkMachine(
   preflight.throwOnProblems([
     ...(earlier ? [] : [...preflight.directoryProblems(state), ...preflight.nameProblems(chooseNodeName(request))]),
     ...preflight.clockProblems(clock.wallMs()),
-    // The VXLAN device of an earlier attempt may still have its port.
+    // UDP ports are not checked on a resumed attempt, because the earlier attempt's VXLAN device may still hold its
+    // port.
     ...(await preflight.portProblems(ports.filter(({ protocol }) => !earlier || protocol === 'tcp'))),
     ...(await runtimeProblems(runtime, { isResumed: earlier !== undefined })),
   ]);
@@ -173,10 +181,10 @@ async function checkMachine(
   if (advice !== undefined) report(advice);
 }
 
-/** A command that has passed its checks. */
+/** The remaining work of an `init` or `join` whose checks have passed. */
 interface Steps {
   readonly record: MachineRecord;
-  /** Runs once the record is written. Resolves when the supervisor has been started. */
+  /** Starts the machine after its record has been written. Resolves when the supervisor has been started. */
   start(): Promise<void>;
 }
 
@@ -232,7 +240,7 @@ async function complete(options: SetUpOptions): Promise<void> {
   await publishAddresses(record, options);
   const node = { kubeconfig: state.kubeconfigOf(nodeCredentialId), nodeName: record.nodeName, signal, waits };
   if (record.origin === 'join') options.report(await checkPodNetwork(node).catch(blameFirewall(record)));
-  // A restored cluster is kept whatever its objects do to the network.
+  // This check is skipped for a restore, which must not be rolled back just because restored objects block pod traffic.
   if (record.backupId === undefined) await checkPodServices(record, options);
   if (record.role === 'server') {
     const body = { metadata: { labels: { [serverLabel]: '' } } };
@@ -254,13 +262,19 @@ function blameFirewall(record: MachineRecord): (error: unknown) => Promise<never
   };
 }
 
-/** Certificates, the unit's link and the CNI configuration are written unsynced, and `leave` needs them after a power loss too. */
+/**
+ * Flushes the file systems that contain the given paths. The certificates, the systemd unit's symlink and the CNI
+ * configuration are written without fsync, and `flotilla leave` needs them even after a power loss.
+ */
 async function syncFileSystems(...paths: readonly string[]): Promise<void> {
   const { code, stderr } = await runProgram(['sync', '-f', ...paths], { env: toolEnvironment() });
   if (code !== 0) throw new OperatingError('SYNC_FAILED', stderr.trim());
 }
 
-/** The machine is part of the cluster by now, and promotes its member without this command. */
+/**
+ * Waits for any store learners that are due to be promoted, and reports the store's fault tolerance. A timeout is only
+ * reported, because the machine has already joined and promotes its member without this command.
+ */
 async function awaitPromotions(options: SetUpOptions): Promise<void> {
   const { state, report } = options;
   const record = requireRecord(state);
@@ -272,7 +286,7 @@ async function awaitPromotions(options: SetUpOptions): Promise<void> {
       const own = members.find(({ name }) => name === record.nodeName);
       if (own?.isLearner === true) await markCandidate(store, own);
       const due = await learnersDue(store, members);
-      // A promotion in between leaves none due, and `members` stale.
+      // The members are listed again because a concurrent promotion would leave `due` empty and `members` stale.
       const tolerance = faultTolerance(await listMembers(store));
       if (due.length > 0 || tolerance !== faultTolerance(members)) return 'the learners have not been promoted';
       report(tolerance);
@@ -282,7 +296,10 @@ async function awaitPromotions(options: SetUpOptions): Promise<void> {
   await waitUntil(options, whatIsDue, waiting).catch((error: unknown) => report(errorMessageOf(error)));
 }
 
-/** Undefined, with the reason reported, if a resumed cluster does not serve yet. */
+/**
+ * Creates a join string for workers. If that fails, for example because a resumed cluster is not serving yet, reports
+ * the reason and returns undefined.
+ */
 function workerJoinString(record: MachineRecord, options: SetUpOptions): Promise<string | undefined> {
   return withClients(options, record, ({ api }) => createJoinString({ ...options, api, role: 'worker' })).catch(
     (error: unknown) => {

@@ -1,4 +1,7 @@
-/** The API server of a machine, which answers `/flotilla/status` with the checks of a cluster of machines. */
+/**
+ * Defines the API server component of a machine. It serves `/flotilla/status` by running the health checks for a
+ * cluster of machines.
+ */
 import { createApiServer } from '@flotilla/cluster/apiserver';
 import { requireRecord } from '../context.ts';
 

@@ -1,4 +1,7 @@
-/** The checks of a cluster of machines: those of every cluster, and the store's members, certificates, snapshots and backups. */
+/**
+ * Contains the health checks for a cluster of machines: the checks common to all clusters, plus checks of the store
+ * members, certificates, snapshots and backups.
+ */
 import { type Finding, type Node, configMaps, isReady, nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { durationMs, errorCodeOf, errorMessageOf } from '@flotilla/base';
@@ -15,12 +18,16 @@ import { statusReport } from '../trust/objects.ts';
 import { checkVirtualAddress } from './virtual-address.ts';
 
 const dayMs = 86_400_000;
-/** A certificate of one year is renewed with 120 days left. */
+/**
+ * A certificate is reported if it expires within this time. A one-year certificate should have been renewed with 120
+ * days left.
+ */
 const expiryWarningMs = 30 * dayMs;
 
 /**
- * @param getMembers returns the members as they answer now
- * @throws the signal's reason
+ * Runs all health checks for a cluster of machines, and returns the findings.
+ * @param getMembers returns the current status of the store members
+ * @throws the signal's reason if the signal is aborted
  */
 export function checkMachines(
   given: Omit<CheckContext, 'clusterType'>,
@@ -51,7 +58,10 @@ export async function readPublished(api: ApiClient, signal: AbortSignal): Promis
   return (await unlessNotFound(api.resource(configMaps).get(statusReport, { signal })))?.data ?? {};
 }
 
-/** Asks each member, which needs no quorum. Empty on a worker, and with a datastore. Rejects if no member answers. */
+/**
+ * Queries each store member for its status, which works without a quorum. Returns an empty list on a worker, or if the
+ * cluster uses an external etcd. Rejects if no member responds.
+ */
 export async function askMembers(
   record: MachineRecord,
   context: Pick<MachineContext, 'state' | 'clock' | 'signal'>,
@@ -87,7 +97,10 @@ export function memberFindings(members: readonly MemberReport[]): readonly Findi
   return [...(voters.length > 0 && 2 * up <= voters.length ? [quorumLost] : []), ...members.flatMap(ofMember)];
 }
 
-/** Reads a time that a machine has noted on its Node. */
+/**
+ * Returns the timestamp in one of a Node's report annotations, in milliseconds since the epoch, or undefined if it is
+ * missing.
+ */
 export function reportedTimeMs({ metadata }: Node, report: keyof typeof nodeReport): number | undefined {
   return Date.parse(metadata.annotations?.[nodeReport[report]] ?? '') || undefined;
 }

@@ -1,4 +1,4 @@
-/** Completes the remedies of blocked ports with the commands for this machine's firewall. */
+/** Extends the remedies of findings about blocked ports with the exact commands for this machine's firewall. */
 import type { Finding } from '@flotilla/api';
 import { timeoutSignal, unlessAborted } from '@flotilla/base';
 import { dataPlanePorts } from '../requirements.ts';
@@ -6,21 +6,25 @@ import { machinePorts } from '../spec.ts';
 import { type Firewall, type PortRange, activeFirewall, commandsToOpen } from '../system/firewall.ts';
 
 interface Machines {
-  /** The node of this machine. */
+  /** The name of this machine's node. */
   readonly nodeName: string;
   readonly nodes: readonly { readonly name: string; readonly role: string; readonly address: string }[];
 }
 
 const firewallTimeoutMs = 5_000;
 
-/** @param findFirewall is called only if a finding may be due to this machine's firewall */
+/**
+ * Returns the findings, with firewall commands appended to each remedy that requires opening a port on this machine.
+ * @param findFirewall detects the active firewall. It is called only if a finding may be caused by this machine's
+ *   firewall.
+ */
 export async function addFirewallCommands(
   findings: readonly Finding[],
   machines: Machines,
   findFirewall: () => Promise<Firewall | undefined> = activeFirewall,
 ): Promise<readonly Finding[]> {
   if (!findings.some((finding) => neededOpening(finding, machines))) return findings;
-  // The remedies name the ports without the commands too.
+  // A failure to detect the firewall is ignored, because the remedies already name the ports to open.
   const [found] = await Promise.allSettled([unlessAborted(findFirewall(), timeoutSignal(firewallTimeoutMs))]);
   const firewall = found.status === 'fulfilled' ? found.value : undefined;
   return findings.map((finding) => {
@@ -35,7 +39,7 @@ function neededOpening(
   { code, subject }: Finding,
   { nodeName, nodes }: Machines,
 ): { readonly port: PortRange; readonly from: readonly string[] } | undefined {
-  // A node chooses its address, and it ends up in a command.
+  // The addresses are validated because each node reports its own, and they are inserted into a shell command.
   const others = nodes.filter(({ name, address }) => name !== nodeName && /^[\d.]+$/.test(address));
   const opening = (port: PortRange, senders: typeof nodes) =>
     senders.length === 0 ? undefined : { port, from: senders.map(({ address }) => address) };

@@ -1,4 +1,7 @@
-/** Checks that a server holds the cluster's virtual address, and that no other machine answers for it. */
+/**
+ * Checks that a server holds the cluster's virtual address, and that no other machine on the network is using that
+ * address.
+ */
 import { type Finding, type Lease, configMaps, leases } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
@@ -8,12 +11,17 @@ import { flotillaConfig } from '../trust/cluster-info.ts';
 import { httpsCall } from '../trust/https-call.ts';
 import { leaseDurationMs, leaseNotes, virtualAddressLease } from '../virtual-address/lease.ts';
 
-/** The holder's clock may differ from this one by as much as `join` allows. */
+/**
+ * The age at which the virtual address's Lease counts as expired. It includes 30 s for the clock skew between machines
+ * that `join` allows.
+ */
 const staleAfterMs = leaseDurationMs + 30_000;
 
 interface Observation {
   readonly lease: Lease | undefined;
-  /** Why the API does not answer at the address. Undefined if it does, or if this machine can't tell. */
+  /**
+   * Why the API does not respond at the virtual address. Undefined if it responds, or if this machine cannot test it.
+   */
   readonly unreachable: string | undefined;
   readonly nowMs: number;
 }
@@ -52,7 +60,8 @@ export async function checkVirtualAddress({
   const { virtualAddress: address = '' } = settings?.data ?? {};
   if (address === '') return [];
   const lease = await unlessNotFound(api.resource(leases).get(virtualAddressLease, { signal }));
-  // Only a server is sure to have a route to the address. The request carries no secret.
+  // The address is probed only from a server, because other machines may have no route to it. The certificate is not
+  // verified, because the request carries no secrets.
   const url = `https://${address}:${machinePorts.api}/livez`;
   const unreachable = triesKubeletPorts
     ? await httpsCall({ url, authority: undefined, signal }).then(() => undefined, errorMessageOf)

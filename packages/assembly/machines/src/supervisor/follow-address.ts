@@ -1,6 +1,7 @@
 /**
- * Follows the machine to another address when its own is gone for good. A floating address, such as one of keepalived, must never become
- * the machine's own: it will move on to another machine. `addresses.json` remembers what tells the two apart, also across a reboot.
+ * Switches a machine to a new IP address when its old one is permanently gone. A floating address, such as one managed
+ * by keepalived, must never be adopted, because it will move to another machine. `addresses.json` records the history
+ * that distinguishes the two cases, and survives reboots.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
@@ -12,31 +13,40 @@ import { type AssignedAddress, assignedAddresses, successorInterface } from '../
 import { resumedCluster } from './read-spec.ts';
 
 export interface AddressHistory {
-  /** The machine's own address. The history of any other address is void, as after `--address` has changed it. */
+  /**
+   * The machine's own address, to which this history applies. If the machine's address differs, for example after a
+   * change of `--address`, the history is discarded.
+   */
   readonly address: string;
-  /** Absent until the address has been seen. */
+  /** The prefix length of the machine's address. Absent until the address has been observed on an interface. */
   readonly prefixLength?: number;
-  /** The addresses that the machine has had at the same time as its own, the newest last. */
+  /** The other addresses that the machine has had at the same time as its own address, newest last. */
   readonly companions: readonly string[];
-  /** The address before `address`, if the change may have been a mistake. */
+  /**
+   * The machine's previous address. It is kept if the switch to `address` may have been a mistake, so that the machine
+   * can switch back.
+   */
   readonly former?: Pick<AssignedAddress, 'address' | 'prefixLength'>;
 }
 
 interface Situation {
-  /** The machine's addresses, without the virtual address and those of the pod network. */
+  /** The machine's current addresses, excluding the cluster's virtual address and pod network addresses. */
   readonly present: readonly AssignedAddress[];
-  /** The interface on which a successor may appear. */
+  /** The network interface on which a replacement address may appear. */
   readonly link: string | undefined;
   /** How long the machine's own address has been missing. */
   readonly goneForMs: number;
 }
 
 const checkEveryMs = 2_000;
-/** A static address may be a floating one that has just arrived, so the machine first waits this long for its own. */
+/**
+ * How long the machine waits for its old address to return before it adopts a new static address, which might be a
+ * floating address that has just arrived.
+ */
 const staticWaitMs = 15_000;
 const companionsMax = 64;
 
-/** Returns the address that the machine should use now; undefined while it has to wait for one. */
+/** Returns the address that the machine should use now, or undefined if it must keep waiting for one. */
 export function chooseOwnAddress(history: AddressHistory, situation: Situation): AssignedAddress | undefined {
   const { present, link, goneForMs } = situation;
   const { former, companions } = history;
@@ -49,11 +59,12 @@ export function chooseOwnAddress(history: AddressHistory, situation: Situation):
     prefixLength === 32 && history.prefixLength !== 32;
   const leased = fresh.find((one) => one.isDynamic && !looksFloating(one));
   if (leased || goneForMs < staticWaitMs) return leased;
-  // Some clouds lease addresses with a prefix of 32 bits, and a machine that was just upgraded may not know its own prefix.
+  // A leased /32 address is accepted if the old prefix length is unknown, as on a machine that was just upgraded,
+  // because some clouds lease /32 addresses.
   return fresh.find((one) => !looksFloating(one) || (one.isDynamic && history.prefixLength === undefined));
 }
 
-/** Returns the history after the machine has been seen with `own` as its address. */
+/** Returns the address history, updated with the observation that the machine now uses `own` as its address. */
 export function nextHistory(
   history: AddressHistory,
   own: AssignedAddress,
@@ -68,7 +79,10 @@ export function nextHistory(
 }
 
 export interface AddressFollower {
-  /** Waits until the machine has an address, and records it. @returns undefined if the context's signal was aborted first */
+  /**
+   * Waits until the machine has a usable address, and updates the machine record if the address has changed.
+   * @returns the machine record, or undefined if the context's signal was aborted first
+   */
   awaitAddress(): Promise<MachineRecord | undefined>;
   /** Resolves when the machine should use another address, or when the signal is aborted. */
   untilChanged(record: MachineRecord, signal: AbortSignal): Promise<void>;
@@ -78,7 +92,7 @@ export function createAddressFollower(context: MachineContext): AddressFollower 
   const { state, clock, report } = context;
   let history = readHistory(state);
   let goneForMs = 0;
-  /** The last thing that the user was told while the address was missing. */
+  /** The last message that was reported while the address was missing. It is kept to avoid repeating the message. */
   let told: string | undefined;
 
   const remember = (own: AssignedAddress, present: readonly AssignedAddress[]): void => {
@@ -88,7 +102,7 @@ export function createAddressFollower(context: MachineContext): AddressFollower 
     try {
       replaceFile(state.addresses, `${JSON.stringify(next)}\n`, { flush: true });
     } catch (error) {
-      // A full disk must not stop the machine.
+      // The error is only reported, because a full disk must not stop the machine.
       report(`failed to write ${state.addresses}: ${errorMessageOf(error)}`);
     }
   };
@@ -125,7 +139,7 @@ export function createAddressFollower(context: MachineContext): AddressFollower 
     },
     async untilChanged(record, signal) {
       for (let settled: string | undefined; !signal.aborted; await sleep(clock, checkEveryMs, signal)) {
-        // This check starts no process.
+        // This cheap comparison comes first because it spawns no child process, unlike the full check in `look`.
         const now = summarizeAddresses(record);
         if (now === settled) continue;
         const { own } = await look(record);
@@ -155,7 +169,10 @@ function describeWait(record: MachineRecord, present: readonly AssignedAddress[]
   return `${waiting}. ${first.address} may be a floating address: if it is this machine's own, run \`flotilla ${record.origin}\` again with --address ${first.address}`;
 }
 
-/** A file that is missing or damaged costs only what it remembered. */
+/**
+ * Reads the address history. Returns undefined if the file is missing or corrupt, because the machine can run without
+ * the history.
+ */
 function readHistory({ addresses: file }: StateDirectory): AddressHistory | undefined {
   try {
     const content: unknown = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined;

@@ -1,4 +1,7 @@
-/** A daemon that runs several planned components in its process: the control plane or the agent of a machine. */
+/**
+ * Defines a daemon that runs several planned components in one process. It is used for a machine's control plane and
+ * for its agent.
+ */
 import { OperatingError, type OptionTable, markHandled, systemRandomness } from '@flotilla/base';
 import {
   type ComponentPlan,
@@ -15,12 +18,15 @@ const table = {
   plans: { kind: 'string', default: '[]', help: 'The plans of the components, as JSON' },
 } as const satisfies OptionTable;
 
-/** It is ready when all its daemons are, and exits when any component fails, so that the supervisor restarts it. */
+/**
+ * Returns the daemon for a process group. The daemon is ready when all daemons in the group are ready. It exits when
+ * any component fails, so that the supervisor restarts it.
+ */
 export function processGroup(name: string): Daemon<typeof table> {
   return {
     flags: table,
     start(flags, { env, clock, logger, setDemand }) {
-      // The supervisor has written them.
+      // The plans are not validated, because the supervisor generated them.
       const plans = JSON.parse(flags.plans) as readonly ComponentPlan[];
       let shared: Shared = {};
       let onFailure: LaunchContext['onFailure'];
@@ -38,7 +44,8 @@ export function processGroup(name: string): Daemon<typeof table> {
       const manager = createPlanManager({
         clock,
         launch(plan) {
-          // The start of a job or an add-on may depend on what users have stored, such as a webhook. That must not stop the daemons.
+          // Jobs and add-ons retry a failed start, because it may depend on objects that users have created, such as a
+          // webhook. Such a failure must not stop the daemons.
           const retriesStart = !plan.isDaemon || plan.addon !== undefined;
           return launch(plan, { ...context, shared, retriesStart, onEvent: () => undefined, onFailure });
         },

@@ -16,7 +16,10 @@ import { type MachineSpec, machinePorts, machineSpec, nodeCredentialId } from '.
 import { ownAddresses } from '../system/addresses.ts';
 import { generationNames, ownGeneration } from '../trust/generation.ts';
 
-/** Mirrors and credentials of registries, as k3s has them in /etc/rancher/k3s/registries.yaml. */
+/**
+ * The file that configures image registry mirrors and credentials, in the format of k3s's
+ * /etc/rancher/k3s/registries.yaml.
+ */
 const registriesFile = '/etc/flotilla/registries.yaml';
 
 export async function readMachineSpec(state: StateDirectory, record: MachineRecord): Promise<MachineSpec> {
@@ -38,18 +41,24 @@ export function ownMember({ nodeName, address }: Pick<MachineRecord, 'nodeName' 
   return { name: nodeName, peerUrl: `https://${address}:${machinePorts.storePeers}` };
 }
 
-/** The `--initial-cluster` of a member that has data. Its data says who the others are; without any it refuses to start. */
+/**
+ * Returns the `--initial-cluster` value for a store member that already has data. The value lists only the member
+ * itself, because the data contains the other members. Without data, the member refuses to start.
+ */
 export function resumedCluster(record: Pick<MachineRecord, 'nodeName' | 'address'>): string {
   const { name, peerUrl } = ownMember(record);
   return `${name}=${peerUrl}`;
 }
 
-/** True once the member has learned that it was removed from the store. */
+/** Returns true once this machine's store member has recorded that it was removed from the store. */
 export function isMemberRemoved(state: StateDirectory, { nodeName }: MachineRecord): boolean {
   return existsSync(join(state.brain(nodeName), 'removed'));
 }
 
-/** False as long as no agent has started, and so nothing has changed the machine's network or run a pod. */
+/**
+ * Returns true if the machine's agent has ever started. If it has not, nothing has changed the machine's network or run
+ * a pod.
+ */
 export function hasNodeRun(state: StateDirectory): boolean {
   return existsSync(state.kubeconfigOf(nodeCredentialId));
 }

@@ -1,4 +1,7 @@
-/** Waits for a machine's processes and its node, through `running.json` and the API: the supervisor may be another process. */
+/**
+ * Waits until a machine's processes and its node are ready. It polls `running.json` and the API, because the supervisor
+ * may run in another process.
+ */
 import { readFileSync } from 'node:fs';
 import { OperatingError, isRecord } from '@flotilla/base';
 import { type MachineRecord, type RunningProcess, readRunning, waitUntil } from '@flotilla/cluster';
@@ -10,12 +13,14 @@ import { processTitle } from './supervisor.ts';
 
 type Waiting = MachineContext & { readonly service: Pick<MachineService, 'problem'> };
 
-/** A process that has exited this often has a problem that waiting won't fix. */
+/** The number of restarts after which a process is considered to have failed, so that waiting for it is pointless. */
 const maxExits = 3;
 
 /**
- * @param isAwaited Default: all processes.
- * @throws OperatingError `NOT_READY`, `COMPONENT_FAILED`, with what the process last said
+ * Waits until the machine's processes are ready.
+ * @param isAwaited selects the processes to wait for. Default: all processes.
+ * @throws OperatingError `NOT_READY` on a timeout, or `COMPONENT_FAILED` if a process keeps crashing. The message
+ *   includes the process's last error.
  */
 export async function awaitProcesses(
   context: Waiting,
@@ -41,7 +46,10 @@ export async function awaitProcesses(
   if (failure !== undefined) throw new OperatingError('COMPONENT_FAILED', failure);
 }
 
-/** The logs are removed with a failed set-up, so the message must carry their gist. */
+/**
+ * Returns the last warning or error in a process's log, formatted to be appended to an error message. The message needs
+ * it because the logs are deleted when a failed setup is rolled back.
+ */
 function lastWarning({ state }: MachineContext, { name, component }: RunningProcess): string {
   const busiest = { agent: requireRecord(state).nodeName, 'control-plane': 'apiserver' }[component] ?? name;
   const lines = [busiest, name].flatMap((one) =>

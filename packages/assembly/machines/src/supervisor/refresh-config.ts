@@ -1,4 +1,7 @@
-/** Takes over `/etc/flotilla/config.yaml` when the supervisor starts. A file that is rejected leaves the previous config in effect. */
+/**
+ * Validates and applies `/etc/flotilla/config.yaml` when the supervisor starts. If the file is rejected, the previous
+ * config stays in effect.
+ */
 import { lstatSync } from 'node:fs';
 import { errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
@@ -7,7 +10,10 @@ import { acceptConfig, removeUnusedCopies } from '../config/accepted-config.ts';
 import { machineConfigFile, unusedFolderWarnings } from '../config/machine-config.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 
-/** Reports each problem and warning of the file. @returns the first problem, if the file was rejected */
+/**
+ * Applies the config file if it is valid, and reports each of its problems and warnings.
+ * @returns the first problem if the file was rejected, and undefined otherwise
+ */
 export async function refreshConfig(context: MachineContext): Promise<string | undefined> {
   const { state, report, signal } = context;
   for (const warning of unusedFolderWarnings(requireRecord(state).role)) report(`warning: ${warning}`);
@@ -21,7 +27,10 @@ export async function refreshConfig(context: MachineContext): Promise<string | u
   return others.length > 0 ? `${first}, and ${others.length} more` : first;
 }
 
-/** @returns the problems of the file */
+/**
+ * Validates the config file in a child process, and saves it as the accepted config if it is valid.
+ * @returns the file's problems, or an empty list if it was accepted
+ */
 async function acceptFile({ state, env, signal, report }: MachineContext): Promise<readonly string[]> {
   if (!lstatSync(machineConfigFile, { throwIfNoEntry: false })) {
     if (acceptConfig(state, undefined))

@@ -1,4 +1,4 @@
-/** The two ways to keep a machine's supervisor running: in this process, or as a systemd unit. */
+/** Implements the two ways to run a machine's supervisor: in the foreground in this process, or as a systemd unit. */
 import { existsSync } from 'node:fs';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
@@ -19,19 +19,21 @@ import { stopNodePods } from './stop-node-pods.ts';
 import { refuseIfRunning, runMachine } from './supervisor.ts';
 
 export interface MachineService {
-  /** Problems that would keep it from starting, a sentence each. */
+  /** Returns the problems that would prevent the service from starting, one sentence per problem. */
   problems(): readonly string[];
   /** Starts the supervisor from the machine's record, and returns without waiting for its processes. */
-  start(options?: { /** Whether a unit that runs is restarted. */ readonly restart: boolean }): Promise<void>;
-  /** Says why the supervisor has ended, if it has. */
+  start(options?: {
+    /** If true, a systemd unit that is already running is restarted. */ readonly restart: boolean;
+  }): Promise<void>;
+  /** Returns why the supervisor has exited, or undefined if it has not failed. */
   problem(): Promise<string | undefined>;
-  /** Stops the supervisor for good. Pods keep running. */
+  /** Stops the supervisor permanently. Pods keep running. */
   remove(): Promise<void>;
-  /** Settles when this process has nothing left to supervise: at once for a unit. */
+  /** Settles when the supervisor in this process has exited. For a systemd unit, it resolves immediately. */
   ended(): Promise<void>;
 }
 
-/** The supervisor runs until the context's signal is aborted. */
+/** Returns a service that runs the supervisor in this process, until the context's signal is aborted. */
 export function foregroundService(context: MachineContext): MachineService {
   const removing = new AbortController();
   let running = Promise.resolve();
@@ -81,12 +83,18 @@ export function systemdService(context: MachineContext): MachineService {
   };
 }
 
-/** Stops the machine's pods gracefully. @throws OperatingError `NOT_A_MACHINE`, and what `stopNodePods` throws */
+/**
+ * Stops the machine's pods gracefully.
+ * @throws OperatingError `NOT_A_MACHINE` if the machine is not set up, and the errors of `stopNodePods`
+ */
 export async function stopMachinePods(state: StateDirectory, wait: PodWait): Promise<void> {
   await stopNodePods(state, requireRecord(state).nodeName, wait);
 }
 
-/** Stops the supervisor of a state directory, however it was started, and removes its units. */
+/**
+ * Stops the supervisor of a state directory, whether it runs under systemd or in the foreground, and removes its
+ * systemd units.
+ */
 export async function stopMachine({
   state,
   clock,
@@ -103,6 +111,6 @@ export async function stopMachine({
   }
   const stillRuns = () =>
     Promise.resolve(processIdentity(pid) === identity ? `the supervisor (process ${pid}) has not stopped` : undefined);
-  // Neither an interrupt nor `--timeout` ends this wait: what follows needs the supervisor gone.
+  // This wait ignores interrupts and `--timeout`, because the following steps require that the supervisor has exited.
   await waitUntil(withoutInterruption({ clock, waits }), stillRuns, { pids: () => [pid] });
 }

@@ -1,20 +1,27 @@
-/** `flotilla stop-pods`: gives the pods of a machine their preStop hooks and grace periods, before it shuts down or leaves. */
+/**
+ * Implements `flotilla stop-pods`, which stops a machine's pods with their preStop hooks and grace periods before the
+ * machine shuts down or leaves its cluster.
+ */
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { OperatingError, errorCodeOf, createLogger, endAll, sleep } from '@flotilla/base';
 import { type PodWait, type StateDirectory, machineRunDirectory, openPodShutdown } from '@flotilla/cluster';
 import { reopenRuntime, serveShutdown } from '@flotilla/cluster/kubelet';
 import { createKeptPodStopper } from '@flotilla/kubelet';
 
-/** A kubelet that is starting or exiting holds the runtime for a moment without answering. */
+/**
+ * The retry policy for when the runtime's data directory is in use. A kubelet that is starting or exiting holds it
+ * briefly without answering requests.
+ */
 const busyRetry = { attempts: 30, delayMs: 1_000 };
 
 /**
- * Stops the machine's pods, whether or not Flotilla runs. The node reports NotReady, and starts no pod until Flotilla starts again.
- * @throws OperatingError `PODS_NOT_STOPPED`, and what the runtime throws
+ * Stops the machine's pods, whether or not Flotilla is running. The node reports NotReady, and starts no pods until
+ * Flotilla is restarted.
+ * @throws OperatingError `PODS_NOT_STOPPED` if the stop is not confirmed, and the runtime's errors
  */
 export async function stopNodePods(state: StateDirectory, nodeName: string, wait: PodWait): Promise<void> {
   const directory = state.node(nodeName);
-  // No pod has run since the machine booted.
+  // The run directory is cleared at boot. If it is missing, no pod has run since then, so there is nothing to stop.
   if (!existsSync(machineRunDirectory)) return;
   for (let attempt = 1; !(await requestShutdown(directory, wait)); attempt++) {
     try {
@@ -27,8 +34,8 @@ export async function stopNodePods(state: StateDirectory, nodeName: string, wait
 }
 
 /**
- * Returns false if no kubelet listens.
- * @throws OperatingError `PODS_NOT_STOPPED`
+ * Asks the kubelet to stop its pods, and waits until they have stopped. Returns false if no kubelet is listening.
+ * @throws OperatingError `PODS_NOT_STOPPED` if the kubelet does not confirm the stop
  */
 async function requestShutdown(directory: string, wait: PodWait): Promise<boolean> {
   const shutdown = await openPodShutdown([directory], wait);
@@ -37,7 +44,7 @@ async function requestShutdown(directory: string, wait: PodWait): Promise<boolea
   throw new OperatingError('PODS_NOT_STOPPED', 'the kubelet has not confirmed that its pods have stopped; try again');
 }
 
-/** Stands in for the kubelet, with the runtime options and the pod specs that it has recorded. */
+/** Stops the pods while no kubelet is running, using the runtime options and pod specs that the kubelet saved. */
 async function stopWithoutKubelet(state: StateDirectory, directory: string, wait: PodWait): Promise<void> {
   const { clock } = wait;
   const fd = openSync(state.log('stop-pods'), 'a', 0o600);

@@ -1,6 +1,7 @@
 /**
- * Runs a machine from its record: the process that systemd or `--foreground` keeps. It starts the machine's processes,
- * restarts them for ever, and starts over when the machine's address changes. It holds no client and no cache.
+ * Implements the machine supervisor, which is the long-running process under systemd or `--foreground`. It starts the
+ * machine's processes from the machine record, restarts them indefinitely, and starts over when the machine's address
+ * changes. It has no API client and no cache.
  */
 import { closeSync, openSync } from 'node:fs';
 import { type Logger, OperatingError, createLogger, endAll, errorMessageOf, systemRandomness } from '@flotilla/base';
@@ -31,14 +32,20 @@ import { refreshConfig } from './refresh-config.ts';
 
 export type { MachineContext };
 
-/** @throws OperatingError `ALREADY_UP` */
+/**
+ * Throws if a supervisor is already running for this state directory.
+ * @throws OperatingError `ALREADY_UP` in that case
+ */
 export function refuseIfRunning(state: StateDirectory): void {
   const pid = readRunning(state.running)?.pid;
   if (pid !== undefined)
     throw new OperatingError('ALREADY_UP', `Flotilla already runs on ${state.root} (process ${pid})`);
 }
 
-/** Runs until the signal is aborted. Pods keep running. @throws OperatingError for a problem that a restart won't fix */
+/**
+ * Runs the machine's processes until the signal is aborted. Pods keep running afterward.
+ * @throws OperatingError for a problem that a restart would not fix
+ */
 export async function runMachine(context: MachineContext): Promise<void> {
   const { state, signal } = context;
   const firstRecord = requireRecord(state);
@@ -48,10 +55,12 @@ export async function runMachine(context: MachineContext): Promise<void> {
   noteForwarding();
   const fd = openSync(state.log('supervisor'), 'a', 0o600);
   const logger = createLogger({ component: 'supervisor', level: 'info', fd });
-  // All of the machine's processes inherit the score. The runtime gives each container that of its QoS class.
+  // All of the machine's processes inherit this OOM score. Containers do not, because the runtime sets their score from
+  // the pod's QoS class.
   const reason = setOwnOomScore(daemonOomScore);
   if (reason !== undefined) logger.warn('Flotilla is not shielded from the OOM killer', { reason });
-  // The node must start even if this fails, for example on a full disk.
+  // A failure to start the shutdown unit, for example on a full disk, is only reported, because the node must start
+  // anyway.
   await startShutdownUnit(state, firstRecord).catch((error: unknown) =>
     context.report(`a reboot may kill the pods without their grace periods: ${errorMessageOf(error)}`),
   );
@@ -84,13 +93,14 @@ async function runAtAddress(record: MachineRecord, context: SupervisorContext): 
     try {
       writeRunning(state.running, { ...running, ready, processes });
     } catch (error) {
-      // A full disk must not stop the machine.
+      // The error is only logged, because a full disk must not stop the machine.
       logger.warn('failed to write running.json', { reason: errorMessageOf(error) });
     }
   };
   const retire = (): void => {
     report('this server was removed from the store, and runs nothing more; `flotilla leave` cleans it');
-    // After the event: the process that has ended is about to be restarted.
+    // The change is deferred until the current event has been handled, because the process that exited is about to be
+    // restarted.
     queueMicrotask(() => assembly.apply({ ...spec, machines: [] }));
   };
   const onEvent = (event: ProcessEvent): void => {
@@ -128,7 +138,10 @@ async function runAtAddress(record: MachineRecord, context: SupervisorContext): 
   }
 }
 
-/** A member's process has the name of its node. */
+/**
+ * Returns a readable name for a process, for use in messages. The process that is named after the node is the store
+ * member.
+ */
 export function processTitle({ nodeName }: MachineRecord, name: string): string {
   return name === nodeName ? "the store's member" : `the ${name.replace('-', ' ')}`;
 }

@@ -1,4 +1,4 @@
-/** A machine's IPv4 addresses and routes, and the choice of the address at which the other machines reach it. */
+/** Reads a machine's IPv4 addresses and routes, and chooses the address at which other machines reach it. */
 import { OperatingError, ipv4Number, parseIpv4Range } from '@flotilla/base';
 import { type ClusterSettings, type IpRoute, type MachineRecord, cidrsOverlap, queryIp } from '@flotilla/cluster';
 
@@ -6,20 +6,20 @@ export type OwnAddress = Pick<MachineRecord, 'address' | 'interface'>;
 
 export interface AssignedAddress extends OwnAddress {
   readonly prefixLength: number;
-  /** True if it has a lifetime, as an address from DHCP does. */
+  /** True if the address has a limited lifetime, as a DHCP lease does. */
   readonly isDynamic: boolean;
-  /** True on a link with broadcasts and ARP, such as Ethernet. WireGuard has neither. */
+  /** True if the address is on a link with broadcast and ARP, such as Ethernet. WireGuard has neither. */
   readonly hasArp: boolean;
 }
 
-/** An entry of `ip -json address`. */
+/** One interface in the output of `ip -json address`. */
 interface Link {
   readonly ifname?: string;
   readonly flags?: readonly string[];
   readonly addr_info?: readonly { readonly local?: string; readonly prefixlen?: number; readonly dynamic?: boolean }[];
 }
 
-/** The global addresses, also those of an interface whose cable is out. */
+/** Returns the machine's addresses with global scope, including those on interfaces whose cable is unplugged. */
 export async function assignedAddresses(): Promise<readonly AssignedAddress[]> {
   const links = await queryIp<Link>('address', 'show', 'scope', 'global');
   const hasArp = (flags: readonly string[]): boolean => flags.includes('BROADCAST') && !flags.includes('NOARP');
@@ -37,14 +37,18 @@ export async function ownAddresses(): Promise<readonly OwnAddress[]> {
 interface AddressChoice {
   /** The value of `--address`: an address, or the name of an interface. */
   readonly given: string | undefined;
-  /** The address of a server. Default: the default route decides. */
+  /**
+   * The address of the server that this machine joins. The route to it determines the machine's own address. Default:
+   * the default route is used.
+   */
   readonly peer: string | undefined;
 }
 
 /**
- * Without `--address`, a machine that joins takes the address from which it reaches the cluster.
- * @returns the address, and the reason for the choice
- * @throws OperatingError `ADDRESS_UNKNOWN`
+ * Chooses the machine's own address. Without `--address`, a joining machine uses the source address of its route to the
+ * cluster.
+ * @returns the address, and the reason why it was chosen
+ * @throws OperatingError `ADDRESS_UNKNOWN` if `--address` is not on this machine, or no address can be chosen
  */
 export async function chooseAddress({ given, peer }: AddressChoice): Promise<OwnAddress & { readonly why: string }> {
   const all = await ownAddresses();
@@ -72,13 +76,20 @@ async function sourceAddress(all: readonly OwnAddress[], peer?: string): Promise
   return all.find((own) => own.address === route?.prefsrc) ?? all.find((own) => own.interface === route?.dev);
 }
 
-/** The interface on which a machine looks for a new address. It must not wander off to another network while its own interface is there. */
+/**
+ * Returns the interface on which the machine looks for a replacement address. This is the recorded interface as long as
+ * it exists, so that the machine does not switch to another network. Otherwise it is the interface of the default
+ * route.
+ */
 export async function successorInterface(recorded: string): Promise<string | undefined> {
   if ((await queryIp<Link>('link', 'show', 'dev', recorded)).length > 0) return recorded;
   return (await sourceAddress(await ownAddresses()))?.interface;
 }
 
-/** Returns a sentence for each range of the cluster that would hide a network of this machine. */
+/**
+ * Returns a message for each of the cluster's CIDR ranges that overlaps one of this machine's networks, and would make
+ * that network unreachable.
+ */
 export async function overlappingRanges({ podCidr, serviceCidr }: ClusterSettings): Promise<readonly string[]> {
   const routes = await queryIp<IpRoute>('route', 'show');
   const addresses = (await ownAddresses()).map((own): IpRoute => ({ dst: own.address, dev: own.interface }));
@@ -91,7 +102,8 @@ export async function overlappingRanges({ podCidr, serviceCidr }: ClusterSetting
 
 function hides(cidr: string, { dst, gateway }: IpRoute): boolean {
   const route = ipv4Number(dst) === undefined ? dst : `${dst}/32`;
-  // A wider route through a gateway, such as a VPN's 10.0.0.0/8, says nothing about these addresses.
+  // A broader route through a gateway, such as a VPN's 10.0.0.0/8, is ignored, because it does not show that these
+  // addresses are in use.
   const isCatchAll = gateway !== undefined && (parseIpv4Range(route)?.size ?? 0) > (parseIpv4Range(cidr)?.size ?? 0);
   return !isCatchAll && cidrsOverlap(cidr, route);
 }

@@ -1,4 +1,7 @@
-/** Finds the machine's firewall, and words the commands that open ports in it. Flotilla itself opens no port to the outside. */
+/**
+ * Detects the machine's firewall, and builds the commands that open ports in it. Flotilla itself never opens a port to
+ * the outside.
+ */
 import { runProgram } from '@flotilla/base/child-process';
 import { isInstalled, toolEnvironment } from '@flotilla/linux';
 
@@ -11,7 +14,7 @@ export interface PortRange {
   readonly endPort?: number;
 }
 
-/** Returns the firewall that filters this machine's traffic now, if it is one that Flotilla knows. Needs root. */
+/** Returns the firewall that is active on this machine, if it is ufw or firewalld. Requires root. */
 export async function activeFirewall(): Promise<Firewall | undefined> {
   const outputOf = async (program: string, argument: string): Promise<string> =>
     isInstalled(program) ? (await runProgram([program, argument], { env: toolEnvironment() })).stdout : '';
@@ -20,8 +23,8 @@ export async function activeFirewall(): Promise<Firewall | undefined> {
 }
 
 /**
- * Returns the shell lines that open ports at once, and after a reboot too.
- * @param from the IPv4 addresses or CIDRs that may connect. Default: anyone
+ * Returns the shell commands that open the given ports, both immediately and after a reboot.
+ * @param from the IPv4 addresses or CIDRs that may connect. Default: any source
  */
 export function commandsToOpen(firewall: Firewall, ports: readonly PortRange[], from?: readonly string[]): string[] {
   return firewall === 'ufw' ? ufwCommands(ports, from ?? ['any']) : firewalldCommands(ports, from);

@@ -1,15 +1,24 @@
-/** The pod network turns on IP forwarding. A machine that was no router before must not stay one after `leave`. */
+/**
+ * Records and restores the machine's IP forwarding setting. The pod network enables forwarding, but a machine that was
+ * not a router before must not remain one after `flotilla leave`.
+ */
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readJson, writeJson } from '@flotilla/linux';
 
-/** A reboot removes this file, and resets the sysctls too. */
+/**
+ * The file that records the settings from before Flotilla enabled forwarding. It is in /run because a reboot resets the
+ * sysctls too.
+ */
 const noteFile = '/run/flotilla-forwarding.json';
 const sysctls = '/proc/sys/net/ipv4';
 
 interface BeforeForwarding {
   readonly links: readonly string[];
-  /** The kernel overwrites this sysctl whenever forwarding changes. */
+  /**
+   * The earlier value of `accept_redirects`. It is saved because the kernel overwrites this sysctl whenever forwarding
+   * is switched on or off.
+   */
   readonly acceptsRedirects: boolean;
 }
 
@@ -18,7 +27,10 @@ const isNote = (value: unknown): value is BeforeForwarding =>
 const isOn = (name: string): boolean => readFileSync(join(sysctls, name), 'utf8').trim() !== '0';
 const listLinks = (): readonly string[] => readdirSync(join(sysctls, 'conf'));
 
-/** Call it before the node starts. */
+/**
+ * Records the current network settings if IP forwarding is off, so that `restoreForwarding` can undo the change. Call
+ * it before the node starts.
+ */
 export function noteForwarding(): void {
   if (isOn('ip_forward') || existsSync(noteFile)) return;
   const before: BeforeForwarding = { links: listLinks(), acceptsRedirects: isOn('conf/all/accept_redirects') };
@@ -26,20 +38,23 @@ export function noteForwarding(): void {
 }
 
 /**
- * Turns forwarding off if Flotilla has turned it on, unless something else may need it by now. Call it after the pods' links are gone.
- * @returns a sentence for the user if forwarding stays on for that reason
+ * Disables IP forwarding if Flotilla enabled it, unless other software may now depend on it. Call it after the pods'
+ * network interfaces have been removed.
+ * @returns a message for the user if forwarding stays enabled because of new network interfaces
  */
 export function restoreForwarding(): string | undefined {
   const before = readJson(noteFile, isNote);
   if (!before) return undefined;
-  // Docker or a VPN finds forwarding on, and relies on it without a trace. Pods' links may still be disappearing.
+  // A new interface may belong to Docker or a VPN, which found forwarding enabled and silently relies on it. Pod
+  // interfaces are ignored, because they may still be in the process of being removed.
   const newLinks = listLinks().filter(
     (link) => !before.links.includes(link) && !/^(pod[0-9a-f]{8}|veth.*)$/.test(link),
   );
   const staysOn = newLinks.length > 0 || isForwardingConfigured();
   if (!staysOn && isOn('ip_forward')) {
     writeFileSync(join(sysctls, 'ip_forward'), '0');
-    // A firewall that was enabled meanwhile has turned off the default too.
+    // The default is checked too, because a firewall that was enabled in the meantime disables redirects there, and
+    // that must not be undone.
     const acceptsRedirects = before.acceptsRedirects && isOn('conf/default/accept_redirects');
     writeFileSync(join(sysctls, 'conf/all/accept_redirects'), acceptsRedirects ? '1' : '0');
   }

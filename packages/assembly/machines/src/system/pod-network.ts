@@ -1,4 +1,4 @@
-/** The pod network of a machine, as `join` and `leave` see it: a check that it works, and its removal. */
+/** Checks a machine's pod network for `flotilla join`, and removes it for `flotilla leave`. */
 import { rmSync } from 'node:fs';
 import { type Node, internalAddressOf, isReady, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
@@ -14,14 +14,19 @@ export interface PodNetworkCheck extends Omit<WaitContext, 'clock'> {
   readonly nodeName: string;
 }
 
-/** Long enough for the other nodes to add their routes, and for one that has just died to become NotReady. */
+/**
+ * How long the pod network check may keep failing. It is long enough for the other nodes to add their routes, and for a
+ * node that has just died to become NotReady.
+ */
 const stallMs = 20_000;
 
 /**
- * Sends a packet from this node's probe namespace to that of every other Ready node, and awaits the answer. Both are wired like pods,
- * and need no image. Call it when the node is Ready.
- * @returns a line for the user
- * @throws OperatingError `POD_NETWORK_BLOCKED`, which names the nodes and the port
+ * Checks the pod network by sending a packet from this node's probe namespace to the probe namespace of every other
+ * Ready node, and waiting for the reply. Probe namespaces are connected like pods, but need no image. Call it once the
+ * node is Ready.
+ * @returns a status line for the user
+ * @throws OperatingError `POD_NETWORK_BLOCKED` if a node does not reply. The message names the nodes and the port to
+ *   open.
  */
 export async function checkPodNetwork({ kubeconfig, nodeName, ...waiting }: PodNetworkCheck): Promise<string> {
   const foreign = cniConfigFile(cniDirectory);
@@ -31,7 +36,7 @@ export async function checkPodNetwork({ kubeconfig, nodeName, ...waiting }: PodN
   const context = { ...waiting, clock: systemClock };
   let peers: readonly Node[] = [];
   const whoIsSilent = async ({ measure }: Round): Promise<string | undefined> => {
-    // A slow cluster must not make the port look blocked.
+    // The time of this call is measured to extend the wait, so that a slow cluster is not mistaken for a blocked port.
     const all = await measure(listNodes(client, context));
     peers = all.filter((node) => node.metadata.name !== nodeName && isReadyHost(node));
     const silent = await silentAmong(peers, sockets.dial);
@@ -48,7 +53,10 @@ export async function checkPodNetwork({ kubeconfig, nodeName, ...waiting }: PodN
   }
 }
 
-/** The API load balancer may be changing its server, and a server that has just started may not be ready. */
+/**
+ * Lists the Nodes, and retries on errors, because the API load balancer may be switching servers, or a new server may
+ * not be ready yet.
+ */
 async function listNodes(client: ApiClient, context: WaitContext): Promise<readonly Node[]> {
   let items: readonly Node[] = [];
   await waitUntil(
@@ -58,7 +66,10 @@ async function listNodes(client: ApiClient, context: WaitContext): Promise<reado
   return items;
 }
 
-/** A node that kubeadm joined has Kubernetes' kubelet, and no probe namespace. */
+/**
+ * Returns true for a Ready node that runs Flotilla's kubelet. Nodes that joined with kubeadm are excluded, because they
+ * have no probe namespace.
+ */
 function isReadyHost(node: Node): boolean {
   return isReady(node) && node.status?.nodeInfo?.kubeletVersion.includes('+flotilla') === true;
 }
@@ -75,7 +86,10 @@ function blocked(nodeName: string, silent: readonly Node[]): string {
   return `pods on ${nodeName} do not reach pods on ${names}: open UDP port ${dataPlanePorts.vxlan} (VXLAN) between the machines, in both directions`;
 }
 
-/** Removes all that the node added to the machine's network. Call it after the agent and the pods have ended. Idempotent. */
+/**
+ * Removes everything that the node added to the machine's network. Call it after the agent and the pods have exited.
+ * Idempotent.
+ */
 export async function cleanNodeNetwork(): Promise<void> {
   await removeMachineNetwork(cniDirectory);
   for (const file of [nodeVolumesPath, policiesLoadedFile]) rmSync(file, { force: true });

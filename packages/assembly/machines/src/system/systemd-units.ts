@@ -1,7 +1,8 @@
 /**
- * The two systemd units of a machine. `flotilla.service` runs the supervisor, and can be restarted without touching a pod.
- * `flotilla-shutdown.service` runs nothing until systemd stops it at a reboot or a power-off, and then stops the pods.
- * docs/decisions/stopped-pods-start-again.md says why it is not an inhibitor lock.
+ * Installs and removes the two systemd units of a machine. `flotilla.service` runs the supervisor, and can be restarted
+ * without affecting any pod. `flotilla-shutdown.service` does nothing until systemd stops it at a reboot or power-off,
+ * and then stops the pods gracefully. docs/decisions/stopped-pods-start-again.md explains why an inhibitor lock is not
+ * used instead.
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, rmdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -13,18 +14,21 @@ export const unitFile = `/etc/systemd/system/${unitName}`;
 
 const shutdownUnitName = 'flotilla-shutdown.service';
 const shutdownUnitFile = `/etc/systemd/system/${shutdownUnitName}`;
-/** This drop-in applies to every unit whose name begins with `cri-containerd-`. */
+/**
+ * The path of a systemd drop-in that applies to every scope unit whose name begins with `cri-containerd-`, which means
+ * every containerd container.
+ */
 const containerDropInFile = '/etc/systemd/system/cri-containerd-.scope.d/flotilla-shutdown.conf';
 
-/** Whether `flotilla.service` is installed, and runs this state directory. */
+/** Returns true if `flotilla.service` is installed and uses this state directory. */
 export function hasUnit({ root }: StateDirectory): boolean {
   return existsSync(unitFile) && readFileSync(unitFile, 'utf8').includes(` --state-dir ${unitArgument(root)}\n`);
 }
 
 /**
- * Installs and starts the shutdown unit beside an installed `flotilla.service`. The supervisor calls this at each start, so
- * a machine that was set up by an older version gets the unit with its upgrade.
- * @throws OperatingError `SYSTEMD_FAILED`
+ * Installs and starts `flotilla-shutdown.service`, if `flotilla.service` is installed. The supervisor calls this at
+ * every start, so that a machine that was set up by an older version gets the unit when it is upgraded.
+ * @throws OperatingError `SYSTEMD_FAILED` if a systemctl command fails
  */
 export async function startShutdownUnit(state: StateDirectory, { runtime }: MachineRecord): Promise<void> {
   if (!hasSystemd() || !hasUnit(state)) return;
@@ -39,22 +43,30 @@ export async function startShutdownUnit(state: StateDirectory, { runtime }: Mach
   await systemctl('start', '--no-block', shutdownUnitName);
 }
 
-/** Stops and removes both units. The pods keep running. @throws OperatingError `SYSTEMD_FAILED` */
+/**
+ * Stops and removes `flotilla.service` and `flotilla-shutdown.service`. The pods keep running.
+ * @throws OperatingError `SYSTEMD_FAILED` if a systemctl command fails
+ */
 export async function removeUnits(): Promise<void> {
   await systemctl('disable', ...(hasSystemd() ? ['--now'] : []), unitName);
   for (const file of [shutdownUnitFile, containerDropInFile]) rmSync(file, { force: true });
   const dropIns = dirname(containerDropInFile);
   if (existsSync(dropIns) && readdirSync(dropIns).length === 0) rmdirSync(dropIns);
-  // This file goes last: as long as it exists, a repeated command removes the others.
+  // The main unit file is removed last, because an interrupted cleanup is only repeated while this file exists.
   rmSync(unitFile);
   if (!hasSystemd()) return;
   await systemctl('daemon-reload');
-  // Without its file the shutdown unit has no ExecStop any more, so stopping it stops no pod.
+  // With its unit file removed, the shutdown unit no longer has an ExecStop command, so stopping it does not stop any
+  // pod.
   const activeState = await systemctl('show', '--value', '--property=ActiveState', shutdownUnitName);
   if (activeState === 'active') await systemctl('stop', shutdownUnitName);
 }
 
-/** Removes the cgroup beside the unit's, in which the pods and their log process outlive a restart. @returns false while it has a process */
+/**
+ * Removes the cgroup `system.slice/flotilla-pods`. It is separate from the unit's cgroup so that the pods and their log
+ * process survive a restart of Flotilla.
+ * @returns false if the cgroup still contains a process
+ */
 export function removePodsCgroup(): boolean {
   const hierarchies = readProcessCgroup('self');
   return removeCgroup(hierarchies.map((one) => ({ ...one, path: join(one.mountPoint, 'system.slice/flotilla-pods') })));
@@ -91,7 +103,10 @@ WantedBy=multi-user.target
 `;
 }
 
-/** systemd stops units in the reverse order of `After`, so all that is named there still works while the pods stop. */
+/**
+ * Returns the text of `flotilla-shutdown.service`. systemd stops units in reverse start order, so every unit listed in
+ * `After` is still running while the pods stop.
+ */
 function shutdownUnitText(state: StateDirectory): string {
   return `# Written by ${unitName} at each start. Change it with \`systemctl edit flotilla-shutdown\`.
 [Unit]

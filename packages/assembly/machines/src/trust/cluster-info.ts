@@ -1,20 +1,26 @@
-/** The ConfigMap `kube-public/cluster-info`, as kubeadm has it: the CA and one API server, signed with each worker token. */
+/**
+ * Reads and builds the ConfigMap `kube-public/cluster-info`, in kubeadm's format. It contains the cluster's CA and one
+ * API server URL, and is signed with each worker token.
+ */
 import { X509Certificate } from 'node:crypto';
 import type { ConfigMap } from '@flotilla/api';
 
 export const clusterInfo = { namespace: 'kube-public', name: 'cluster-info' } as const;
 
-/** The ConfigMap with the settings that a machine needs to join: `ClusterSettings`. Unlike `cluster-info`, it needs a credential. */
+/**
+ * The ConfigMap that holds the `ClusterSettings` that a machine needs in order to join. Unlike `cluster-info`, it can
+ * only be read with a credential.
+ */
 export const flotillaConfig = { namespace: 'kube-system', name: 'flotilla-config' };
 
 export interface ClusterInfo {
-  /** `https://host:port` */
+  /** The URL of an API server, as `https://host:port`. */
   readonly server: string;
   /** The CA certificate, as PEM. */
   readonly authority: string;
 }
 
-/** The value of the key `kubeconfig`. */
+/** Returns the value for the `kubeconfig` key of the `cluster-info` ConfigMap. */
 export function clusterInfoKubeconfig({ server, authority }: ClusterInfo): string {
   return `apiVersion: v1
 kind: Config
@@ -26,7 +32,10 @@ clusters:
 `;
 }
 
-/** Undefined if the ConfigMap names no server or no CA. Of a bundle, only the first certificate is taken. */
+/**
+ * Parses the API server URL and the CA from the `cluster-info` ConfigMap. Returns undefined if either is missing. If
+ * the CA data is a bundle, only its first certificate is used.
+ */
 export function readClusterInfo({ data }: Pick<ConfigMap, 'data'>): ClusterInfo | undefined {
   const field = (name: string) => new RegExp(`^ +${name}: (\\S+)$`, 'm').exec(data?.['kubeconfig'] ?? '')?.[1];
   const [server, bundle] = [field('server'), field('certificate-authority-data')];

@@ -1,4 +1,4 @@
-/** A joining server's half of the exchange of its token for the cluster's keys. */
+/** Implements the client side of the exchange in which a joining server trades its token for the cluster's keys. */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join as joinPath } from 'node:path';
@@ -16,14 +16,17 @@ export interface KeysRequest extends ClusterInfo {
   readonly join: JoinString;
   readonly nodeName: string;
   readonly state: StateDirectory;
-  /** Holds the claim to which the token is bound. It is created if needed. Default: one in `state.pki`. */
+  /**
+   * The file that holds the claim, a random secret to which the token is bound at its first use. It is created if it is
+   * missing. Default: a file in `state.pki`.
+   */
   readonly claimFile?: string;
   readonly signal: AbortSignal;
 }
 
 /**
- * Exchanges a server token for the cluster's keys, and writes them into `state.pki`. The token is then bound to the
- * claim: as long as that stays, the call can be repeated.
+ * Exchanges a server token for the cluster's keys, and writes them into `state.pki`. The token becomes bound to the
+ * secret in `claimFile`, so the call can be repeated as long as that file exists.
  * @throws OperatingError `TOKEN_REJECTED`, `NODE_NAME_TAKEN`, `KEYS_UNAVAILABLE`, `SERVER_UNAVAILABLE`
  */
 export async function fetchClusterKeys({

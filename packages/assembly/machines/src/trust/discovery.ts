@@ -1,6 +1,7 @@
 /**
- * kubeadm's token discovery. A machine reads `cluster-info` without trusting the server, checks the CA in it against the
- * join string's hash, and reads it again under that CA. No token is sent until the server has been verified.
+ * Implements kubeadm's token-based discovery. A machine reads `cluster-info` without verifying the server, checks the
+ * CA in it against the hash in the join string, and then reads it again over a connection verified with that CA. The
+ * token is never sent until the server has been verified.
  */
 import { type ConfigMap, clusterInfoSignature } from '@flotilla/api';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
@@ -13,8 +14,10 @@ import type { JoinString } from './join-string.ts';
 const path = `/api/v1/namespaces/${clusterInfo.namespace}/configmaps/${clusterInfo.name}`;
 
 /**
- * Asks all servers at once, and returns the first that proves to be the cluster's. It changes nothing.
- * @throws OperatingError `TOKEN_REJECTED`; `DISCOVERY_FAILED`, with the reason for each server
+ * Contacts all servers in the join string concurrently, and returns the first one that is verified as belonging to the
+ * cluster. Changes nothing.
+ * @throws OperatingError `TOKEN_REJECTED` if the token is invalid, or `DISCOVERY_FAILED`, with the reason for each
+ *   server, if none can be verified
  */
 export async function discoverCluster(
   join: JoinString,
@@ -51,10 +54,12 @@ async function discoverAt(server: string, join: JoinString, signal: AbortSignal)
     );
   }
   const verified = await fetchClusterInfo({ server, authority }, signal);
-  // A server token signs nothing, because a public signature would let anybody guess at it offline.
+  // Only worker tokens have a signature in `cluster-info`. For a server token, a public signature would allow offline
+  // brute-force attacks.
   if (join.role === 'worker' && !isSignedWith(join.token, verified))
     await checkToken({ server, authority }, join.token, signal);
-  // The hash pins only the key: the rest of the first certificate may be forged.
+  // The CA certificate from the verified response is preferred, because the hash pins only the public key, and the rest
+  // of the unverified certificate could be forged.
   return { server, authority: readClusterInfo(verified)?.authority ?? authority };
 }
 
@@ -67,11 +72,14 @@ async function fetchClusterInfo(
   return body;
 }
 
-/** The controllers write a token's signature, and they may be slow or down. Only an API server can say that a token is not valid. */
+/**
+ * Checks a token by authenticating to the API server with it, and throws if it is rejected. A missing signature in
+ * `cluster-info` does not prove that a token is invalid, because the controller that writes it may be slow or down.
+ */
 async function checkToken({ server, authority }: ClusterInfo, token: string, signal: AbortSignal): Promise<void> {
   const { status } = await httpsCall({ url: server + path, authority, token, signal });
   if (status === 401) throw tokenRejected();
-  // A user who is forbidden to read this has been authenticated.
+  // 403 counts as success, because it shows that the token was authenticated.
   if (status !== 200 && status !== 403) throw unexpected(status);
 }
 
@@ -87,7 +95,7 @@ function isSignedWith(token: string, info: Pick<ConfigMap, 'data'>): boolean {
 
 const silentCodes = ['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'];
 
-/** True for an error of `discoverCluster` that a server's firewall may have caused. */
+/** Returns true if an error from `discoverCluster` may have been caused by a server's firewall. */
 export function mayBeFirewalled(error: unknown): boolean {
   const errors: readonly unknown[] =
     error instanceof Error && error.cause instanceof AggregateError ? error.cause.errors : [];

@@ -1,4 +1,7 @@
-/** The beginning and the end of a node's identity (docs/decisions/node-identity.md). */
+/**
+ * Enrolls a node, which creates its identity and client certificate, and revokes that identity. See
+ * docs/decisions/node-identity.md.
+ */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isReason, nodes } from '@flotilla/api';
@@ -16,7 +19,10 @@ import { tokenRejected } from './discovery.ts';
 type Credential = { readonly token: string } | { readonly cert: string; readonly key: string };
 
 export interface Enrollment extends ClusterInfo {
-  /** A worker's token, or on a server the administrator's certificate and key, as PEM. */
+  /**
+   * The credential with which to enroll: a join token on a worker, or the administrator's certificate and key, as PEM,
+   * on a server.
+   */
   readonly credential: Credential;
   readonly nodeName: string;
   readonly state: StateDirectory;
@@ -29,9 +35,9 @@ const revokeAttempts = 4;
 const revokePauseMs = 200;
 
 /**
- * Binds the node's name to a key, and leaves key and certificate in `nodes/NAME/pki/kubelet-client-current.pem`. Does
- * nothing if the API server accepts the certificate that is there. The key is on disk before it is bound, so the call
- * can be repeated after any interruption.
+ * Binds the node's name to a private key, and saves the key and its certificate in
+ * `nodes/NAME/pki/kubelet-client-current.pem`. Does nothing if the API server accepts the existing certificate. The key
+ * is written to disk before it is bound, so the call can be repeated after any interruption.
  * @throws OperatingError `NODE_NAME_TAKEN`, `TOKEN_REJECTED`, `CERTIFICATE_DENIED`, `NOT_READY`
  */
 export function enrollNode(enrollment: Enrollment): Promise<void> {
@@ -53,7 +59,8 @@ async function enrollOnce(enrollment: Enrollment): Promise<void> {
 
   const keyFile = join(place.directory, 'kubelet-client.key.tmp');
   const obtain = async (client: ApiClient): Promise<void> => {
-    // An expired certificate is renewed for the key that is still bound. A removed node's key is never used again.
+    // If the node is still registered, its expired certificate is renewed for the same key. If the node was removed,
+    // its old key is never reused.
     const boundKey = present && (await isRegistered(client)) ? keyIn(present.key) : undefined;
     if (boundKey === undefined && !existsSync(keyFile)) {
       rmSync(servingCertificate(place, []).file, { force: true });
@@ -105,7 +112,10 @@ async function withClient<T>(
   }
 }
 
-/** False if the API server rejects the call's credential. */
+/**
+ * Awaits an API call. Returns false if the API server rejects its credential as unauthorized, and true if the call
+ * succeeds.
+ */
 async function isAccepted(call: Promise<unknown>): Promise<boolean> {
   try {
     await call;
@@ -116,9 +126,13 @@ async function isAccepted(call: Promise<unknown>): Promise<boolean> {
   }
 }
 
-/** Like `revokeNode`, with the node's own credential, whose rejection is then the sign of success. */
+/**
+ * Like `revokeNode`, but uses the node's own credential. An Unauthorized response therefore counts as success, because
+ * it means that the node is revoked.
+ */
 export async function revokeOwnNode(api: ApiClient, name: string): Promise<void> {
-  // The API server closes all the node's connections, perhaps before it has responded. A retry may pick another of them.
+  // Connection errors are retried, because the API server closes all of the node's connections on revocation, possibly
+  // before it has responded. A retry may use another of those closed connections.
   for (let attempt = 1; ; attempt++) {
     try {
       await isAccepted(revokeNode(api, name));

@@ -1,6 +1,7 @@
 /**
- * A cluster's generation changes with each restore or recovery. Servers from before still have the cluster's CA, so API
- * servers show their generation as a name in their certificate, and a machine that has seen one never uses an older one.
+ * Tracks the cluster's generation, a number that increases with each restore or recovery. Servers from before a restore
+ * still have the cluster's CA, so each API server includes its generation as a DNS name in its certificate. A machine
+ * that has seen a generation never uses an API server of an older one.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,14 +10,20 @@ import { type StateDirectory, generationFile, replaceFile, writeKeyFile } from '
 
 const read = (file: string): number => (existsSync(file) ? Number(readFileSync(file, 'utf8')) || 0 : 0);
 
-/** The generation of this server's control plane; 0 for a cluster that was never restored. */
+/**
+ * Returns the restore generation of this server's control plane, which is 0 if the cluster was never restored or
+ * recovered.
+ */
 export const ownGeneration = ({ pki }: StateDirectory): number => read(join(pki, generationFile));
 
-/** The newest generation that this machine has seen. */
+/** Returns the newest restore generation of the cluster that this machine has seen. */
 export const newestGeneration = (state: StateDirectory): number =>
   Math.max(read(state.generation), ownGeneration(state));
 
-/** A full disk must not keep the machine from the new servers. It then remembers them only until it restarts. */
+/**
+ * Saves the newest generation that this machine has seen. A full disk is ignored, so that it does not keep the machine
+ * from using the new servers. The generation is then only remembered until a restart.
+ */
 export function rememberGeneration(state: StateDirectory, generation: number): void {
   try {
     replaceFile(state.generation, `${generation}\n`, { flush: true });
@@ -25,18 +32,24 @@ export function rememberGeneration(state: StateDirectory, generation: number): v
   }
 }
 
-/** It is the time in seconds, so that of two restores from one backup the later one wins. */
+/**
+ * Starts a new cluster generation after a restore or recovery. The generation is the current time in seconds, so that
+ * the later of two restores from the same backup wins.
+ */
 export function beginGeneration(state: StateDirectory, nowMs: number): Promise<void> {
   const generation = Math.max(Math.floor(nowMs / 1000), newestGeneration(state) + 1);
   return writeKeyFile(join(state.pki, generationFile), `${generation}\n`);
 }
 
-/** The names that an API server's certificate has for its generation. */
+/** Returns the DNS names that encode a generation in an API server's certificate. Generation 0 has none. */
 export function generationNames(generation: number): readonly string[] {
   return generation === 0 ? [] : [`${generation}.generation.flotilla.internal`];
 }
 
-/** @param subjectAltName as Node gives it: `DNS:a, DNS:b` */
+/**
+ * Extracts the cluster generation from a certificate's subject alternative names. Returns 0 if they contain none.
+ * @param subjectAltName the names in Node.js's format: `DNS:a, DNS:b`
+ */
 export function generationIn(subjectAltName = ''): number {
   return Number(/DNS:(\d+)\.generation\.flotilla\.internal(,|$)/.exec(subjectAltName)?.[1] ?? 0);
 }

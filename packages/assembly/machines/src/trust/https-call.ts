@@ -1,4 +1,7 @@
-/** One request to an API server, for the steps of a join that come before there is a client. */
+/**
+ * Sends a single HTTPS request to an API server. It is used for the steps of a join that run before an API client can
+ * be created.
+ */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
@@ -7,30 +10,39 @@ import { serverUnavailable } from '../retry.ts';
 
 export interface HttpsCall {
   readonly url: string;
-  /** The CA, as PEM. Undefined: the server is not verified, so the call must carry no secret. */
+  /**
+   * The CA certificate, as PEM. If undefined, the server is not verified, so the request must not contain any secret.
+   */
   readonly authority: string | undefined;
-  /** A bearer token for a GET. */
+  /** The bearer token for a GET request. */
   readonly token?: string;
-  /** Makes it a POST. */
+  /** If set, the request is a POST with this bearer token and JSON body. */
   readonly post?: { readonly token: string; readonly body: object };
   readonly signal: AbortSignal;
 }
 
 export interface HttpsResponse {
   readonly status: number;
-  /** The server's clock, from the `Date` header. */
+  /** The server's time from the `Date` header, in milliseconds since the epoch. */
   readonly dateMs: number | undefined;
-  /** Empty unless the response is a JSON object. */
+  /** The parsed response body. Empty unless the response is a JSON object. */
   readonly body: Readonly<Record<string, unknown>>;
 }
 
-/** A kernel accepts a connection however slow its server is. */
+/**
+ * The timeout for the TCP connection. It can be short, because the kernel accepts connections even if the server
+ * process is slow.
+ */
 const connectTimeoutMs = 10_000;
-/** The same as for any other request to an API server. */
+/** The timeout for the response, which is the same as for any other request to an API server. */
 const responseTimeoutMs = 30_000;
 const responseMaxBytes = 2 * 1024 * 1024;
 
-/** @throws OperatingError `ETIMEDOUT` without a connection, `SERVER_UNAVAILABLE` without a response; the socket's error */
+/**
+ * Sends one HTTPS request, and returns the response's status, date and JSON body.
+ * @throws OperatingError `ETIMEDOUT` if the connection times out, or `SERVER_UNAVAILABLE` if the response times out
+ * @throws the socket's error if the connection fails
+ */
 export async function httpsCall({ url, authority, token, post, signal }: HttpsCall): Promise<HttpsResponse> {
   const call = request(url, {
     agent: false,
@@ -43,7 +55,7 @@ export async function httpsCall({ url, authority, token, post, signal }: HttpsCa
       headers: { authorization: `Bearer ${post.token}`, 'content-type': 'application/json' },
     }),
   });
-  // This takes effect once the socket is connected.
+  // The response timeout replaces the connect timeout once the socket is connected.
   call.setTimeout(responseTimeoutMs);
   call.on('timeout', () =>
     call.destroy(

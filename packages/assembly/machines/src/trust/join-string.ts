@@ -1,6 +1,7 @@
 /**
- * The argument of `flotilla join`: all that a machine needs to find a cluster, and for each to trust the other. No
- * character in it needs quoting in a shell.
+ * Parses and formats the join string, which is the argument of `flotilla join`. It contains everything that a machine
+ * needs to find a cluster, and that the machine and the cluster need to trust each other. It never needs quoting in a
+ * shell.
  *
  *     flotilla-worker:abcdef.0123456789abcdef@10.0.0.1:6443,10.0.0.2:6443/sha256:9f86…
  */
@@ -10,11 +11,11 @@ export type MachineRole = 'server' | 'worker';
 
 export interface JoinString {
   readonly role: MachineRole;
-  /** `ID.SECRET` */
+  /** The join token, in the form `ID.SECRET`. */
   readonly token: string;
   /** `host:port` of each API server. */
   readonly servers: readonly string[];
-  /** The `publicKeyHash` of the cluster's CA. */
+  /** The hash of the public key of the cluster's CA, as computed by `publicKeyHash`. */
   readonly caHash: string;
 }
 
@@ -24,7 +25,11 @@ export function formatJoinString({ role, token, servers, caHash }: JoinString): 
   return `flotilla-${role}:${token}@${servers.join(',')}/${caHash}`;
 }
 
-/** @throws OperatingError `INVALID_JOIN_STRING`, which does not quote the text */
+/**
+ * Parses a join string.
+ * @throws OperatingError `INVALID_JOIN_STRING` if it is malformed. The message does not quote the string, which
+ *   contains a secret.
+ */
 export function parseJoinString(text: string): JoinString {
   const [, role, token = '', list = '', caHash = ''] = form.exec(text.trim()) ?? [];
   const servers = list.split(',');

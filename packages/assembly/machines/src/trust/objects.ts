@@ -1,4 +1,7 @@
-/** The objects that let machines join: kubeadm's ConfigMaps and bindings, under kubeadm's names, and a few of Flotilla's own. */
+/**
+ * Defines the API objects that machines need in order to join: kubeadm's ConfigMaps and RBAC bindings, with the same
+ * names as in kubeadm, and a few objects specific to Flotilla.
+ */
 import {
   type KubeObject,
   addonSettings,
@@ -37,7 +40,7 @@ const apiGroup = 'rbac.authorization.k8s.io';
 const [workerTokens, allNodes] = [groupSubject(workerTokenGroup), groupSubject('system:nodes')];
 const certificateRole = 'system:certificates.k8s.io:certificatesigningrequests';
 
-/** A Role and its binding, for reading one ConfigMap. */
+/** Returns a Role and a RoleBinding that allow the subjects to read one ConfigMap. */
 function readers(
   name: string,
   map: { readonly namespace: string; readonly name: string },
@@ -87,7 +90,8 @@ const rights: readonly WantedObject[] = [
   ...grantClusterRole('flotilla:shared-images', allNodes, [
     { verbs: ['get'], nonResourceURLs: ['/flotilla/images/*'] },
   ]),
-  // A node's proxy and DNS server use the node's certificate, so that removing the node revokes all that it has.
+  // Nodes get these permissions because their proxy and DNS server use the node's certificate. That way, removing a
+  // node revokes all of its access.
   ...grantClusterRole('flotilla:node-network', allNodes, [
     {
       verbs: ['list', 'watch'],
@@ -99,7 +103,10 @@ const rights: readonly WantedObject[] = [
   ]),
 ];
 
-/** `cluster-info` comes last: once it exists, a token can be used. */
+/**
+ * Returns all objects that machines need in order to join. `cluster-info` is last, because tokens can be used as soon
+ * as it exists.
+ */
 export function joinObjects(settings: JoinSettings, info: ClusterInfo): readonly WantedObject[] {
   const { podCidr = '', serviceCidr, virtualAddress = '' } = settings;
   const configMap = (metadata: KubeObject['metadata'], data: Record<string, string>): WantedObject => ({
@@ -109,7 +116,8 @@ export function joinObjects(settings: JoinSettings, info: ClusterInfo): readonly
   return [
     ...rights,
     configMap(flotillaConfig, { podCidr, serviceCidr, virtualAddress }),
-    // These values change nothing for an upgraded cluster. `init` gives a new one others.
+    // These initial values preserve the behavior of an upgraded cluster. For a new cluster, `flotilla init` changes
+    // them.
     { ...configMap(addressSettings, { loadBalancers: 'cluster', nodePorts: 'cluster' }), isEditable: true },
     configMap(kubeadmConfig, { ClusterConfiguration: clusterConfiguration(settings) }),
     { ...configMap(kubeletConfig, { kubelet: kubeletConfiguration(settings) }), isEditable: true },
@@ -132,7 +140,10 @@ proxy:
 `;
 }
 
-/** kubeadm's defaults, and a serving certificate from the cluster instead of a self-signed one. */
+/**
+ * Returns the KubeletConfiguration for nodes that join with kubeadm. It has kubeadm's defaults, except that the serving
+ * certificate is issued by the cluster instead of being self-signed.
+ */
 function kubeletConfiguration({ dnsAddress = '' }: JoinSettings): string {
   return `apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
@@ -156,7 +167,10 @@ staticPodPath: /etc/kubernetes/manifests
 `;
 }
 
-/** `members` is the JSON of `MemberReport[]`, `backups` that of `BackupReport`, and `lastBackup` a time. */
+/**
+ * Sets one key in the ConfigMap `kube-system/flotilla-status`. The value of `members` is a `MemberReport[]` as JSON,
+ * that of `backups` is a `BackupReport` as JSON, and that of `lastBackup` is a timestamp.
+ */
 export async function publishStatusReport(
   api: ApiClient,
   key: 'members' | 'backups' | 'lastBackup',

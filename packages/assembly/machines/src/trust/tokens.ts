@@ -1,4 +1,7 @@
-/** Creates, lists and revokes join tokens. A worker's is a bootstrap token, exactly as `kubeadm token` writes it. */
+/**
+ * Creates, lists and revokes join tokens. A worker token is a standard bootstrap token, exactly as `kubeadm token`
+ * creates it.
+ */
 import { randomInt } from 'node:crypto';
 import {
   type Secret,
@@ -19,7 +22,7 @@ import { type MachineRole, formatJoinString } from './join-string.ts';
 
 export type { MachineRole };
 
-/** kubeadm's group for the tokens of joining nodes. */
+/** The group that kubeadm assigns to the bootstrap tokens of joining nodes. */
 export const workerTokenGroup = 'system:bootstrappers:kubeadm:default-node-token';
 
 const namespace = 'kube-system';
@@ -28,14 +31,20 @@ const defaultTtlMs = { worker: 24 * 60 * minuteMs, server: 15 * minuteMs };
 const serverTtlMaxMs = 60 * minuteMs;
 
 export interface TokenRequest extends Partial<WaitContext> {
-  /** With an administrator's rights. */
+  /** An API client with administrator privileges. */
   readonly api: ApiClient;
   readonly role: MachineRole;
-  /** Default: 24 h for a worker, 15 min for a server, which may have at most 1 h. */
+  /**
+   * The token's lifetime in milliseconds. Default: 24 h for a worker, and 15 min for a server. A server token may last
+   * at most 1 h.
+   */
   readonly ttlMs?: number | undefined;
 }
 
-/** @throws OperatingError `NOT_JOINABLE` for a cluster that `flotilla init` did not create */
+/**
+ * Checks that machines can join this cluster.
+ * @throws OperatingError `NOT_JOINABLE` if the cluster was not created with `flotilla init`
+ */
 export async function checkJoinable(api: ApiClient): Promise<void> {
   if (await unlessNotFound(api.resource(configMaps).get(clusterInfo))) return;
   const message =
@@ -44,8 +53,11 @@ export async function checkJoinable(api: ApiClient): Promise<void> {
 }
 
 /**
- * Creates a token, and returns its join string at once: a machine needs no controller to have it accepted.
- * @throws OperatingError `INVALID_OPTIONS`, `NOT_READY`; ApiError
+ * Creates a join token, and returns its join string. The token is usable immediately, without waiting for any
+ * controller.
+ * @throws OperatingError `INVALID_OPTIONS` if the TTL is out of range, or `NOT_READY` if the cluster's join objects do
+ *   not appear
+ * @throws ApiError if an API call fails
  */
 export async function createJoinString(request: TokenRequest): Promise<string> {
   const { api, role, ttlMs = defaultTtlMs[role] } = request;
@@ -101,14 +113,19 @@ function randomText(length: number): string {
   return Array.from({ length }, () => randomInt(36).toString(36)).join('');
 }
 
-/** `host:port` of each API server that is up; undefined if none is listed yet. */
+/**
+ * Returns the `host:port` of each running API server, or undefined if the `kubernetes` EndpointSlice lists none yet.
+ */
 export async function apiServers(api: ApiClient): Promise<readonly string[] | undefined> {
   const slice = await unlessNotFound(api.resource(endpointSlices).get({ namespace: 'default', name: 'kubernetes' }));
   const hosts = slice?.endpoints?.flatMap(({ addresses }) => addresses) ?? [];
   return hosts.length === 0 ? undefined : hosts.map((host) => `${host}:${slice?.ports?.[0]?.port}`);
 }
 
-/** Polls for something that the control plane writes. @throws OperatingError `NOT_READY` */
+/**
+ * Polls `read` until it returns a value. It is used for objects that the control plane creates asynchronously.
+ * @throws OperatingError `NOT_READY` if the wait times out
+ */
 async function eventually<T>(
   { clock = systemClock, signal = new AbortController().signal, waits }: TokenRequest,
   what: string,
@@ -124,15 +141,21 @@ async function eventually<T>(
 
 export interface TokenSummary {
   readonly id: string;
-  /** `child` is an invitation of `flotilla clusters invite`. */
+  /**
+   * What the token lets a machine join as. `child` marks an invitation for a child cluster, created by
+   * `flotilla clusters invite`.
+   */
   readonly role: MachineRole | 'child';
-  /** Milliseconds since the epoch. Infinity for one that `kubeadm token create --ttl 0` made. */
+  /**
+   * When the token expires, in milliseconds since the epoch. Infinity for a token created with
+   * `kubeadm token create --ttl 0`.
+   */
   readonly endMs: number;
-  /** The node to which a server token is bound. */
+  /** For a server token that has been used, the name of the node to which it is bound. */
   readonly usedBy: string | undefined;
 }
 
-/** The tokens that have not expired, kubeadm's too, without their secrets. */
+/** Lists the unexpired join tokens, including those created by kubeadm, without their secrets. */
 export async function listTokens(api: ApiClient): Promise<readonly TokenSummary[]> {
   const { items } = await api.resource(secrets).list({ namespace });
   return items.flatMap((secret) => summaryOf(secret) ?? []).filter(({ endMs }) => endMs > Date.now());
@@ -147,10 +170,11 @@ function summaryOf(secret: Secret): TokenSummary | undefined {
 }
 
 /**
- * Machines that have joined with the token stay.
- * @param token its ID, `ID.SECRET`, or a join string
- * @returns its ID
- * @throws OperatingError `TOKEN_NOT_FOUND`; ApiError
+ * Deletes a join token. Machines that have already joined with it are not affected.
+ * @param token the token's ID, the full `ID.SECRET`, or a join string
+ * @returns the token's ID
+ * @throws OperatingError `TOKEN_NOT_FOUND` if there is no such token
+ * @throws ApiError if an API call fails
  */
 export async function revokeToken(api: ApiClient, token: string): Promise<string> {
   const [, id] = /^(?:flotilla-\w+:)?([a-z0-9]{6})(?:$|\.)/.exec(token) ?? [];

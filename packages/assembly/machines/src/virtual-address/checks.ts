@@ -1,4 +1,6 @@
-/** The checks of `--virtual-ip`. Each returns its problems, a sentence each. */
+/**
+ * Contains the preflight checks for `--virtual-ip`. Each check returns a list of problems, one sentence per problem.
+ */
 import { isServableAddress } from '@flotilla/api';
 import { type Clock, ipv4Number, isInRanges, parseIpv4Range, sleep } from '@flotilla/base';
 import type { ClusterSettings } from '@flotilla/cluster';
@@ -6,17 +8,25 @@ import { type AssignedAddress, assignedAddresses } from '../system/addresses.ts'
 import { holderTimings } from './holder.ts';
 import { openLink } from './link.ts';
 
-/** A switch may drop the first packets for an address, and a sleepy device answers late. */
+/**
+ * The number of ARP probes sent to check that the address is free. Several are needed because a switch may drop the
+ * first packets, and a sleeping device replies late.
+ */
 const probes = 6;
 
 const subnetOf = ({ address, prefixLength }: AssignedAddress): string => `${address}/${prefixLength}`;
 
-/** Returns the machine's addresses in whose subnet the virtual address lies, on links that have ARP. */
+/**
+ * Returns the machine's addresses that are in the same subnet as the virtual address, and on a link that supports ARP.
+ */
 export function addressesBeside(virtual: string, assigned: readonly AssignedAddress[]): readonly AssignedAddress[] {
   return assigned.filter((one) => one.hasArp && one.address !== virtual && isInRanges(virtual, [subnetOf(one)]));
 }
 
-/** The problems that show without sending a packet. */
+/**
+ * Returns the problems with a virtual address that can be found from the machine's configuration alone, without sending
+ * any packet.
+ */
 export function placementProblems(
   virtual: string,
   { podCidr, serviceCidr }: ClusterSettings,
@@ -43,7 +53,10 @@ export function placementProblems(
   return isReserved ? [`${flag} is the network or broadcast address of ${subnetOf(beside)}: choose another`] : [];
 }
 
-/** Checks the address of a new or restored cluster, and asks the subnet whether a machine has it. Changes nothing. */
+/**
+ * Checks the virtual address of a new or restored cluster, and sends ARP probes to find out whether another machine
+ * already uses it. Changes nothing.
+ */
 export async function virtualAddressProblems(
   settings: ClusterSettings,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },

@@ -1,4 +1,7 @@
-/** Campaigns for the Lease of the virtual address. Each read and renewal passes through this server's own API server, and so proves that it works. */
+/**
+ * Runs the leader election for the virtual address's Lease. Every read and renewal goes through this server's own API
+ * server, which proves that this API server works.
+ */
 import { leases } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, isConflict, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
@@ -9,9 +12,12 @@ export interface ElectionOptions {
   readonly api: ApiClient;
   readonly nodeName: string;
   readonly isHealthy: () => boolean;
-  /** Returns the hardware address of a machine that keeps answering for the virtual address, if there is one. */
+  /**
+   * Returns the MAC address of another machine that keeps answering ARP requests for the virtual address, if there is
+   * one.
+   */
   readonly rival: () => string | undefined;
-  /** Called when this server has won or lost the Lease. */
+  /** Called when this server has acquired or lost the Lease. */
   readonly onChange: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -19,11 +25,14 @@ export interface ElectionOptions {
 
 export interface Election {
   view(): LeaseView;
-  /** Campaigns until the signal is aborted. Never rejects. */
+  /** Competes for the Lease and renews it until the signal is aborted. Never rejects. */
   run(signal: AbortSignal): Promise<void>;
 }
 
-/** A request may hang while the store elects a leader, so the limit is short. It grows on a machine where requests are slow. */
+/**
+ * The bounds of the timeout for one election round. The timeout starts short, because a request may hang while the
+ * store elects a leader, and grows on a machine where requests are slow.
+ */
 const [roundLimitMinMs, roundLimitMaxMs] = [2_000, 30_000];
 
 export function createElection(options: ElectionOptions): Election {
@@ -53,7 +62,8 @@ export function createElection(options: ElectionOptions): Election {
       if (isConflict(error) || isAlreadyExists(error)) return;
       throw error;
     }
-    // The others count from a later moment: when they first see this write.
+    // This expiry is safe because other servers measure the Lease's duration from a later moment, when they first see
+    // this write.
     [ownUntilMs, isForeign] = [nowMs + leaseDurationMs, false];
   };
 

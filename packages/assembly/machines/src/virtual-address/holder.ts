@@ -1,21 +1,33 @@
 /**
- * Decides when a server has the cluster's virtual address. It is pure: time, the Lease and what ARP has heard go in, actions come out.
+ * Contains the pure state machine that decides when a server holds the cluster's virtual address. Its inputs are the
+ * time, the state of the Lease, and received ARP packets. Its outputs are actions.
  *
- * The Lease says who may take the address, and ARP keeps two machines from having it at once:
+ * The Lease decides which server may take the address, and ARP prevents two machines from holding it at the same time:
  *
- * - A server takes the address only while it has the Lease, and only after nobody has answered three claims for it.
- * - A server that can't renew the Lease keeps the address, because the store may merely lack a quorum. It gives the address up as soon
- *   as another machine claims it or answers for it.
- * - The address has a lifetime in the kernel. A server that has let it lapse begins again without it.
+ * - A server takes the address only while it holds the Lease, and only after three of its ARP claims have gone
+ *   unanswered.
+ * - A server that cannot renew the Lease keeps the address, because the store may merely have lost its quorum. It drops
+ *   the address as soon as another machine claims it or answers for it.
+ * - The address has a limited lifetime in the kernel. A server that fails to refresh it in time starts over without the
+ *   address.
  */
 
 export const holderTimings = {
-  /** The kernel removes an address up to 1.25 s late, and the last renewal of the Lease may be a second older than the last refresh. */
+  /**
+   * The lifetime of the address in the kernel. It must be well below the Lease's duration: the kernel removes an
+   * expired address up to 1.25 s late, and the Lease may have been renewed a second before the address was last
+   * refreshed.
+   */
   lifetimeMs: 4_000,
   refreshEveryMs: 1_000,
-  /** The time between claims, and between the probes of a holder without the Lease. */
+  /**
+   * The interval between ARP claims, and between the ARP probes of a server that holds the address without the Lease.
+   */
   probeEveryMs: 250,
-  /** Announcements are repeated for neighbors that missed the first ones, or have heard a former holder since. */
+  /**
+   * The interval between repeated ARP announcements. They are repeated for neighbors that missed the first ones, or
+   * have since received ARP packets from a former holder.
+   */
   announceEveryMs: 2_000,
 } as const;
 
@@ -32,29 +44,36 @@ export type HolderState =
       readonly announcements: number;
     };
 
-/** `own`: renewed less than its duration ago. `foreign`: last seen with another holder. `unknown`: it can't be read or renewed. */
+/**
+ * This server's view of the Lease. `own`: this server holds it, and its last renewal has not expired. `foreign`:
+ * another server held it at the last read. `unknown`: the Lease cannot be read or renewed.
+ */
 export type LeaseView = 'own' | 'foreign' | 'unknown';
 
 export interface HolderInput {
-  /** A monotonic time. */
+  /** The current time on the monotonic clock, in milliseconds. */
   readonly nowMs: number;
   readonly lease: LeaseView;
-  /** Since the last step, another machine has sent ARP with the address as its own. */
+  /**
+   * True if, since the last step, another machine has sent an ARP packet with the virtual address as its sender
+   * address.
+   */
   readonly heardAnswer: boolean;
-  /** Since the last step, another server has claimed the address. */
+  /** True if, since the last step, another server has sent an ARP claim for the virtual address. */
   readonly heardClaim: boolean;
 }
 
 /**
- * `hold` adds the address or renews its lifetime, and `drop` removes it. `probe` asks who has it. `claim` is a probe that also tells a
- * holder without the Lease to give way. `announce` updates the neighbors' ARP caches.
+ * An action on the virtual address. `hold` adds the address to the interface or renews its lifetime, and `drop` removes
+ * it. `probe` sends an ARP probe to find out who has the address. `claim` is a probe that also makes a holder without
+ * the Lease drop the address. `announce` updates the neighbors' ARP caches.
  */
 export type HolderAction = 'hold' | 'drop' | 'probe' | 'claim' | 'announce';
 
 export interface HolderStep {
   readonly state: HolderState;
   readonly actions: readonly HolderAction[];
-  /** The time until the next step, unless an input changes before. */
+  /** The delay until the next step, unless an input changes sooner. */
   readonly waitMs: number;
 }
 
@@ -66,7 +85,8 @@ export function stepHolder(state: HolderState, input: HolderInput): HolderStep {
   const { nowMs, lease, heardAnswer } = input;
   if (lease !== 'own') return { ...idle, actions: [] };
   const sinceClaimMs = state.type === 'idle' ? Infinity : nowMs - state.claimedMs;
-  // Claims from before a pause say nothing about the present.
+  // The count of unanswered claims restarts after a long pause, because old claims do not show that the address is
+  // still free.
   const silentClaims = state.type === 'idle' || heardAnswer || sinceClaimMs > lifetimeMs ? 0 : state.silentClaims;
   if (state.type === 'claiming' && sinceClaimMs < probeEveryMs)
     return { state: { ...state, silentClaims }, actions: [], waitMs: probeEveryMs - sinceClaimMs };
@@ -86,7 +106,8 @@ function stepHolding(state: Extract<HolderState, { type: 'holding' }>, input: Ho
   const isRefreshDue = nowMs - state.refreshedMs >= refreshEveryMs;
   const refreshed = isRefreshDue ? { ...state, refreshedMs: nowMs } : state;
   const refresh = isRefreshDue ? (['hold'] as const) : [];
-  // Another server may have the address beyond a partition. Announcements would draw the neighbors' traffic away from it.
+  // Without the Lease, the server only probes and does not announce. Another server may hold the address on the other
+  // side of a partition, and announcements would draw traffic away from it.
   if (lease === 'unknown') return { state: refreshed, actions: [...refresh, 'probe'], waitMs: probeEveryMs };
   const isNew = state.announcements < firstAnnouncements;
   const waitMs = isNew ? probeEveryMs : refreshed.refreshedMs + refreshEveryMs - nowMs;

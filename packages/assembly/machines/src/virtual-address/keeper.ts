@@ -1,4 +1,7 @@
-/** Connects the election, the link and the decisions of `holder.ts`, for as long as this server has a link in the virtual address's subnet. */
+/**
+ * Manages the virtual address on a server by connecting the Lease election, the network link, and the state machine in
+ * `holder.ts`. It is active while the server has a link in the virtual address's subnet.
+ */
 import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { type ElectionOptions, createElection } from './election.ts';
 import { type HolderState, stepHolder } from './holder.ts';
@@ -7,16 +10,22 @@ import { type Heard, findLink, openLink } from './link.ts';
 
 export interface KeeperOptions extends Pick<ElectionOptions, 'api' | 'nodeName' | 'isHealthy' | 'clock' | 'logger'> {
   readonly address: string;
-  /** The interface to use if several are in the address's subnet. */
+  /** The network interface to use if several interfaces are in the virtual address's subnet. */
   readonly preferredLink: string;
 }
 
 const retryMs = 1_000;
 const releaseTimeoutMs = 1_000;
-/** A former holder answers for a moment too. A machine counts as a rival once it has answered for this long, with shorter gaps. */
+/**
+ * Another machine is reported as a rival once it has answered for the virtual address for this long, with no gap as
+ * long as this. The delay is needed because a former holder also answers briefly.
+ */
 const rivalAfterMs = 5_000;
 
-/** Runs until the signal is aborted. It then removes the address, and releases the Lease. */
+/**
+ * Competes for the virtual address until the signal is aborted. It then removes the address from the interface, and
+ * releases the Lease.
+ */
 export async function keepVirtualAddress(options: KeeperOptions, signal: AbortSignal): Promise<void> {
   const { address, preferredLink, clock, logger } = options;
   let told: string | undefined;
@@ -28,7 +37,10 @@ export async function keepVirtualAddress(options: KeeperOptions, signal: AbortSi
   }
 }
 
-/** Resolves when the signal is aborted or the link is gone. Rejects if there is no link, or if it fails. */
+/**
+ * Runs the election and the holder state machine on one network link. Resolves when the signal is aborted or the link
+ * disappears. Rejects if there is no suitable link, or if the link's helper process fails.
+ */
 async function campaign(options: KeeperOptions, signal: AbortSignal): Promise<void> {
   const { api, nodeName, address, preferredLink, clock, logger } = options;
   const name = findLink(address, preferredLink);
@@ -48,7 +60,7 @@ async function campaign(options: KeeperOptions, signal: AbortSignal): Promise<vo
   });
   const onHeard = ({ type, mac }: Heard): void => {
     const [view, nowMs] = [election.view(), clock.monotonicMs()];
-    // The holder's announcements are no news to the other servers.
+    // While another server holds the Lease, its ARP announcements are expected, and are ignored.
     if (view === 'foreign') return;
     heard.add(type);
     if (type === 'answer' && view === 'own') rival = { mac, firstMs: recentRival()?.firstMs ?? nowMs, lastMs: nowMs };
@@ -59,7 +71,7 @@ async function campaign(options: KeeperOptions, signal: AbortSignal): Promise<vo
   signal.addEventListener('abort', wake);
   let state: HolderState = { type: 'idle' };
   try {
-    // A helper process that was killed has left the address behind.
+    // The address is dropped first, because a helper process that was killed may have left it on the interface.
     await link.perform(['drop']);
     group.run('election', (running) => election.run(running));
     while (!signal.aborted && findLink(address, name) === name) {

@@ -1,23 +1,32 @@
 /**
- * The Lease that says which server may take the virtual address, and the rules by which it changes hands. A candidate measures a Lease's
- * age on its own clock, from when it first saw that version.
+ * Defines the Lease that decides which server may hold the virtual address, and the rules for taking it over. A
+ * candidate measures the Lease's age on its own clock, from the moment that it first saw the current resourceVersion.
  */
 import { type Lease, leases, microTimestamp } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 
 export const virtualAddressLease = { namespace: 'kube-system', name: 'flotilla-virtual-address' } as const;
 
-/** Annotations of the Lease, which its holder writes. */
+/** The keys of the annotations that the current holder writes on the Lease. */
 export const leaseNotes = {
-  /** Present while the holder's agent does not answer. Any healthy server may then take the Lease at once. */
+  /**
+   * The annotation that is set while the holder's agent process is not responding. Any healthy server may then take
+   * over the Lease immediately.
+   */
   degraded: 'flotilla.dev/degraded',
-  /** The hardware address of another machine that keeps answering for the virtual address. */
+  /**
+   * The annotation that holds the MAC address of another machine that keeps answering ARP requests for the virtual
+   * address.
+   */
   rival: 'flotilla.dev/also-answered-by',
 } as const;
 
 export const leaseDurationMs = 7_000;
 export const renewEveryMs = 1_000;
-/** The head start of healthy servers, and that of the holder when the store has a quorum again. */
+/**
+ * How much longer an unhealthy server waits than a healthy one before it takes the Lease. It is also the time that the
+ * holder gets to renew the Lease after the store has regained its quorum.
+ */
 const headStartMs = 2_500;
 
 export interface Candidacy {
@@ -30,7 +39,10 @@ export interface Candidacy {
   readonly readableForMs: number;
 }
 
-/** True if this server may renew or take the Lease now. A server that is not healthy takes only a Lease that no other wants. */
+/**
+ * Returns true if this server may renew or take over the Lease now. An unhealthy server waits longer, so it only takes
+ * a Lease that no healthy server has taken.
+ */
 export function mayWriteLease(lease: Lease | undefined, candidacy: Candidacy): boolean {
   const { nodeName, isHealthy, unchangedForMs, readableForMs } = candidacy;
   const holder = lease?.spec?.holderIdentity ?? '';
@@ -68,7 +80,10 @@ export function renewedLease(old: Lease | undefined, { nodeName, isHealthy, riva
   };
 }
 
-/** Lets another server take over at once, if this one has the Lease. Call it after the address has been removed. */
+/**
+ * Releases the Lease if this server holds it, so that another server can take over immediately. Call it after the
+ * address has been removed from the interface.
+ */
 export async function releaseLease(api: ApiClient, nodeName: string, signal: AbortSignal): Promise<void> {
   const lease = await unlessNotFound(api.resource(leases).get(virtualAddressLease, { signal }));
   if (lease?.spec?.holderIdentity !== nodeName) return;

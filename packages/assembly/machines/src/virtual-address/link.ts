@@ -1,4 +1,7 @@
-/** The link on which a machine can have the virtual address. A Perl process changes the address there, and sends and hears ARP. */
+/**
+ * Controls the network link on which a machine can hold the virtual address. A Perl helper process adds and removes the
+ * address, and sends and receives ARP packets.
+ */
 import { once } from 'node:events';
 import { networkInterfaces, uptime } from 'node:os';
 import { createInterface } from 'node:readline';
@@ -18,12 +21,16 @@ export function findLink(address: string, preferred: string): string | undefined
     .filter(([, infos = []]) =>
       infos.some((one) => one.mac !== noMac && one.address !== address && isInRanges(address, [one.cidr ?? ''])),
     )
-    // An address with a label, such as `eth0:1`, is listed under that label.
+    // Node.js lists an address that has a label, such as `eth0:1`, under that label, so the suffix is stripped to get
+    // the interface name.
     .map(([label]) => label.replace(/:.*/, ''));
   return names.includes(preferred) ? preferred : names[0];
 }
 
-/** A packet of another machine: it has the address, or claims it. */
+/**
+ * An ARP packet from another machine, which either has the virtual address (`answer`) or is trying to take it
+ * (`claim`).
+ */
 export interface Heard {
   readonly type: 'answer' | 'claim';
   /** The sender's hardware address. */
@@ -32,11 +39,12 @@ export interface Heard {
 
 export interface Link {
   /**
-   * Resolves when the actions have been carried out. Calls must not overlap.
-   * @throws OperatingError `VIRTUAL_ADDRESS_FAILED`, after which only `close` may be called
+   * Performs the actions on the virtual address, and resolves when all are done. Calls must not overlap.
+   * @throws OperatingError `VIRTUAL_ADDRESS_FAILED` if the helper process has failed. After that, only `close` may be
+   *   called.
    */
   perform(actions: readonly HolderAction[]): Promise<void>;
-  /** Removes the address if `hold` has added it, and ends the process. */
+  /** Removes the virtual address if a `hold` action added it, and terminates the helper process. */
   close(): Promise<void>;
 }
 
@@ -47,14 +55,17 @@ interface LinkOptions {
   readonly clock: Clock;
 }
 
-/** @throws OperatingError `VIRTUAL_ADDRESS_FAILED` */
+/**
+ * Starts the helper process that manages the virtual address on one network link.
+ * @throws OperatingError `VIRTUAL_ADDRESS_FAILED` if the helper fails to start
+ */
 export async function openLink({ name, address, onHeard, clock }: LinkOptions): Promise<Link> {
   const program = readScript(new URL('./link.pl', import.meta.url));
   const child = spawn('perl', ['-e', program, name, address], {
     env: toolEnvironment(),
     stdio: ['pipe', 'pipe', 'pipe'],
   });
-  // `failed` reports that the process has ended.
+  // Write errors are ignored here, because the `failed` promise below reports that the helper has exited.
   child.stdin.on('error', () => child.stdin.destroy());
   const ended = Promise.all([readTail(child.stderr), once(child, 'close')]);
   const waiting: { resolve(): void; reject(error: Error): void }[] = [];
@@ -78,10 +89,14 @@ export async function openLink({ name, address, onHeard, clock }: LinkOptions): 
     if (type !== 'answer' && type !== 'claim') waiting.shift()?.resolve();
     else if (!isOwnMac(mac)) onHeard({ type, mac });
   });
-  /** A process that is stopped would keep this server from holding the address, while it goes on renewing the Lease. */
+  /**
+   * Awaits `done`, and kills the helper process if that takes longer than the address's lifetime. A frozen helper would
+   * keep this server from holding the address, while the server kept renewing the Lease.
+   */
   const killUnless = async (done: Promise<unknown>): Promise<void> => {
     let isDone = false;
-    // `setImmediate` lets a reply through that arrived while this process was stalled.
+    // The kill is deferred with `setImmediate`, so that a reply that arrived while this process was stalled is still
+    // processed first.
     const timer = clock.after(holderTimings.lifetimeMs, () => setImmediate(() => isDone || child.kill('SIGKILL')));
     await done.finally(() => {
       isDone = true;
@@ -104,7 +119,10 @@ export async function openLink({ name, address, onHeard, clock }: LinkOptions): 
   };
 }
 
-/** Linux answers for an address on each of its links, so a machine with two links in one network hears itself. */
+/**
+ * Returns true if the MAC address belongs to this machine. Linux answers ARP for an address on all of its links, so a
+ * machine with two links in the same network receives its own packets.
+ */
 function isOwnMac(mac: string): boolean {
   return Object.values(networkInterfaces()).some((infos = []) => infos.some((one) => one.mac === mac));
 }

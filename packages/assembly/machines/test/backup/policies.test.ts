@@ -1,4 +1,6 @@
-/** The messages and the boundaries of the decisions about backups. `backup-decisions.test.ts` has their main cases. */
+/**
+ * Tests the error messages and the edge cases of the backup policies. `backup-decisions.test.ts` tests the main cases.
+ */
 import type { PersistentVolumeClaim, Pod } from '@flotilla/api';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
@@ -45,7 +47,7 @@ const run = (state: 'running' | 'finished' | 'interrupted', failures: readonly s
   failures,
 });
 
-t.test('foreign and malformed snapshots are neither backups nor leftovers', async (t) => {
+t.test('parseCatalog ignores restic snapshots that are malformed or were not created by Flotilla', async (t) => {
   const snapshot = (id: string, tags: string, second = 0, hostname = 'c') => ({
     id,
     hostname,
@@ -77,7 +79,7 @@ t.test('foreign and malformed snapshots are neither backups nor leftovers', asyn
   t.strictSame([own.leftovers, filterByCluster(catalog, 'd').leftovers], [[], [{ id: 'cut', clusterId: 'd', run: 1 }]]);
 });
 
-t.test('the restore of a claim says why it does not guess', async (t) => {
+t.test("chooseClaimBackup explains in its error why a claim's backup is ambiguous or was not found", async (t) => {
   const backups = [
     backup('a1', 1, claim('db')),
     backup('a2', 2, claim('db'), { isEmpty: true }),
@@ -117,7 +119,7 @@ t.test('the restore of a claim says why it does not guess', async (t) => {
   }
 });
 
-t.test('the restore of a cluster takes the claims and images that go with its store', async (t) => {
+t.test('chooseClusterBackups selects the claim and image backups that match the chosen store backup', async (t) => {
   const own = [1, 2, 3].flatMap((n) => [
     backup(`v${n}`, n, claim('db')),
     backup(`i${n}`, n, images),
@@ -144,98 +146,110 @@ t.test('the restore of a cluster takes the claims and images that go with its st
   );
 });
 
-t.test("a claim's last backup with more than twice the data is spared", async (t) => {
-  const plan = (subject: Subject, sizes: readonly number[]) => {
-    const backups = sizes.map((sizeBytes, i) =>
-      backup(String(i), i, subject, { sizeBytes: sizeBytes || 1_000, isEmpty: sizeBytes === 0 }),
-    );
-    return planRetention({ backups, leftovers: [] }, { keep: 2, run: 9 }).forget.join(' ');
-  };
-  t.strictSame(
-    [
-      plan(claim('db'), [200, 100, 1]),
-      plan(claim('db'), [201, 100, 1]),
-      plan(claim('db'), [5, 5, 0, 0, 0]),
-      plan(store, [900, 1, 1]),
-    ],
-    ["0 0'", '', "0 0' 2 2'", "0 0'"],
-  );
-  const backups = [
-    backup('x', 1, claim('db', { node: 'x' })),
-    backup('y', 1, claim('db', { node: 'y' })),
-    backup('i', 1, images),
-    backup('s', 1, store),
-  ];
-  const leftovers = [8, 9].map((n) => ({ id: `left${n}`, clusterId: 'c', run: n }));
-  t.strictSame(planRetention({ backups, leftovers }, { keep: 1, run: 9 }), { forget: ['left8'], spared: [] });
-});
-
-t.test('a schedule has an interval of 0 or at least a minute, and keeps at least one backup', async (t) => {
-  const check = (interval: string, keep: number) => describeFailure(() => checkSchedule({ interval, keep }));
-  t.strictSame([await check('0', 1), await check('1m', 1)], ['no failure', 'no failure']);
-  for (const interval of ['59s', '-1h', 'daily'])
-    t.equal(
-      await check(interval, 1),
-      `INVALID_SCHEDULE: --interval "${interval}" is neither 0 nor a duration of 1m or more`,
-    );
-  for (const keep of [0, 1.5])
-    t.equal(await check('1h', keep), 'INVALID_SCHEDULE: --keep must be a whole number of 1 or more');
-});
-
-t.test('the wait for the next backup', async (t) => {
-  const unableServers = { a: { atMs: noon + day, reason: '' } };
-  const cases = [
-    [undefined, {}, 0, Infinity],
-    [{ isPaused: true }, {}, day, Infinity],
-    [{ interval: '0' }, {}, day, Infinity],
-    [{}, {}, hour, 23 * hour],
-    [{}, {}, 2 * day, 0],
-    [{}, { lastRun: run('finished') }, -10 * minute, day + 10 * minute],
-    [{}, { lastRun: run('finished') }, -10 * minute - 1, 0],
-    [{}, { lastRun: run('interrupted') }, minute, 9 * minute],
-    [{ interval: '2m' }, { lastRun: run('running') }, minute, minute],
-    [{}, { unableServers }, day + minute, 9 * minute],
-    [{ interval: '2m' }, { unableServers }, day + minute, minute],
-  ] as const;
-  for (const [fields, history, afterMs, expected] of cases)
-    t.equal(
-      msUntilDue({ settings: fields && { ...schedule, ...fields }, history }, { server: 'a', nowMs: noon + afterMs }),
-      expected,
-      JSON.stringify([fields, history, afterMs]),
-    );
-  const histories = [{}, { lastRun: run('interrupted') }, { lastRun: run('running') }];
-  t.strictSame(
-    histories.map((history) => needsCleanup({ history, owedHooks: [] })),
-    [false, false, true],
-  );
-  t.equal(needsCleanup({ history: {}, owedHooks: [{} as never] }), true);
-});
-
-t.test('a backup is overdue an hour after its time, or an interval after it while one runs', async (t) => {
-  const overdue = (last: string) => [`a backup is overdue (${last})`];
-  const cases = [
-    [{}, day + hour, []],
-    [{}, day + hour + 1, overdue('none was complete yet')],
-    [{ lastSuccessMs: noon + hour }, day + 2 * hour, []],
-    [{ lastSuccessMs: noon + hour }, 2 * day, overdue('the last complete one is of 2026-06-01T13:00:00Z')],
-    [{ lastRun: run('running') }, 2 * day, []],
-    [{ schedule: { ...schedule, interval: '10m' } }, 21 * minute, overdue('none was complete yet')],
-    [{ schedule: { ...schedule, interval: '0' } }, day, []],
-    [{ schedule: { ...schedule, isPaused: true } }, 9 * day, ['backups are paused since the restore']],
-    [
-      { lastRun: run('finished', ['disk full']), unableServers: { b: { atMs: 0, reason: 'unmounted' } } },
-      0,
-      ['a backup failed to start on b: unmounted', 'the last backup failed: disk full'],
-    ],
-  ] as const;
-  for (const [fields, afterMs, expected] of cases)
+t.test(
+  "planRetention keeps a claim's last expired backup if it is more than twice as large as the retained ones",
+  async (t) => {
+    const plan = (subject: Subject, sizes: readonly number[]) => {
+      const backups = sizes.map((sizeBytes, i) =>
+        backup(String(i), i, subject, { sizeBytes: sizeBytes || 1_000, isEmpty: sizeBytes === 0 }),
+      );
+      return planRetention({ backups, leftovers: [] }, { keep: 2, run: 9 }).forget.join(' ');
+    };
     t.strictSame(
-      backupFindings({ schedule, podsAwaitingHook: [], ...fields }, noon + afterMs).map(({ cause }) => cause),
-      expected,
+      [
+        plan(claim('db'), [200, 100, 1]),
+        plan(claim('db'), [201, 100, 1]),
+        plan(claim('db'), [5, 5, 0, 0, 0]),
+        plan(store, [900, 1, 1]),
+      ],
+      ["0 0'", '', "0 0' 2 2'", "0 0'"],
     );
-});
+    const backups = [
+      backup('x', 1, claim('db', { node: 'x' })),
+      backup('y', 1, claim('db', { node: 'y' })),
+      backup('i', 1, images),
+      backup('s', 1, store),
+    ];
+    const leftovers = [8, 9].map((n) => ({ id: `left${n}`, clusterId: 'c', run: n }));
+    t.strictSame(planRetention({ backups, leftovers }, { keep: 1, run: 9 }), { forget: ['left8'], spared: [] });
+  },
+);
 
-t.test('an invalid annotation is named with its owner', async (t) => {
+t.test(
+  'checkSchedule requires a backup interval of 0 or at least one minute, and a retention of at least one backup',
+  async (t) => {
+    const check = (interval: string, keep: number) => describeFailure(() => checkSchedule({ interval, keep }));
+    t.strictSame([await check('0', 1), await check('1m', 1)], ['no failure', 'no failure']);
+    for (const interval of ['59s', '-1h', 'daily'])
+      t.equal(
+        await check(interval, 1),
+        `INVALID_SCHEDULE: --interval "${interval}" is neither 0 nor a duration of 1m or more`,
+      );
+    for (const keep of [0, 1.5])
+      t.equal(await check('1h', keep), 'INVALID_SCHEDULE: --keep must be a whole number of 1 or more');
+  },
+);
+
+t.test(
+  'msUntilDue handles the edge cases of the backup schedule, and needsCleanup detects an unfinished run or pending hooks',
+  async (t) => {
+    const unableServers = { a: { atMs: noon + day, reason: '' } };
+    const cases = [
+      [undefined, {}, 0, Infinity],
+      [{ isPaused: true }, {}, day, Infinity],
+      [{ interval: '0' }, {}, day, Infinity],
+      [{}, {}, hour, 23 * hour],
+      [{}, {}, 2 * day, 0],
+      [{}, { lastRun: run('finished') }, -10 * minute, day + 10 * minute],
+      [{}, { lastRun: run('finished') }, -10 * minute - 1, 0],
+      [{}, { lastRun: run('interrupted') }, minute, 9 * minute],
+      [{ interval: '2m' }, { lastRun: run('running') }, minute, minute],
+      [{}, { unableServers }, day + minute, 9 * minute],
+      [{ interval: '2m' }, { unableServers }, day + minute, minute],
+    ] as const;
+    for (const [fields, history, afterMs, expected] of cases)
+      t.equal(
+        msUntilDue({ settings: fields && { ...schedule, ...fields }, history }, { server: 'a', nowMs: noon + afterMs }),
+        expected,
+        JSON.stringify([fields, history, afterMs]),
+      );
+    const histories = [{}, { lastRun: run('interrupted') }, { lastRun: run('running') }];
+    t.strictSame(
+      histories.map((history) => needsCleanup({ history, owedHooks: [] })),
+      [false, false, true],
+    );
+    t.equal(needsCleanup({ history: {}, owedHooks: [{} as never] }), true);
+  },
+);
+
+t.test(
+  'backupFindings reports a backup as overdue one hour after it was due, or one interval after if a backup is running',
+  async (t) => {
+    const overdue = (last: string) => [`a backup is overdue (${last})`];
+    const cases = [
+      [{}, day + hour, []],
+      [{}, day + hour + 1, overdue('no backup has completed yet')],
+      [{ lastSuccessMs: noon + hour }, day + 2 * hour, []],
+      [{ lastSuccessMs: noon + hour }, 2 * day, overdue('the last complete one was taken at 2026-06-01T13:00:00Z')],
+      [{ lastRun: run('running') }, 2 * day, []],
+      [{ schedule: { ...schedule, interval: '10m' } }, 21 * minute, overdue('no backup has completed yet')],
+      [{ schedule: { ...schedule, interval: '0' } }, day, []],
+      [{ schedule: { ...schedule, isPaused: true } }, 9 * day, ['backups are paused since the restore']],
+      [
+        { lastRun: run('finished', ['disk full']), unableServers: { b: { atMs: 0, reason: 'unmounted' } } },
+        0,
+        ['a backup failed to start on b: unmounted', 'the last backup failed: disk full'],
+      ],
+    ] as const;
+    for (const [fields, afterMs, expected] of cases)
+      t.strictSame(
+        backupFindings({ schedule, podsAwaitingHook: [], ...fields }, noon + afterMs).map(({ cause }) => cause),
+        expected,
+      );
+  },
+);
+
+t.test('the error for an invalid backup annotation names the annotation and its pod or claim', async (t) => {
   const spec = { containers: [{ name: 'main' }], initContainers: [{ name: 'sidecar' }] };
   const parse = (fields: Record<string, string>, prefix = 'post.hook', phase: 'pre' | 'post' = 'post') => {
     const annotations = Object.fromEntries(

@@ -1,4 +1,7 @@
-/** Backup runs: the lock, the history, the claims with their hooks, and the schedule that starts them. */
+/**
+ * Tests backup runs: the backup lock, the run history, backing up claims with their hooks, and the schedule that starts
+ * the runs.
+ */
 import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -46,7 +49,7 @@ const records = () => readRecords(etcd, context);
 const putRecord = (name: string, value: object) =>
   etcd.kv.put({ key: `/flotilla/backups/${name}`, value: JSON.stringify(value) });
 
-/** The commands that have run in pods, and the volumes that have been read. */
+/** A log of the hook commands that ran in pods and of the volumes that were read, in order. */
 const events: string[] = [];
 const statuses: Readonly<Record<string, object>> = {
   fail: { details: { causes: [{ reason: 'ExitCode', message: '3' }] } },
@@ -114,7 +117,10 @@ async function openCluster(t: Test, changes: object = {}) {
   };
 }
 
-/** @param hooks `pre/command` stands for `pre.hook.backup.velero.io/command` */
+/**
+ * Creates a pod that has the given backup hooks and uses the given claims.
+ * @param hooks hook annotations with abbreviated keys: `pre/command` stands for `pre.hook.backup.velero.io/command`
+ */
 function addPod(
   api: ApiClient,
   name: string,
@@ -134,59 +140,65 @@ function addPod(
 
 const freezing = { 'pre/command': 'freeze', 'post/command': 'thaw' };
 
-t.test('a run stores the claims between their hooks, then the store, and publishes its success', async (t) => {
-  const { session, api, archives, addData, backups, published } = await openCluster(t);
-  await addData('db', { 'flotilla.dev/backup-directory': 'dump' });
-  archives.set(`${directoryName('db')}/dump`, Buffer.alloc(600_000, 'dump'));
-  await addData('log');
-  await addData('rest', { 'flotilla.dev/backup-directory': 'dump', 'flotilla.dev/backup-stop-pods': 'true' });
-  await addClaim(api, 'nfs', { node: 'one', isExternal: true });
-  await create(api, persistentVolumeClaims, {
-    metadata: { namespace: 'default', name: 'unbound' },
-    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1' } } },
-  });
-  await addPod(api, 'app', freezing, ['db', 'log']);
-  await addPod(api, 'pending', freezing, ['rest'], '');
-  t.strictSame(await runManualBackup(session), []);
-  t.strictSame(events, ['app: freeze', 'read db', 'read log', 'app: thaw', 'read rest, held for a backup']);
-  t.strictSame(said().slice(0, -2), [
-    "claim default/nfs is left out: its storage is not Flotilla's, and needs its own backups",
-    'running the pre-backup hook of pod default/app',
-    'running the post-backup hook of pod default/app',
-    'backed up claim default/db: 0.6 MB, of which 0.2 MB are new',
-    'backed up claim default/log: 0.3 MB, of which 0.1 MB are new',
-    'backed up claim default/rest: 0.3 MB, of which 0.1 MB are new',
-  ]);
-  t.strictSame(await backups(), [
-    '1 claim default/db',
-    '1 claim default/log',
-    '1 claim default/rest',
-    '1 the store and the keys',
-  ]);
-  const { backups: report = '', lastBackup } = await published();
-  t.strictSame(JSON.parse(report), {
-    lastSuccessMs: noon,
-    lastRun: { server: 'one', startedMs: noon, state: 'finished', failures: [] },
-    schedule: { interval: '1h', keep: 1, sinceMs: noon - hour, isPaused: false },
-    podsAwaitingHook: [],
-  });
-  t.equal(lastBackup, '2026-06-01T12:00:00.000Z');
-  t.match((await api.resource(persistentVolumeClaims).get({ namespace: 'default', name: 'db' })).metadata.annotations, {
-    'flotilla.dev/last-backup': '2026-06-01T12:00:00',
-  });
-  t.strictSame(
-    await listKeys(etcd),
-    ['history', 'owed-hooks', 'settings'].map((name) => `/flotilla/backups/${name}`),
-  );
-  t.notMatch(
-    Buffer.from((await etcd.kv.range({ key: '/flotilla/backups/settings' })).kvs[0]?.value ?? '').toString(),
-    'hunter22',
-  );
-  t.match(readClusterId(state), /^flotilla-[0-9a-f]{12}$/);
-});
+t.test(
+  'a backup run copies claims between their pre- and post-backup hooks, then backs up the store, and publishes its success',
+  async (t) => {
+    const { session, api, archives, addData, backups, published } = await openCluster(t);
+    await addData('db', { 'flotilla.dev/backup-directory': 'dump' });
+    archives.set(`${directoryName('db')}/dump`, Buffer.alloc(600_000, 'dump'));
+    await addData('log');
+    await addData('rest', { 'flotilla.dev/backup-directory': 'dump', 'flotilla.dev/backup-stop-pods': 'true' });
+    await addClaim(api, 'nfs', { node: 'one', isExternal: true });
+    await create(api, persistentVolumeClaims, {
+      metadata: { namespace: 'default', name: 'unbound' },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1' } } },
+    });
+    await addPod(api, 'app', freezing, ['db', 'log']);
+    await addPod(api, 'pending', freezing, ['rest'], '');
+    t.strictSame(await runManualBackup(session), []);
+    t.strictSame(events, ['app: freeze', 'read db', 'read log', 'app: thaw', 'read rest, held for a backup']);
+    t.strictSame(said().slice(0, -2), [
+      "claim default/nfs is left out: its storage is not Flotilla's, and needs its own backups",
+      'running the pre-backup hook of pod default/app',
+      'running the post-backup hook of pod default/app',
+      'backed up claim default/db: 0.6 MB, of which 0.2 MB are new',
+      'backed up claim default/log: 0.3 MB, of which 0.1 MB are new',
+      'backed up claim default/rest: 0.3 MB, of which 0.1 MB are new',
+    ]);
+    t.strictSame(await backups(), [
+      '1 claim default/db',
+      '1 claim default/log',
+      '1 claim default/rest',
+      '1 the store and the keys',
+    ]);
+    const { backups: report = '', lastBackup } = await published();
+    t.strictSame(JSON.parse(report), {
+      lastSuccessMs: noon,
+      lastRun: { server: 'one', startedMs: noon, state: 'finished', failures: [] },
+      schedule: { interval: '1h', keep: 1, sinceMs: noon - hour, isPaused: false },
+      podsAwaitingHook: [],
+    });
+    t.equal(lastBackup, '2026-06-01T12:00:00.000Z');
+    t.match(
+      (await api.resource(persistentVolumeClaims).get({ namespace: 'default', name: 'db' })).metadata.annotations,
+      {
+        'flotilla.dev/last-backup': '2026-06-01T12:00:00',
+      },
+    );
+    t.strictSame(
+      await listKeys(etcd),
+      ['history', 'owed-hooks', 'settings'].map((name) => `/flotilla/backups/${name}`),
+    );
+    t.notMatch(
+      Buffer.from((await etcd.kv.range({ key: '/flotilla/backups/settings' })).kvs[0]?.value ?? '').toString(),
+      'hunter22',
+    );
+    t.match(readClusterId(state), /^flotilla-[0-9a-f]{12}$/);
+  },
+);
 
 t.test(
-  'old backups are removed, except the last with the data of an emptied claim, and not from a locked repository',
+  "a backup run removes old backups, but keeps an emptied claim's last backup with data, and skips removal while restic is locked",
   async (t) => {
     const { session, access, archives, addData, backups } = await openCluster(t);
     await addData('db');
@@ -212,40 +224,43 @@ t.test(
   },
 );
 
-t.test('what fails is recorded and is no backup, and the rest goes on', async (t) => {
-  const { session, api, kubelet, addData, backups, published } = await openCluster(t);
-  await putRecord('history', { lastSuccessMs: 5 });
-  await addData('annotated', { 'flotilla.dev/backup-stop-pods': 'yes' });
-  await addData('changing');
-  await addData('dumped', { 'flotilla.dev/backup-directory': 'dump' });
-  await addData('good');
-  await addPod(api, 'dumper', {}, ['dumped']);
-  kubelet.onRead = async () => {
-    if (events.at(-1) === 'read changing') await addPod(api, 'newcomer', freezing, ['changing']);
-    if (events.at(-1) === 'read good') await addPod(api, 'unhooked', {}, ['good']);
-  };
-  const digest = `sha256:${'1'.repeat(64)}`;
-  await create(api, configMaps, {
-    metadata: { namespace: 'kube-system', name: 'flotilla-images' },
-    data: { a: JSON.stringify({ name: 'app:1', digest, id: digest, size: 1 }) },
-  });
-  const failures = [
-    'claim default/annotated was not backed up: the annotation flotilla.dev/backup-stop-pods of claim annotated is neither true nor false',
-    'claim default/changing was not backed up: pod newcomer started or ended during the copy, which may therefore be inconsistent',
-    'claim default/dumped was not backed up: node one: no such directory',
-    'the shared images: one has no copy of app:1: load it again, or remove it with `flotilla image rm`',
-  ];
-  t.strictSame(await runManualBackup(session), failures);
-  t.equal(said()[0], `failed: ${failures[0]}`);
-  t.strictSame(await backups(), ['1 claim default/good', '1 the store and the keys']);
-  t.strictSame((await records()).history, {
-    lastSuccessMs: 5,
-    lastRun: { server: 'one', startedMs: noon, state: 'finished', failures },
-  });
-  t.equal((await published())['lastBackup'], undefined);
-});
+t.test(
+  'a backup run records each failed item without confirming it as a backup, and continues with the remaining items',
+  async (t) => {
+    const { session, api, kubelet, addData, backups, published } = await openCluster(t);
+    await putRecord('history', { lastSuccessMs: 5 });
+    await addData('annotated', { 'flotilla.dev/backup-stop-pods': 'yes' });
+    await addData('changing');
+    await addData('dumped', { 'flotilla.dev/backup-directory': 'dump' });
+    await addData('good');
+    await addPod(api, 'dumper', {}, ['dumped']);
+    kubelet.onRead = async () => {
+      if (events.at(-1) === 'read changing') await addPod(api, 'newcomer', freezing, ['changing']);
+      if (events.at(-1) === 'read good') await addPod(api, 'unhooked', {}, ['good']);
+    };
+    const digest = `sha256:${'1'.repeat(64)}`;
+    await create(api, configMaps, {
+      metadata: { namespace: 'kube-system', name: 'flotilla-images' },
+      data: { a: JSON.stringify({ name: 'app:1', digest, id: digest, size: 1 }) },
+    });
+    const failures = [
+      'claim default/annotated was not backed up: the annotation flotilla.dev/backup-stop-pods of claim annotated is neither true nor false',
+      'claim default/changing was not backed up: pod newcomer started or ended during the copy, which may therefore be inconsistent',
+      'claim default/dumped was not backed up: node one: no such directory',
+      'the shared images: one has no copy of app:1: load it again, or remove it with `flotilla image rm`',
+    ];
+    t.strictSame(await runManualBackup(session), failures);
+    t.equal(said()[0], `failed: ${failures[0]}`);
+    t.strictSame(await backups(), ['1 claim default/good', '1 the store and the keys']);
+    t.strictSame((await records()).history, {
+      lastSuccessMs: 5,
+      lastRun: { server: 'one', startedMs: noon, state: 'finished', failures },
+    });
+    t.equal((await published())['lastBackup'], undefined);
+  },
+);
 
-t.test("a lagging member's snapshot does not become a backup in the repository", async (t) => {
+t.test('a backup run does not store the snapshot of a lagging store member in the repository', async (t) => {
   const [{ session, backups }, behind] = [await openCluster(t), await startStore(t)];
   const lagging = { ...etcd, endpoints: behind.endpoints, maintenance: behind.maintenance };
   t.match(await runManualBackup({ ...session, etcd: lagging }), [
@@ -254,7 +269,7 @@ t.test("a lagging member's snapshot does not become a backup in the repository",
   t.strictSame(await backups(), []);
 });
 
-t.test('paused backups and a replaced repository are refused', async (t) => {
+t.test('runManualBackup refuses to run if backups are paused or the repository has been replaced', async (t) => {
   t.equal(
     await describeFailure(runManualBackup((await openCluster(t, { isPaused: true })).session)),
     'BACKUPS_PAUSED: backups are paused since the restore: once the old cluster is off, run `flotilla backup schedule --interval 1h`',
@@ -264,37 +279,45 @@ t.test('paused backups and a replaced repository are refused', async (t) => {
   await putRecord('history', { unableServers: { two } });
   await api.resource(configMaps).delete(statusPlace);
   const reason =
-    'the repository is another one than was set up: mount the right disk, or choose this one with `flotilla backup schedule --repository`';
+    'the repository at this location is not the one that was set up: mount the right disk, or choose this one with `flotilla backup schedule --repository`';
   t.equal(await describeFailure(runManualBackup(session)), `REPOSITORY_REPLACED: ${reason}`);
   t.strictSame((await records()).history, { unableServers: { two, one: { atMs: noon, reason } } });
   t.match(said(), [/^`flotilla status` will not show the present state of backups: .*not found/]);
 });
 
-t.test('one server at a time holds the lock, and one that has lost it records nothing', async (t) => {
-  const { session, kubelet, addData, published } = await openCluster(t);
-  await addData('db');
-  await putRecord('history', { lastRun: { state: 'finished', failures: ['earlier'] } });
-  const [lock, clock] = [await tryLock(etcd, 'two', signal), createSteppedClock()];
-  await runScheduledWork(session, () => t.fail('the lock is taken'));
-  const waiting = describeFailure(runManualBackup({ ...session, clock }));
-  t.strictSame([await clock.asleep(), said()], [1_000, ['waiting for the backup on two to end']]);
-  kubelet.onRead = async () => {
-    t.hasStrict(JSON.parse((await published())['backups'] ?? ''), {
-      lastRun: { state: 'running', failures: ['earlier'] },
+t.test(
+  'only one server at a time holds the backup lock, and a server that has lost the lock writes no backup records',
+  async (t) => {
+    const { session, kubelet, addData, published } = await openCluster(t);
+    await addData('db');
+    await putRecord('history', { lastRun: { state: 'finished', failures: ['earlier'] } });
+    const [lock, clock] = [await tryLock(etcd, 'two', signal), createSteppedClock()];
+    await runScheduledWork(session, () => t.fail('the lock is taken'));
+    const waiting = describeFailure(runManualBackup({ ...session, clock }));
+    t.strictSame([await clock.asleep(), said()], [1_000, ['waiting for the backup on two to end']]);
+    kubelet.onRead = async () => {
+      t.hasStrict(JSON.parse((await published())['backups'] ?? ''), {
+        lastRun: { state: 'running', failures: ['earlier'] },
+      });
+      await etcd.kv.deleteRange({ key: '/flotilla/backups/lock' });
+    };
+    await lock?.release();
+    await clock.wake();
+    t.equal(
+      await waiting,
+      'BACKUP_LOCK_LOST: the backup was stopped, because this server had no contact with the store for 30 s',
+    );
+    await runScheduledWork(session, () => false);
+    t.strictSame((await records()).history, {
+      lastRun: {
+        server: 'one',
+        startedMs: noon + 1_000,
+        state: 'interrupted',
+        failures: ['it was interrupted on one'],
+      },
     });
-    await etcd.kv.deleteRange({ key: '/flotilla/backups/lock' });
-  };
-  await lock?.release();
-  await clock.wake();
-  t.equal(
-    await waiting,
-    'BACKUP_LOCK_LOST: the backup was stopped, because this server had no contact with the store for 30 s',
-  );
-  await runScheduledWork(session, () => false);
-  t.strictSame((await records()).history, {
-    lastRun: { server: 'one', startedMs: noon + 1_000, state: 'interrupted', failures: ['it was interrupted on one'] },
-  });
-});
+  },
+);
 
 async function runHooks(
   { session, api }: Awaited<ReturnType<typeof openCluster>>,
@@ -316,11 +339,12 @@ async function runHooks(
 }
 
 t.test(
-  'a failing pre-backup hook stops the copy unless it says Continue, and the post-backup hook runs in any case',
+  'a failed pre-backup hook cancels the copy unless its on-error is Continue, and the post-backup hook always runs',
   async (t) => {
     const cluster = await openCluster(t);
     const [pre, post] = ['the pre-backup hook of pod default/', 'the post-backup hook of pod default/'];
-    const goingOn = 'could not be run: exec in c: no such program; going on, as its on-error annotation says';
+    const goingOn =
+      "could not be run: exec in c: no such program; continuing, because the hook's on-error annotation is Continue";
     t.strictSame(await runHooks(cluster, 'a', { ...freezing, 'pre/command': 'fail' }), {
       outcome: `HOOK_FAILED: ${pre}a exited with code 3`,
       failures: [],
@@ -347,7 +371,8 @@ t.test(
         said: [`${pre}c ${goingOn}`, `${post}c ${goingOn}`],
       },
     );
-    // On a slow machine the timeout may pass before the command has started.
+    // The test retries with longer timeouts, because on a slow machine the timeout may expire before the command has
+    // started.
     for (let ms = 50; ; ms *= 2) {
       const { outcome } = await runHooks(cluster, `d${ms}`, { 'pre/command': 'hang', 'pre/timeout': `${ms}ms` });
       if (outcome.startsWith('HOOK_NOT_STARTED') && ms < 5_000) continue;
@@ -357,35 +382,40 @@ t.test(
   },
 );
 
-t.test("a post-backup hook that can't be started stays owed until it has run or its pod is gone", async (t) => {
-  const cluster = await openCluster(t);
-  const { session, api, published } = cluster;
-  t.hasStrict(await runHooks(cluster, 'a', { 'post/command': 'cut' }), {
-    failures: ['the post-backup hook of pod default/a could not be started'],
-  });
-  await setReady(api, 'one', 'False');
-  t.strictSame(await runHooks(cluster, 'b', { 'post/command': 'fail' }), {
-    outcome: 'no failure',
-    failures: ['the post-backup hook of pod default/b could not be started'],
-    events: ['copy with 2 owed'],
-    said: ['the post-backup hook of pod default/b could not be started: node one is not Ready; it will be tried again'],
-  });
-  await runScheduledWork(session, () => false);
-  t.strictSame(JSON.parse((await published())['backups'] ?? '').podsAwaitingHook, ['default/a', 'default/b']);
-  await setReady(api, 'one', 'True');
-  await api.resource(pods).delete({ namespace: 'default', name: 'a' }, { gracePeriodSeconds: 0 });
-  await addPod(api, 'a', {});
-  await putRecord('history', { lastRun: { state: 'finished', failures: ['earlier'] } });
-  await runScheduledWork(session, () => false);
-  const { owedHooks, history } = await records();
-  t.strictSame([events, owedHooks], [['b: fail'], []]);
-  t.strictSame(history.lastRun, {
-    state: 'finished',
-    failures: ['earlier', 'the post-backup hook of pod default/b exited with code 3'],
-  });
-});
+t.test(
+  'a post-backup hook that cannot be started stays pending until it has run or its pod has been deleted',
+  async (t) => {
+    const cluster = await openCluster(t);
+    const { session, api, published } = cluster;
+    t.hasStrict(await runHooks(cluster, 'a', { 'post/command': 'cut' }), {
+      failures: ['the post-backup hook of pod default/a could not be started'],
+    });
+    await setReady(api, 'one', 'False');
+    t.strictSame(await runHooks(cluster, 'b', { 'post/command': 'fail' }), {
+      outcome: 'no failure',
+      failures: ['the post-backup hook of pod default/b could not be started'],
+      events: ['copy with 2 owed'],
+      said: [
+        'the post-backup hook of pod default/b could not be started: node one is not Ready; it will be tried again',
+      ],
+    });
+    await runScheduledWork(session, () => false);
+    t.strictSame(JSON.parse((await published())['backups'] ?? '').podsAwaitingHook, ['default/a', 'default/b']);
+    await setReady(api, 'one', 'True');
+    await api.resource(pods).delete({ namespace: 'default', name: 'a' }, { gracePeriodSeconds: 0 });
+    await addPod(api, 'a', {});
+    await putRecord('history', { lastRun: { state: 'finished', failures: ['earlier'] } });
+    await runScheduledWork(session, () => false);
+    const { owedHooks, history } = await records();
+    t.strictSame([events, owedHooks], [['b: fail'], []]);
+    t.strictSame(history.lastRun, {
+      state: 'finished',
+      failures: ['earlier', 'the post-backup hook of pod default/b exited with code 3'],
+    });
+  },
+);
 
-t.test('a long copy shows its progress every ten seconds', async (t) => {
+t.test('showProgress reports the progress of a long backup copy every ten seconds', async (t) => {
   const clock = createManualClock();
   const pausesMs = [10_000, 1, 5_000, 6_000, 0];
   said();
@@ -395,53 +425,56 @@ t.test('a long copy shows its progress every ten seconds', async (t) => {
   t.strictSame(said(), ['copying: 0.3 MB so far', 'copying: 0.5 MB so far']);
 });
 
-t.test('the schedule takes a backup when one is due, and otherwise only watches the records', async (t) => {
-  const [{ session, backups }, clock] = [await openCluster(t), createSteppedClock()];
-  let watches = 0;
-  const watch: EtcdClient['watch'] = (options) => {
-    watches++;
-    return etcd.watch(options);
-  };
-  const [clusters, users] = [[{ name: 'a', cluster: apiAccess }], [{ name: 'a', user: {} }]];
-  const kubeconfig = JSON.stringify({
-    clusters,
-    users,
-    contexts: [{ name: 'a', context: { cluster: 'a', user: 'a' } }],
-    'current-context': 'a',
-  });
-  const complete = readFileSync(state.machine);
-  writeMachineRecord(state, { ...serverRecord, isComplete: false });
-  const options = { nodeName: 'one', stateDirectory: state.root, isDatastore: false };
-  const { logger, close } = await startKind(t, 'backup-schedule', options, {
-    clock,
-    env: session.env,
-    admin: { etcd: { ...etcd, watch } },
-  });
-  t.strictSame([await clock.asleep(), logger.take()], [10_000, []], 'a restore that is not complete takes no backup');
-  writeFileSync(state.machine, complete);
-  await clock.step();
-  await clock.step();
-  t.match(logger.lines, [['warn', 'failed to follow the backup schedule', { reason: /kubeconfig/ }]]);
-  t.equal(logger.take().length, 1, 'the same failure is logged once');
-  writeFileSync(state.kubeconfig, kubeconfig);
-  t.teardown(() => rmSync(state.kubeconfig));
-  await clock.step();
-  t.strictSame(await backups(), ['1 the store and the keys']);
-  t.match(logger.lines[0], ['info', 'scheduled backup', { progress: /./ }]);
-  await clock.wake();
-  await until(() => watches === 1);
+t.test(
+  'the backup-schedule component takes a backup when one is due, and otherwise only watches the backup records',
+  async (t) => {
+    const [{ session, backups }, clock] = [await openCluster(t), createSteppedClock()];
+    let watches = 0;
+    const watch: EtcdClient['watch'] = (options) => {
+      watches++;
+      return etcd.watch(options);
+    };
+    const [clusters, users] = [[{ name: 'a', cluster: apiAccess }], [{ name: 'a', user: {} }]];
+    const kubeconfig = JSON.stringify({
+      clusters,
+      users,
+      contexts: [{ name: 'a', context: { cluster: 'a', user: 'a' } }],
+      'current-context': 'a',
+    });
+    const complete = readFileSync(state.machine);
+    writeMachineRecord(state, { ...serverRecord, isComplete: false });
+    const options = { nodeName: 'one', stateDirectory: state.root, isDatastore: false };
+    const { logger, close } = await startKind(t, 'backup-schedule', options, {
+      clock,
+      env: session.env,
+      admin: { etcd: { ...etcd, watch } },
+    });
+    t.strictSame([await clock.asleep(), logger.take()], [10_000, []], 'a restore that is not complete takes no backup');
+    writeFileSync(state.machine, complete);
+    await clock.step();
+    await clock.step();
+    t.match(logger.lines, [['warn', 'failed to follow the backup schedule', { reason: /kubeconfig/ }]]);
+    t.equal(logger.take().length, 1, 'the same failure is logged once');
+    writeFileSync(state.kubeconfig, kubeconfig);
+    t.teardown(() => rmSync(state.kubeconfig));
+    await clock.step();
+    t.strictSame(await backups(), ['1 the store and the keys']);
+    t.match(logger.lines[0], ['info', 'scheduled backup', { progress: /./ }]);
+    await clock.wake();
+    await until(() => watches === 1);
 
-  // The clock of the other server is a day late, and its backup still counts as a recent one.
-  await putRecord('history', {
-    lastRun: { server: 'two', startedMs: noon - 24 * hour, state: 'finished', failures: [] },
-  });
-  await until(() => watches === 2);
-  await putRecord('history', { lastRun: { server: 'two', startedMs: noon, state: 'running', failures: [] } });
-  await clock.asleep();
-  t.hasStrict((await records()).history.lastRun, { server: 'two', state: 'interrupted' });
-  await close();
-  t.strictSame(
-    logger.lines.filter(([level]) => level !== 'info'),
-    [],
-  );
-});
+    // The other server's clock is a day behind, but its backup must still count as recent.
+    await putRecord('history', {
+      lastRun: { server: 'two', startedMs: noon - 24 * hour, state: 'finished', failures: [] },
+    });
+    await until(() => watches === 2);
+    await putRecord('history', { lastRun: { server: 'two', startedMs: noon, state: 'running', failures: [] } });
+    await clock.asleep();
+    t.hasStrict((await records()).history.lastRun, { server: 'two', state: 'interrupted' });
+    await close();
+    t.strictSame(
+      logger.lines.filter(([level]) => level !== 'info'),
+      [],
+    );
+  },
+);

@@ -1,4 +1,4 @@
-/** Snapshots of the store, their schedule, and the files of a backup. */
+/** Tests snapshots of the store, the snapshot schedule, and the content of backup files. */
 import { existsSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -30,9 +30,10 @@ import { startStore } from '../support/store.ts';
 const etcd = await startStore(t);
 const schedulePlace = { namespace: 'kube-system', name: 'flotilla-snapshots' };
 
-t.test("a lagging member's snapshot is refused, and no file of it stays", async (t) => {
+t.test('saveSnapshot rejects the snapshot of a lagging store member, and leaves no file behind', async (t) => {
   const [directory, leader, own] = [createDirectory(t), await startStore(t), await startStore(t)];
-  // A linearizable read has the leader's revision, whereas a snapshot has what the member has applied.
+  // Two stores simulate a lagging member: a linearizable read returns the leader's revision, whereas the snapshot
+  // contains only what the local member has applied.
   const save = () => saveSnapshot({ ...own, kv: leader.kv }, join(directory, 'a.db'), signal);
   const { header } = await leader.kv.put({ key: '/acknowledged' });
   t.equal(
@@ -47,7 +48,7 @@ t.test("a lagging member's snapshot is refused, and no file of it stays", async 
   t.strictSame(readdirSync(directory), ['a.db']);
 });
 
-t.test('a snapshot is refused if it is damaged or would fill the disk', async (t) => {
+t.test('saveSnapshot fails if the snapshot is corrupt or would fill the disk', async (t) => {
   const directory = createDirectory(t);
   const save = (changes: object) =>
     describeFailure(
@@ -61,7 +62,7 @@ t.test('a snapshot is refused if it is damaged or would fill the disk', async (t
   t.strictSame(readdirSync(directory), []);
 });
 
-t.test('snapshot files are named by their time, and other files are ignored', async (t) => {
+t.test('snapshot files are named by their timestamp, and listSnapshots ignores other files', async (t) => {
   const files = {
     '2026-06-01T12-00-00Z.db': 'abc',
     '2026-01-01T00-00-00Z.db': '',
@@ -85,51 +86,57 @@ t.test('snapshot files are named by their time, and other files are ignored', as
   t.equal(statSync(`${directory}/new/snapshots`).mode & 0o777, 0o700);
 });
 
-t.test('a snapshot is due after the interval, and old ones expire only behind a recent one', async (t) => {
-  const cases = [
-    ['6h', [], true, []],
-    ['6h', [-6], true, []],
-    ['6h', [-5.9], false, []],
-    ['6h', [0], false, []],
-    ['6h', [-20, -14, -8], true, []],
-    ['6h', [-20, -14, -8, -2], false, [-20, -14]],
-    ['6h', [5], true, []],
-    ['6h', [-8, -2, 5], false, [5]],
-    ['6h', [-2, 0], false, []],
-    ['0', [-20, -14, -8], false, []],
-  ] as const;
-  for (const [interval, hours, isDue, expired] of cases) {
-    const snapshots = (list: readonly number[]) =>
-      list.map((one) => ({ file: '', sizeBytes: 0, takenMs: noon + one * hour }));
-    t.strictSame(
-      planSnapshots(snapshots(hours), { interval, retention: 2 }, noon),
-      { isDue, expired: snapshots(expired) },
-      hours.join(),
-    );
-  }
-});
+t.test(
+  'planSnapshots makes a snapshot due after the interval, and expires old snapshots only if a recent one exists',
+  async (t) => {
+    const cases = [
+      ['6h', [], true, []],
+      ['6h', [-6], true, []],
+      ['6h', [-5.9], false, []],
+      ['6h', [0], false, []],
+      ['6h', [-20, -14, -8], true, []],
+      ['6h', [-20, -14, -8, -2], false, [-20, -14]],
+      ['6h', [5], true, []],
+      ['6h', [-8, -2, 5], false, [5]],
+      ['6h', [-2, 0], false, []],
+      ['0', [-20, -14, -8], false, []],
+    ] as const;
+    for (const [interval, hours, isDue, expired] of cases) {
+      const snapshots = (list: readonly number[]) =>
+        list.map((one) => ({ file: '', sizeBytes: 0, takenMs: noon + one * hour }));
+      t.strictSame(
+        planSnapshots(snapshots(hours), { interval, retention: 2 }, noon),
+        { isDue, expired: snapshots(expired) },
+        hours.join(),
+      );
+    }
+  },
+);
 
-t.test('a change of the schedule keeps the other field, and an invalid one changes nothing', async (t) => {
-  const api = createMemoryServer().client();
-  t.strictSame(await readSchedule(api, signal), { interval: '6h', retention: 8 });
-  await create(api, configMaps, { metadata: schedulePlace });
-  t.strictSame(await changeSchedule(api, { interval: '1m' }, signal), { interval: '1m', retention: 8 });
-  t.strictSame(await changeSchedule(api, { retention: '1' }, signal), { interval: '1m', retention: 1 });
-  const invalid = 'INVALID_SCHEDULE: the snapshot schedule is invalid:';
-  for (const interval of ['59s', '-1h', 'daily'])
-    t.equal(
-      await describeFailure(changeSchedule(api, { interval }, signal)),
-      `${invalid} the interval "${interval}" is neither 0 nor a duration of 1m or more`,
-    );
-  for (const retention of ['0', '1.5'])
-    t.equal(
-      await describeFailure(changeSchedule(api, { retention }, signal)),
-      `${invalid} the retention "${retention}" is not a positive number`,
-    );
-  t.strictSame(await changeSchedule(api, { interval: '0' }, signal), { interval: '0', retention: 1 });
-});
+t.test(
+  "changeSchedule preserves the snapshot schedule's other field, and changes nothing if a value is invalid",
+  async (t) => {
+    const api = createMemoryServer().client();
+    t.strictSame(await readSchedule(api, signal), { interval: '6h', retention: 8 });
+    await create(api, configMaps, { metadata: schedulePlace });
+    t.strictSame(await changeSchedule(api, { interval: '1m' }, signal), { interval: '1m', retention: 8 });
+    t.strictSame(await changeSchedule(api, { retention: '1' }, signal), { interval: '1m', retention: 1 });
+    const invalid = 'INVALID_SCHEDULE: the snapshot schedule is invalid:';
+    for (const interval of ['59s', '-1h', 'daily'])
+      t.equal(
+        await describeFailure(changeSchedule(api, { interval }, signal)),
+        `${invalid} the interval "${interval}" is neither 0 nor a duration of 1m or more`,
+      );
+    for (const retention of ['0', '1.5'])
+      t.equal(
+        await describeFailure(changeSchedule(api, { retention }, signal)),
+        `${invalid} the retention "${retention}" is not a positive number`,
+      );
+    t.strictSame(await changeSchedule(api, { interval: '0' }, signal), { interval: '0', retention: 1 });
+  },
+);
 
-t.test('a server takes its scheduled snapshot once, and removes the old ones', async (t) => {
+t.test('the snapshots component takes a due snapshot exactly once, and removes expired snapshots', async (t) => {
   const [api, clock, directory] = [
     createMemoryServer().client(),
     createSteppedClock(),
@@ -150,7 +157,7 @@ t.test('a server takes its scheduled snapshot once, and removes the old ones', a
   t.match(logger.take(), [['warn', 'failed to take a scheduled snapshot']]);
 });
 
-/** Writes a backup file whose key is quick to derive. */
+/** Writes an encrypted backup file with a minimal scrypt work factor, so that tests can decrypt it quickly. */
 async function writeWeakArchive(file: string, members: Members): Promise<void> {
   const encrypter = new Encrypter();
   encrypter.setPassphrase('secret');
@@ -158,78 +165,84 @@ async function writeWeakArchive(file: string, members: Members): Promise<void> {
   writeFileSync(file, await encrypter.encrypt(await buffer(packMembers(members))));
 }
 
-t.test("a backup has the cluster's keys but not the store's, and unpacks only its own files", async (t) => {
-  const context = createContext(t, {
-    'pki/ca.key': 'CA',
-    'pki/sa.key': 'SA',
-    'pki/store/ca.key': 'STORE',
-    'pki/datastore.json': '{}',
-  });
-  const [directory, restored, takenAt] = [createDirectory(t), createContext(t).state, '2026-06-01T12:00:00.000Z'];
-  writeMachineRecord(context.state, serverRecord);
-  const members = await snapshotCluster({ ...context, etcd, isDatastore: false }, directory, { takenAt });
-  t.strictSame([...members.keys()], ['backup.json', 'snapshot.db', 'pki/sa.key', 'pki/ca.key']);
-  const file = join(directory, 'backup');
-  const open = (passphrase = 'secret', into = createDirectory(t)) => openBackupFile({ file, passphrase }, into);
-  await writeWeakArchive(file, new Map([['pki/store/ca.key', context.state.machine], ...members]));
-  const backup = await open();
-  t.hasStrict(backup, {
-    takenAt,
-    settings: serverRecord.settings,
-    revision: 1,
-    id: await backupId(file),
-    datastoreRevision: undefined,
-  });
-  t.strictSame(readdirSync(`${backup.directory}/pki`), ['ca.key', 'sa.key']);
-  t.strictSame(
-    ['pki', 'pki/ca.key'].map((name) => statSync(join(backup.directory, name)).mode & 0o777),
-    [0o700, 0o600],
-  );
-  await installKeys(backup, restored);
-  t.equal(readFileSync(`${restored.pki}/sa.key`, 'utf8'), 'SA');
+t.test(
+  "a backup file contains the cluster's keys but not the store's keys, and opening it extracts only the expected files",
+  async (t) => {
+    const context = createContext(t, {
+      'pki/ca.key': 'CA',
+      'pki/sa.key': 'SA',
+      'pki/store/ca.key': 'STORE',
+      'pki/datastore.json': '{}',
+    });
+    const [directory, restored, takenAt] = [createDirectory(t), createContext(t).state, '2026-06-01T12:00:00.000Z'];
+    writeMachineRecord(context.state, serverRecord);
+    const members = await snapshotCluster({ ...context, etcd, isDatastore: false }, directory, { takenAt });
+    t.strictSame([...members.keys()], ['backup.json', 'snapshot.db', 'pki/sa.key', 'pki/ca.key']);
+    const file = join(directory, 'backup');
+    const open = (passphrase = 'secret', into = createDirectory(t)) => openBackupFile({ file, passphrase }, into);
+    await writeWeakArchive(file, new Map([['pki/store/ca.key', context.state.machine], ...members]));
+    const backup = await open();
+    t.hasStrict(backup, {
+      takenAt,
+      settings: serverRecord.settings,
+      revision: 1,
+      id: await backupId(file),
+      datastoreRevision: undefined,
+    });
+    t.strictSame(readdirSync(`${backup.directory}/pki`), ['ca.key', 'sa.key']);
+    t.strictSame(
+      ['pki', 'pki/ca.key'].map((name) => statSync(join(backup.directory, name)).mode & 0o777),
+      [0o700, 0o600],
+    );
+    await installKeys(backup, restored);
+    t.equal(readFileSync(`${restored.pki}/sa.key`, 'utf8'), 'SA');
 
-  t.equal(await describeFailure(open('wrong')), `WRONG_PASSPHRASE: the passphrase does not open ${file}`);
-  t.match(
-    await describeFailure(open('secret', context.state.machine)),
-    /^BACKUP_DAMAGED: .* can't be unpacked: E[A-Z]+/,
-  );
-  for (const name of ['backup.json', 'snapshot.db', 'pki/ca.key']) {
-    await writeWeakArchive(file, new Map([...members].filter(([one]) => one !== name)));
-    t.equal(await describeFailure(open()), `BACKUP_DAMAGED: ${file} is not a backup of Flotilla: it has no ${name}`);
-  }
-  t.not(await backupId(file), backup.id);
-  writeFileSync(file, 'plain text\n');
-  t.match(await describeFailure(open()), /^BACKUP_DAMAGED: .* is damaged, or is not a backup of Flotilla: /);
-  t.match(await describeFailure(backupId('/absent')), /^BACKUP_DAMAGED: \/absent can't be read: ENOENT/);
-  t.match(await describeFailure(buffer(packMembers(new Map([['a', directory]])))), /EISDIR/);
-});
+    t.equal(await describeFailure(open('wrong')), `WRONG_PASSPHRASE: the passphrase does not open ${file}`);
+    t.match(
+      await describeFailure(open('secret', context.state.machine)),
+      /^BACKUP_DAMAGED: .* can't be unpacked: E[A-Z]+/,
+    );
+    for (const name of ['backup.json', 'snapshot.db', 'pki/ca.key']) {
+      await writeWeakArchive(file, new Map([...members].filter(([one]) => one !== name)));
+      t.equal(await describeFailure(open()), `BACKUP_DAMAGED: ${file} is not a backup of Flotilla: it has no ${name}`);
+    }
+    t.not(await backupId(file), backup.id);
+    writeFileSync(file, 'plain text\n');
+    t.match(await describeFailure(open()), /^BACKUP_DAMAGED: .* is damaged, or is not a backup of Flotilla: /);
+    t.match(await describeFailure(backupId('/absent')), /^BACKUP_DAMAGED: \/absent can't be read: ENOENT/);
+    t.match(await describeFailure(buffer(packMembers(new Map([['a', directory]])))), /EISDIR/);
+  },
+);
 
-t.test('the backup of an existing etcd has all objects of one revision, except those with a lease', async (t) => {
-  const [context, directory, source] = [createContext(t), createDirectory(t), await startStore(t)];
-  writeMachineRecord(context.state, serverRecord);
-  const { id: lease } = await source.lease.grant({ ttlSeconds: 600 });
-  const pods = Array.from({ length: 120 }, (_, i) => ({ type: 'put', key: `/registry/pods/name-${i}-end` }) as const);
-  const { header } = await source.kv.txn({
-    success: [...pods, { type: 'put', key: '/registry/events/leased', lease }, { type: 'put', key: '/foreign' }],
-  });
-  const range: EtcdClient['kv']['range'] = async (...args) => {
-    const page = await source.kv.range(...args);
-    await source.kv.put({ key: '/registry/too-late' });
-    return page;
-  };
-  await snapshotCluster(
-    { ...context, etcd: { ...source, kv: { ...source.kv, range } }, isDatastore: true },
-    directory,
-    { takenAt: '' },
-  );
-  const content = readFileSync(`${directory}/snapshot.db`, 'latin1');
-  t.equal(new Set(content.match(/name-\d+-end/g)).size, 120);
-  t.notMatch(content, /leased|foreign|too-late/);
-  t.equal(parseManifest(readFileSync(`${directory}/backup.json`, 'utf8'), '').datastoreRevision, header.revision);
-  t.strictSame(readdirSync(directory), ['backup.json', 'snapshot.db']);
-});
+t.test(
+  'the backup of an external etcd contains all objects at one revision, except keys that have a lease',
+  async (t) => {
+    const [context, directory, source] = [createContext(t), createDirectory(t), await startStore(t)];
+    writeMachineRecord(context.state, serverRecord);
+    const { id: lease } = await source.lease.grant({ ttlSeconds: 600 });
+    const pods = Array.from({ length: 120 }, (_, i) => ({ type: 'put', key: `/registry/pods/name-${i}-end` }) as const);
+    const { header } = await source.kv.txn({
+      success: [...pods, { type: 'put', key: '/registry/events/leased', lease }, { type: 'put', key: '/foreign' }],
+    });
+    const range: EtcdClient['kv']['range'] = async (...args) => {
+      const page = await source.kv.range(...args);
+      await source.kv.put({ key: '/registry/too-late' });
+      return page;
+    };
+    await snapshotCluster(
+      { ...context, etcd: { ...source, kv: { ...source.kv, range } }, isDatastore: true },
+      directory,
+      { takenAt: '' },
+    );
+    const content = readFileSync(`${directory}/snapshot.db`, 'latin1');
+    t.equal(new Set(content.match(/name-\d+-end/g)).size, 120);
+    t.notMatch(content, /leased|foreign|too-late/);
+    t.equal(parseManifest(readFileSync(`${directory}/backup.json`, 'utf8'), '').datastoreRevision, header.revision);
+    t.strictSame(readdirSync(directory), ['backup.json', 'snapshot.db']);
+  },
+);
 
-t.test('a manifest must be complete, and not of a newer format', async (t) => {
+t.test('parseManifest rejects a backup manifest that is incomplete or has a newer format', async (t) => {
   const good = { format: 1, takenAt: 'now', settings: serverRecord.settings, tlsSans: [] };
   const parse = (text: string) => describeFailure(() => parseManifest(text, 'x'));
   t.equal(await parse(JSON.stringify(good)), 'no failure');
@@ -244,12 +257,15 @@ t.test('a manifest must be complete, and not of a newer format', async (t) => {
     t.equal(await parse(text), 'BACKUP_DAMAGED: x has an invalid backup.json', text);
 });
 
-t.test('the plain content of a backup is private, and removed after a failure too', async (t) => {
-  const directory = join(createDirectory(t, { 'scratch/left-over': '' }), 'scratch');
-  const fail = (path: string) =>
-    Promise.reject(
-      new Error(`${basename(path)} ${(statSync(path).mode & 0o777).toString(8)} [${readdirSync(path).join()}]`),
-    );
-  t.match(await describeFailure(withScratch(directory, fail)), 'scratch 700 []');
-  t.notOk(existsSync(directory));
-});
+t.test(
+  'withScratch creates a private directory for unencrypted backup content, and removes it even after a failure',
+  async (t) => {
+    const directory = join(createDirectory(t, { 'scratch/left-over': '' }), 'scratch');
+    const fail = (path: string) =>
+      Promise.reject(
+        new Error(`${basename(path)} ${(statSync(path).mode & 0o777).toString(8)} [${readdirSync(path).join()}]`),
+      );
+    t.match(await describeFailure(withScratch(directory, fail)), 'scratch 700 []');
+    t.notOk(existsSync(directory));
+  },
+);

@@ -1,4 +1,7 @@
-/** The objects that servers keep: the rights and settings for joining, the data plane's Services, and the shared images. */
+/**
+ * Tests the API objects that servers maintain: the RBAC rules and settings for joining, the data plane's Services, and
+ * the shared images.
+ */
 import { readFileSync, rmSync } from 'node:fs';
 import {
   clusterRoleBindings,
@@ -58,7 +61,10 @@ function describeRule({
   return [verbs.join(), what.join(), ...resourceNames].join(' ');
 }
 
-/** Returns a line for each binding: its place, its subjects, and the rules or the name of its role. */
+/**
+ * Returns one line for each RoleBinding and ClusterRoleBinding, with its namespace and name, its subjects, and its
+ * role's rules or name.
+ */
 async function describeRights(api: ApiClient): Promise<readonly string[]> {
   const allRoles = [...(await api.resource(roles).list()).items, ...(await api.resource(clusterRoles).list()).items];
   const bindings = [
@@ -74,7 +80,7 @@ async function describeRights(api: ApiClient): Promise<readonly string[]> {
   });
 }
 
-t.test('the objects for joining', async (t) => {
+t.test('the join-objects component maintains the objects that machines need in order to join', async (t) => {
   const [api, clock, { state }] = [createMemoryServer().client(), createSteppedClock(), createContext(t)];
   const authorityFile = `${state.pki}/ca.crt`;
   const options = {
@@ -89,59 +95,65 @@ t.test('the objects for joining', async (t) => {
   const read = async (name: string, namespace = 'kube-system') =>
     (await api.resource(configMaps).get({ namespace, name })).data ?? {};
 
-  await t.test('are retried with growing pauses', async (t) => {
+  await t.test('the join-objects component retries a failed reconciliation with increasing delays', async (t) => {
     t.strictSame([await clock.asleep(), await clock.step()], [500, 1_000]);
     t.match(logger.take()[0], ['warn', 'failed to reconcile the objects for joining', { reason: /ENOENT/ }]);
     await createPki(state.pki);
     t.strictSame([await clock.step(), logger.take()], [30_000, []]);
   });
 
-  await t.test('give tokens and nodes only what they need', async (t) => {
-    const csr = 'system:certificates.k8s.io';
-    const expected = [
-      'kube-public/kubeadm:bootstrap-signer-clusterinfo | system:anonymous | get configmaps cluster-info',
-      'kube-system/kubeadm:nodes-kubeadm-config | tokens,system:nodes | get configmaps kubeadm-config',
-      'kube-system/kubeadm:kubelet-config | tokens,system:nodes | get configmaps kubelet-config',
-      'kube-system/flotilla:config | tokens,system:nodes | get configmaps flotilla-config',
-      'kube-system/flotilla:status | system:nodes | get configmaps flotilla-status',
-      'kube-system/flotilla:snapshots | system:nodes | get configmaps flotilla-snapshots',
-      'kube-system/flotilla:addons | system:nodes | get,list,watch configmaps flotilla-addons',
-      'kube-system/flotilla:external-ips | system:nodes | get,list,watch configmaps flotilla-external-ips',
-      'kube-system/flotilla:addresses | system:nodes | get,list,watch configmaps flotilla-addresses',
-      'kube-system/flotilla:shared-images | system:nodes | get configmaps flotilla-images',
-      '*/flotilla:read-elections | system:nodes | get /flotilla/elections',
-      '*/flotilla:read-findings | system:nodes | get /flotilla/status',
-      '*/flotilla:shared-images | system:nodes | get /flotilla/images/*',
-      '*/flotilla:node-network | system:nodes | list,watch namespaces,nodes,persistentvolumes,pods,services; list,watch endpointslices.discovery.k8s.io; list,watch networkpolicies.networking.k8s.io,servicecidrs.networking.k8s.io',
-      `*/flotilla:kubelet-serving-approver | system:kube-controller-manager | ${csr}:kubelet-serving-approver`,
-      `*/flotilla:server-keys | ${serverTokens.group} | post ${serverTokens.path}`,
-      '*/kubeadm:get-nodes | tokens | get nodes',
-      '*/kubeadm:kubelet-bootstrap | tokens | system:node-bootstrapper',
-      `*/kubeadm:node-autoapprove-bootstrap | tokens | ${csr}:certificatesigningrequests:nodeclient`,
-      `*/kubeadm:node-autoapprove-certificate-rotation | system:nodes | ${csr}:certificatesigningrequests:selfnodeclient`,
-    ];
-    t.strictSame((await describeRights(api)).toSorted(), expected.toSorted());
-  });
+  await t.test(
+    'the RBAC rules for joining give bootstrap tokens and nodes only the permissions that they need',
+    async (t) => {
+      const csr = 'system:certificates.k8s.io';
+      const expected = [
+        'kube-public/kubeadm:bootstrap-signer-clusterinfo | system:anonymous | get configmaps cluster-info',
+        'kube-system/kubeadm:nodes-kubeadm-config | tokens,system:nodes | get configmaps kubeadm-config',
+        'kube-system/kubeadm:kubelet-config | tokens,system:nodes | get configmaps kubelet-config',
+        'kube-system/flotilla:config | tokens,system:nodes | get configmaps flotilla-config',
+        'kube-system/flotilla:status | system:nodes | get configmaps flotilla-status',
+        'kube-system/flotilla:snapshots | system:nodes | get configmaps flotilla-snapshots',
+        'kube-system/flotilla:addons | system:nodes | get,list,watch configmaps flotilla-addons',
+        'kube-system/flotilla:external-ips | system:nodes | get,list,watch configmaps flotilla-external-ips',
+        'kube-system/flotilla:addresses | system:nodes | get,list,watch configmaps flotilla-addresses',
+        'kube-system/flotilla:shared-images | system:nodes | get configmaps flotilla-images',
+        '*/flotilla:read-elections | system:nodes | get /flotilla/elections',
+        '*/flotilla:read-findings | system:nodes | get /flotilla/status',
+        '*/flotilla:shared-images | system:nodes | get /flotilla/images/*',
+        '*/flotilla:node-network | system:nodes | list,watch namespaces,nodes,persistentvolumes,pods,services; list,watch endpointslices.discovery.k8s.io; list,watch networkpolicies.networking.k8s.io,servicecidrs.networking.k8s.io',
+        `*/flotilla:kubelet-serving-approver | system:kube-controller-manager | ${csr}:kubelet-serving-approver`,
+        `*/flotilla:server-keys | ${serverTokens.group} | post ${serverTokens.path}`,
+        '*/kubeadm:get-nodes | tokens | get nodes',
+        '*/kubeadm:kubelet-bootstrap | tokens | system:node-bootstrapper',
+        `*/kubeadm:node-autoapprove-bootstrap | tokens | ${csr}:certificatesigningrequests:nodeclient`,
+        `*/kubeadm:node-autoapprove-certificate-rotation | system:nodes | ${csr}:certificatesigningrequests:selfnodeclient`,
+      ];
+      t.strictSame((await describeRights(api)).toSorted(), expected.toSorted());
+    },
+  );
 
-  await t.test("tell Flotilla's machines and kubeadm the settings", async (t) => {
-    t.strictSame(await read('flotilla-config'), {
-      podCidr: '10.244.0.0/16',
-      serviceCidr: '10.96.0.0/12',
-      virtualAddress: '',
-    });
-    t.strictSame(await read('flotilla-addresses'), { loadBalancers: 'cluster', nodePorts: 'cluster' });
-    t.match(
-      (await read('kubeadm-config'))['ClusterConfiguration'],
-      'podSubnet: "10.244.0.0/16"\n  serviceSubnet: "10.96.0.0/12"',
-    );
-    t.match((await read('kubelet-config'))['kubelet'], 'clusterDNS: [10.96.0.10]');
-    t.strictSame([await read('flotilla-status'), await read('flotilla-snapshots')], [{}, {}]);
-    await api.resource(configMaps).patch(system('kubelet-config'), merge({ data: { kubelet: 'edited' } }));
-    await clock.step();
-    t.strictSame(await read('kubelet-config'), { kubelet: 'edited' });
-  });
+  await t.test(
+    "the join ConfigMaps publish the cluster's settings for Flotilla machines and for kubeadm",
+    async (t) => {
+      t.strictSame(await read('flotilla-config'), {
+        podCidr: '10.244.0.0/16',
+        serviceCidr: '10.96.0.0/12',
+        virtualAddress: '',
+      });
+      t.strictSame(await read('flotilla-addresses'), { loadBalancers: 'cluster', nodePorts: 'cluster' });
+      t.match(
+        (await read('kubeadm-config'))['ClusterConfiguration'],
+        'podSubnet: "10.244.0.0/16"\n  serviceSubnet: "10.96.0.0/12"',
+      );
+      t.match((await read('kubelet-config'))['kubelet'], 'clusterDNS: [10.96.0.10]');
+      t.strictSame([await read('flotilla-status'), await read('flotilla-snapshots')], [{}, {}]);
+      await api.resource(configMaps).patch(system('kubelet-config'), merge({ data: { kubelet: 'edited' } }));
+      await clock.step();
+      t.strictSame(await read('kubelet-config'), { kubelet: 'edited' });
+    },
+  );
 
-  await t.test('name one API server for as long as it is up', async (t) => {
+  await t.test('cluster-info keeps naming the same API server for as long as that server is up', async (t) => {
     const published = async () => readClusterInfo({ data: await read('cluster-info', 'kube-public') });
     t.strictSame(await published(), {
       server: 'https://192.0.2.1:6443',
@@ -164,7 +176,7 @@ t.test('the objects for joining', async (t) => {
   });
 });
 
-t.test('the objects of the data plane', async (t) => {
+t.test('the node-objects component maintains the Services, classes and RBAC rules of the data plane', async (t) => {
   const clock = createManualClock();
   const api = createMemoryServer({ clock }).client();
   const settle = async (ms = 0): Promise<void> => {
@@ -198,7 +210,7 @@ t.test('the objects of the data plane', async (t) => {
     hints: { forNodes: [{ name }] },
   }));
 
-  await t.test('lead kube-dns to the servers', async (t) => {
+  await t.test('the kube-dns Service has the servers as its endpoints', async (t) => {
     await addNode(api, 'a');
     await settle();
     t.hasStrict(await service('kube-dns'), {
@@ -225,55 +237,64 @@ t.test('the objects of the data plane', async (t) => {
     t.same((await slice('kube-dns'))?.endpoints, endpoints);
   });
 
-  await t.test('include the classes and rights of enabled add-ons only', async (t) => {
-    t.strictSame(await classCounts(), [0, 0]);
-    await api.resource(configMaps).delete(system('flotilla-addons'));
-    await settle();
-    t.strictSame(await classCounts(), [1, 1]);
-    const user = 'flotilla:ingress-controller';
-    t.strictSame(await describeRights(api), [
-      `kube-system/${user} | ${user} | create,delete,list,update,watch configmaps`,
-      `*/${user} | ${user} | list,watch namespaces,nodes,pods,secrets,services; list,watch endpointslices.discovery.k8s.io; ` +
-        'list,watch ingresses.networking.k8s.io,ingressclasses.networking.k8s.io,servicecidrs.networking.k8s.io; update ingresses/status.networking.k8s.io; create,patch,update events,events.events.k8s.io',
-    ]);
-  });
+  await t.test(
+    'the default StorageClass, IngressClass and ingress RBAC rules are created only if their add-ons are enabled',
+    async (t) => {
+      t.strictSame(await classCounts(), [0, 0]);
+      await api.resource(configMaps).delete(system('flotilla-addons'));
+      await settle();
+      t.strictSame(await classCounts(), [1, 1]);
+      const user = 'flotilla:ingress-controller';
+      t.strictSame(await describeRights(api), [
+        `kube-system/${user} | ${user} | create,delete,list,update,watch configmaps`,
+        `*/${user} | ${user} | list,watch namespaces,nodes,pods,secrets,services; list,watch endpointslices.discovery.k8s.io; ` +
+          'list,watch ingresses.networking.k8s.io,ingressclasses.networking.k8s.io,servicecidrs.networking.k8s.io; update ingresses/status.networking.k8s.io; create,patch,update events,events.events.k8s.io',
+      ]);
+    },
+  );
 
-  await t.test('take ports 80 and 443 only while there is an Ingress', async (t) => {
-    t.equal(await service('flotilla-ingress'), undefined);
-    await create(api, ingresses, {
-      metadata: { namespace: 'default', name: 'web' },
-      spec: { defaultBackend: { service: { name: 'web', port: { number: 80 } } } },
-    });
-    await settle();
-    t.hasStrict((await service('flotilla-ingress'))?.spec, {
-      type: 'LoadBalancer',
-      allocateLoadBalancerNodePorts: false,
-      ports: [
-        { name: 'http', protocol: 'TCP', port: 80, targetPort: 10080 },
-        { name: 'https', protocol: 'TCP', port: 443, targetPort: 10443 },
-      ],
-    });
-    t.same((await slice('flotilla-ingress'))?.endpoints, endpoints);
-    await create(api, configMaps, { metadata: system('flotilla-addons'), data: { ingress: 'disabled' } });
-    await settle();
-    t.strictSame([await service('flotilla-ingress'), await slice('flotilla-ingress')], [undefined, undefined]);
-  });
+  await t.test(
+    'the ingress LoadBalancer on ports 80 and 443 exists only while there is an Ingress and the add-on is enabled',
+    async (t) => {
+      t.equal(await service('flotilla-ingress'), undefined);
+      await create(api, ingresses, {
+        metadata: { namespace: 'default', name: 'web' },
+        spec: { defaultBackend: { service: { name: 'web', port: { number: 80 } } } },
+      });
+      await settle();
+      t.hasStrict((await service('flotilla-ingress'))?.spec, {
+        type: 'LoadBalancer',
+        allocateLoadBalancerNodePorts: false,
+        ports: [
+          { name: 'http', protocol: 'TCP', port: 80, targetPort: 10080 },
+          { name: 'https', protocol: 'TCP', port: 443, targetPort: 10443 },
+        ],
+      });
+      t.same((await slice('flotilla-ingress'))?.endpoints, endpoints);
+      await create(api, configMaps, { metadata: system('flotilla-addons'), data: { ingress: 'disabled' } });
+      await settle();
+      t.strictSame([await service('flotilla-ingress'), await slice('flotilla-ingress')], [undefined, undefined]);
+    },
+  );
 
-  await t.test('are back a minute after their deletion', async (t) => {
-    await api.resource(services).delete(system('kube-dns'));
-    await api.resource(configMaps).delete(system('flotilla-external-ips'));
-    await settle(60_000);
-    t.ok(await service('kube-dns'));
-    t.ok(await api.resource(configMaps).get(system('flotilla-external-ips')));
-    t.strictSame(
-      logger.lines.filter(([level]) => level === 'warn' || level === 'error'),
-      [],
-    );
-  });
+  await t.test(
+    'the kube-dns Service and the externalIPs allow list are recreated within a minute of being deleted',
+    async (t) => {
+      await api.resource(services).delete(system('kube-dns'));
+      await api.resource(configMaps).delete(system('flotilla-external-ips'));
+      await settle(60_000);
+      t.ok(await service('kube-dns'));
+      t.ok(await api.resource(configMaps).get(system('flotilla-external-ips')));
+      t.strictSame(
+        logger.lines.filter(([level]) => level === 'warn' || level === 'error'),
+        [],
+      );
+    },
+  );
 });
 
 t.test(
-  'a server deletes its copy of an image that is taken off the list, and reports one that it cannot copy',
+  "image sync deletes a server's copy of an image that is removed from the shared list, and logs an image that it cannot copy",
   async (t) => {
     const [api, { state }] = [createMemoryServer().client(), createContext(t)];
     const [directory, archive, metadata] = [state.sharedImages, `${state.root}/image.tar`, system('flotilla-images')];

@@ -1,4 +1,4 @@
-/** The settings that machines share, and the folders of manifests of several servers. */
+/** Tests the settings on which machines must agree, and how the manifest folders of several servers interact. */
 import { rmSync, utimesSync, writeFileSync } from 'node:fs';
 import type { MachineRecord } from '@flotilla/cluster';
 import { configMaps, nodes } from '@flotilla/api';
@@ -23,7 +23,7 @@ const nodeSharing = (name: string, settings: unknown) =>
   nodeWith(name, { annotations: { [configReport.settings]: JSON.stringify(settings) } });
 
 t.test(
-  'servers share their timings, logins and audit policy, and workers only the duration of their Lease',
+  'servers must agree on timings, authentication flags and the audit policy, but workers only on their Lease duration',
   async (t) => {
     const policyIn = (directory: string, digit: string): string =>
       `--audit-policy-file=${directory}/${digit.repeat(64)}`;
@@ -50,7 +50,7 @@ t.test(
   },
 );
 
-t.test('a machine may join with the value of any server', async (t) => {
+t.test('joinDisagreements accepts a shared setting whose value matches that of any one server', async (t) => {
   const servers = [nodeSharing('a', { x: 1 }), nodeSharing('b', { x: 2 }), nodeWith('older')];
   t.strictSame(joinDisagreements({ x: 2, y: 1 }, servers), []);
   t.strictSame(joinDisagreements({ x: 3 }, servers), [
@@ -58,79 +58,86 @@ t.test('a machine may join with the value of any server', async (t) => {
   ]);
 });
 
-t.test('rejected configs and differing settings are problems, and malformed reports are not', async (t) => {
-  const agreeing = ['a', 'b', 'c', 'd', 'e'].map((name) => nodeSharing(name, { x: 1 }));
-  const malformed = [
-    nodeSharing('f', [1]),
-    nodeSharing('g', { x: '\x1b' }),
-    nodeWith('h', { annotations: { [configReport.settings]: '{' } }),
-  ];
-  t.strictSame(configFindings([...agreeing, ...malformed]), []);
-  const rejecting = nodeWith('r', { annotations: { [configReport.problem]: 'line 3' } });
-  t.strictSame(
-    configFindings([...agreeing, nodeSharing('w', { x: 2 }), rejecting]).map(
-      ({ cause, remedy }) => `${cause}: ${remedy}`,
-    ),
-    [
-      'r has rejected its config, and runs with its previous settings (line 3): correct it, and restart Flotilla there',
-      'x is 1 on a, b, c and 2 more and 2 on w: give them the same value in /etc/flotilla/config.yaml, and restart Flotilla where it has changed',
-    ],
-  );
-});
+t.test(
+  'configFindings reports rejected configs and differing settings, and ignores malformed annotations',
+  async (t) => {
+    const agreeing = ['a', 'b', 'c', 'd', 'e'].map((name) => nodeSharing(name, { x: 1 }));
+    const malformed = [
+      nodeSharing('f', [1]),
+      nodeSharing('g', { x: '\x1b' }),
+      nodeWith('h', { annotations: { [configReport.settings]: '{' } }),
+    ];
+    t.strictSame(configFindings([...agreeing, ...malformed]), []);
+    const rejecting = nodeWith('r', { annotations: { [configReport.problem]: 'line 3' } });
+    t.strictSame(
+      configFindings([...agreeing, nodeSharing('w', { x: 2 }), rejecting]).map(
+        ({ cause, remedy }) => `${cause}: ${remedy}`,
+      ),
+      [
+        'r has rejected its config, and runs with its previous settings (line 3): correct it, and restart Flotilla there',
+        'x is 1 on a, b, c and 2 more and 2 on w: give them the same value in /etc/flotilla/config.yaml, and restart Flotilla where it has changed',
+      ],
+    );
+  },
+);
 
-t.test('of the manifests of several servers the newest wins, and no server deletes anything', async (t) => {
-  const server = await startLoneServer();
-  const { admin } = server;
-  const clock = {
-    ...systemClock,
-    after: (delayMs: number, callback: () => void) => systemClock.after(delayMs / 20, callback),
-  };
-  const folders = { a: createDirectory(t), b: createDirectory(t), c: '/absent' };
-  const running: { close(): Promise<void> }[] = [];
-  t.teardown(() => Promise.all(running.map((one) => one.close())).then(() => server.close()));
-  const start = async (nodeName: keyof typeof folders, isRequired = false) => {
-    const options = { nodeName, folder: folders[nodeName], isRequired };
-    const started = await startKind(t, 'manifests', options, { clock, admin });
-    running.push(started);
-    return started;
-  };
-  const place = { namespace: 'default', name: 'shared' };
-  const put = (name: 'a' | 'b', value: string, modifiedSeconds: number): void => {
-    const file = `${folders[name]}/map.json`;
-    writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: place, data: { value } }));
-    utimesSync(file, modifiedSeconds, modifiedSeconds);
-  };
-  const read = () => unlessNotFound(admin.api.resource(configMaps).get(place));
-  const untilValue = (value: string) => until(async () => (await read())?.data?.['value'] === value);
-  const problems = async () => configFindings((await admin.api.resource(nodes).list()).items).map(({ cause }) => cause);
-  for (const name of Object.keys(folders)) await addNode(admin.api, name);
+t.test(
+  'if several servers have a manifest for the same object, the newest file wins, and no server deletes the object',
+  async (t) => {
+    const server = await startLoneServer();
+    const { admin } = server;
+    const clock = {
+      ...systemClock,
+      after: (delayMs: number, callback: () => void) => systemClock.after(delayMs / 20, callback),
+    };
+    const folders = { a: createDirectory(t), b: createDirectory(t), c: '/absent' };
+    const running: { close(): Promise<void> }[] = [];
+    t.teardown(() => Promise.all(running.map((one) => one.close())).then(() => server.close()));
+    const start = async (nodeName: keyof typeof folders, isRequired = false) => {
+      const options = { nodeName, folder: folders[nodeName], isRequired };
+      const started = await startKind(t, 'manifests', options, { clock, admin });
+      running.push(started);
+      return started;
+    };
+    const place = { namespace: 'default', name: 'shared' };
+    const put = (name: 'a' | 'b', value: string, modifiedSeconds: number): void => {
+      const file = `${folders[name]}/map.json`;
+      writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: place, data: { value } }));
+      utimesSync(file, modifiedSeconds, modifiedSeconds);
+    };
+    const read = () => unlessNotFound(admin.api.resource(configMaps).get(place));
+    const untilValue = (value: string) => until(async () => (await read())?.data?.['value'] === value);
+    const problems = async () =>
+      configFindings((await admin.api.resource(nodes).list()).items).map(({ cause }) => cause);
+    for (const name of Object.keys(folders)) await addNode(admin.api, name);
 
-  put('a', 'new', 2_000);
-  put('b', 'old', 1_000);
-  await Promise.all([start('a'), start('c')]);
-  await untilValue('new');
-  const { resourceVersion } = (await read())?.metadata ?? {};
-  await start('b');
-  await until(async () => (await problems()).length > 0);
-  t.strictSame(await problems(), [
-    `b can't apply its manifests: ${folders.b}/map.json: ConfigMap shared: server a has applied a newer file: copy that file to this server, or touch this one to apply it`,
-  ]);
-  put('b', 'new', 1_500);
-  await until(async () => (await problems()).length === 0);
-  t.equal((await read())?.metadata.resourceVersion, resourceVersion, 'the second server has written nothing');
+    put('a', 'new', 2_000);
+    put('b', 'old', 1_000);
+    await Promise.all([start('a'), start('c')]);
+    await untilValue('new');
+    const { resourceVersion } = (await read())?.metadata ?? {};
+    await start('b');
+    await until(async () => (await problems()).length > 0);
+    t.strictSame(await problems(), [
+      `b can't apply its manifests: ${folders.b}/map.json: ConfigMap shared: server a has applied a newer file: copy that file to this server, or touch this one to apply it`,
+    ]);
+    put('b', 'new', 1_500);
+    await until(async () => (await problems()).length === 0);
+    t.equal((await read())?.metadata.resourceVersion, resourceVersion, 'the second server has written nothing');
 
-  put('b', 'edited on b', 3_000);
-  await untilValue('edited on b');
-  put('b', 'rolled back on b', 500);
-  await untilValue('rolled back on b');
-  put('b', 'from a wrong clock', Date.now() / 1_000 + 86_400);
-  await untilValue('from a wrong clock');
-  put('a', 'edited on a', 4_000);
-  await untilValue('edited on a');
+    put('b', 'edited on b', 3_000);
+    await untilValue('edited on b');
+    put('b', 'rolled back on b', 500);
+    await untilValue('rolled back on b');
+    put('b', 'from a wrong clock', Date.now() / 1_000 + 86_400);
+    await untilValue('from a wrong clock');
+    put('a', 'edited on a', 4_000);
+    await untilValue('edited on a');
 
-  for (const folder of [folders.a, folders.b]) rmSync(`${folder}/map.json`);
-  await start('c', true);
-  await until(async () => (await problems()).length > 0);
-  t.match((await problems()).join('\n'), /^c can't apply its manifests: .*ENOENT[^\n]*$/);
-  t.equal((await read())?.data?.['value'], 'edited on a');
-});
+    for (const folder of [folders.a, folders.b]) rmSync(`${folder}/map.json`);
+    await start('c', true);
+    await until(async () => (await problems()).length > 0);
+    t.match((await problems()).join('\n'), /^c can't apply its manifests: .*ENOENT[^\n]*$/);
+    t.equal((await read())?.data?.['value'], 'edited on a');
+  },
+);

@@ -1,4 +1,7 @@
-/** The checks of a machine's config file, the copy that the machine runs from, and the options that follow from it. */
+/**
+ * Tests the validation of a machine's config file, the accepted copy that the machine runs from, and the component
+ * options derived from it.
+ */
 import { existsSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { parseOptions } from '@flotilla/base';
 import { type MachineRecord, daemonOptions, planComponents } from '@flotilla/cluster';
@@ -16,7 +19,10 @@ const policy = 'apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{ level: Meta
 const anonymous =
   'apiVersion: apiserver.config.k8s.io/v1\nkind: AuthenticationConfiguration\nanonymous: { enabled: false }\n';
 
-/** In a config, `@` stands for the directory. */
+/**
+ * Creates a directory with sample files, and returns a function that validates a config in it. In the config text, `@`
+ * is replaced by the directory's path.
+ */
 function createConfigDirectory(t: Test) {
   const directory = createDirectory(t);
   createFiles(directory, { policy, anonymous, broken: 'kind: Policy' });
@@ -39,7 +45,7 @@ function planOptions(config: MachineConfig | undefined) {
   return (kind: string) => plans.find((plan) => plan.kind === kind);
 }
 
-t.test('each problem of a config is reported with its line', async (t) => {
+t.test("checkMachineConfig reports each problem in a machine's config with its line number", async (t) => {
   const { directory, check } = createConfigDirectory(t);
   const flags = (...all: readonly string[]): string => `apiServerFlags: [${all.map((one) => `"${one}"`).join()}]`;
   const cases = [
@@ -103,34 +109,41 @@ t.test('each problem of a config is reported with its line', async (t) => {
   t.equal(await checkMachineConfig('server', `${directory}/absent`), undefined);
 });
 
-t.test("a worker warns of the servers' keys, and does not need their files", async (t) => {
-  const { directory, check } = createConfigDirectory(t);
-  const source = 'apiServerFlags: [--oidc-ca-file=absent]\nnodes:\n  monitorGraceSeconds: 20\n  podEvictionSeconds: 0';
-  t.strictSame((await check(source, 'worker'))?.warnings, [
-    `${directory}/c:1: apiServerFlags has no effect on a worker`,
-    `${directory}/c:4: nodes.podEvictionSeconds has no effect on a worker`,
-  ]);
-  t.strictSame((await check('electionTtlSeconds: 9'))?.warnings, []);
-});
+t.test(
+  'checkMachineConfig warns about server-only keys on a worker, and does not require the files that they refer to',
+  async (t) => {
+    const { directory, check } = createConfigDirectory(t);
+    const source =
+      'apiServerFlags: [--oidc-ca-file=absent]\nnodes:\n  monitorGraceSeconds: 20\n  podEvictionSeconds: 0';
+    t.strictSame((await check(source, 'worker'))?.warnings, [
+      `${directory}/c:1: apiServerFlags has no effect on a worker`,
+      `${directory}/c:4: nodes.podEvictionSeconds has no effect on a worker`,
+    ]);
+    t.strictSame((await check('electionTtlSeconds: 9'))?.warnings, []);
+  },
+);
 
-t.test('a machine runs from copies of its config and of the files that it names', async (t) => {
-  const [{ directory, check }, { state }] = [createConfigDirectory(t), createContext(t)];
-  const source = 'apiServerFlags: [--audit-policy-file=@/policy, --audit-log-path=@/log]';
-  const policyCopy = (): string => readAcceptedConfig(state).apiServerFlags[0]?.split('=')[1] ?? '';
-  t.strictSame([acceptConfig(state, undefined), existsSync(state.acceptedConfig)], [false, false]);
-  t.strictSame([acceptConfig(state, await check(source)), acceptConfig(state, await check(source))], [true, false]);
-  const first = policyCopy();
-  writeFileSync(`${directory}/policy`, policy.replace('Metadata', 'None'));
-  t.equal(readFileSync(first, 'utf8'), policy);
-  t.ok(acceptConfig(state, await check(source)), 'a changed policy is a changed config');
-  rmSync(`${directory}/policy`);
-  removeUnusedCopies(state);
-  t.strictSame([existsSync(first), existsSync(policyCopy())], [false, true]);
-  t.ok(acceptConfig(state, undefined));
-  t.strictSame(readAcceptedConfig(state).apiServerFlags, []);
-});
+t.test(
+  "acceptConfig saves copies of a machine's config and of the files that it refers to, and the machine runs from those copies",
+  async (t) => {
+    const [{ directory, check }, { state }] = [createConfigDirectory(t), createContext(t)];
+    const source = 'apiServerFlags: [--audit-policy-file=@/policy, --audit-log-path=@/log]';
+    const policyCopy = (): string => readAcceptedConfig(state).apiServerFlags[0]?.split('=')[1] ?? '';
+    t.strictSame([acceptConfig(state, undefined), existsSync(state.acceptedConfig)], [false, false]);
+    t.strictSame([acceptConfig(state, await check(source)), acceptConfig(state, await check(source))], [true, false]);
+    const first = policyCopy();
+    writeFileSync(`${directory}/policy`, policy.replace('Metadata', 'None'));
+    t.equal(readFileSync(first, 'utf8'), policy);
+    t.ok(acceptConfig(state, await check(source)), 'a changed policy is a changed config');
+    rmSync(`${directory}/policy`);
+    removeUnusedCopies(state);
+    t.strictSame([existsSync(first), existsSync(policyCopy())], [false, true]);
+    t.ok(acceptConfig(state, undefined));
+    t.strictSame(readAcceptedConfig(state).apiServerFlags, []);
+  },
+);
 
-t.test('each key reaches the component that it is for', async (t) => {
+t.test("each key in a machine's config is passed to the right component as an option", async (t) => {
   const checked = await createConfigDirectory(t).check(`
     apiServerFlags: ["--oidc-client-id={name}", --oidc-issuer-url=https://a.example]
     manifests: objects
@@ -174,7 +187,7 @@ t.test('each key reaches the component that it is for', async (t) => {
   });
 });
 
-t.test("a machine without a config has Kubernetes' eviction thresholds", async (t) => {
+t.test("a machine without a config file uses Kubernetes' default eviction thresholds", async (t) => {
   const { 'eviction-hard': thresholds } = parseOptions(kubeletOptions, { argv: [], env: {} });
   t.hasStrict(planOptions(undefined)('kubelet')?.options, { 'eviction-hard': thresholds });
 });

@@ -1,4 +1,7 @@
-/** Shared images and backups in a repository, up to the restore on another machine. Each test begins where the one before has ended. */
+/**
+ * Tests shared images, backups to a restic repository, and the restore from it on another machine. The subtests run in
+ * order, and each starts from the state that the previous one left.
+ */
 import { onOwnSystem } from '../support/own-system.ts';
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
@@ -29,7 +32,10 @@ import { addClaim, answerVolumeCall, directoryName } from '../support/volumes.ts
 
 const rows = Buffer.alloc(2048, 'rows');
 
-/** @param archives the node's volumes, by directory */
+/**
+ * Starts a fake kubelet for a machine, which serves the volume operations.
+ * @param archives the contents of the node's volumes as archives, keyed by directory name
+ */
 async function serveKubelet(t: Test, machine: TestMachine, archives: Map<string, Buffer>): Promise<void> {
   const record = requireRecord(machine.state);
   const { address = '', kubeletPort } = kubelets[record.nodeName] ?? {};
@@ -43,207 +49,229 @@ async function serveKubelet(t: Test, machine: TestMachine, archives: Map<string,
   t.teardown(() => server.close().closeAllConnections());
 }
 
-await t.test('a cluster that is backed up to a repository', { ...onOwnSystem, timeout: 600_000 }, async (t) => {
-  const { env, access: elsewhere } = installRestic(t);
-  const access = { ...elsewhere, location: '/var/lib/repository' };
-  const [one, two] = [createMachine(t, 'one', env), createMachine(t, 'two', env)];
-  await setUpMachine({ type: 'init', nodeName: 'one', address: '192.0.2.1', tlsSans: ['old.example'] }, one);
-  const [onOne, onTwo] = [new Map<string, Buffer>(), new Map<string, Buffer>()];
-  await serveKubelet(t, one, onOne);
-  const schedule = (fields: object) =>
-    changeBackupSchedule({ access: undefined, interval: undefined, keep: undefined, ...fields }, one);
-  const asked: (readonly string[])[] = [];
-  const askIfOff = (names: readonly string[]) => Promise.resolve(asked.push(names) < 0);
-  const request = {
-    access,
-    backup: undefined,
-    areOldMachinesOff: false,
-    askIfOff,
-    nodeName: 'two',
-    address: '192.0.2.1',
-  };
-  one.said();
-
-  await t.test('loaded images are shared until they are removed', async (t) => {
-    t.strictSame(await listSharedImages(one), []);
-    for (const name of ['app', 'tool']) {
-      await writeImageArchive('/run/image.tar', [
-        { name: `example.com/${name}:1`, layers: [await packTar([{ name, text: name }])] },
-      ]);
-      t.strictSame(await shareImages(one, '/run/image.tar'), [`example.com/${name}:1`]);
-    }
-    t.equal((await listSharedImages(one)).length, 2);
-    await unshareImages(one, ['example.com/tool:1']);
-    t.strictSame(
-      (await listSharedImages(one)).map(({ name }) => name),
-      ['example.com/app:1'],
-    );
-    t.strictSame(one.said(), []);
-  });
-
-  await t.test('a schedule needs a repository, which is created only in a directory that exists', async (t) => {
-    const none =
-      'NO_REPOSITORY: this cluster has no backup repository: set one up with `flotilla backup schedule --repository REPO --password-file FILE`';
-    for (const fields of [{}, { keep: 2 }]) t.equal(await describeFailure(schedule(fields)), none);
-    t.match(await describeFailure(schedule({ access, keep: 0 })), /^INVALID_SCHEDULE/);
-    t.equal(
-      await describeFailure(schedule({ access: { ...access, location: '/run/disk/backups' } })),
-      'REPOSITORY_MISSING: /run/disk does not exist: mount the disk for the backups there, or create the directory',
-    );
-    await schedule({ access: elsewhere });
-    t.strictSame(one.said(), ['created a new repository']);
-    await removeBackupSchedule(one);
-    t.equal(await describeFailure(schedule({})), none);
-    t.hasStrict(await schedule({ access }), { access, interval: '24h', keep: 7, isPaused: false });
-    t.strictSame(one.said(), [
-      'created a new repository',
-      "warning: /var/lib/repository is on the same disk as the cluster's data, so the loss of that disk takes both",
-    ]);
-  });
-
-  await t.test('a change keeps the other settings, and a lost repository is not silently created again', async (t) => {
-    const first = await schedule({ interval: '1h' });
-    t.strictSame(await schedule({ keep: 3 }), { ...first, keep: 3 });
-    t.strictSame(await schedule({ access }), { ...first, keep: 3 });
-    renameSync(access.location, '/var/lib/unmounted');
-    t.equal(
-      await describeFailure(schedule({ access })),
-      "REPOSITORY_MISSING: the cluster's repository is not there: check that its disk is mounted on this machine; if it is lost for good, run `flotilla backup schedule --off`, and then this command again",
-    );
-    renameSync('/var/lib/unmounted', access.location);
-    writeFileSync(`${access.location}/fail-cat`, 'wrong password');
-    t.match(await describeFailure(schedule({ access })), /^WRONG_PASSWORD/);
-    rmSync(`${access.location}/fail-cat`);
-  });
-
-  await t.test('a backup has the claims, the images and the store', async (t) => {
-    const { api } = founder();
-    await addClaim(api, 'db', { node: 'one' });
-    await addClaim(api, 'each', { node: 'one', isPerNode: true });
-    await addClaim(api, 'lost', { node: 'gone' });
-    await addClaim(api, 'nfs', { node: 'one', isExternal: true });
-    for (const claim of ['db', 'each']) onOne.set(directoryName(claim), rows);
-    t.match(await backUpNow(one), [/^claim default\/lost was not backed up: .* is stranded/]);
-    const subjects = ['claim default/db', 'claim default/each on one', 'the shared images', 'the store and the keys'];
-    for (const given of [undefined, access])
-      t.strictSame(
-        (await listBackups(given, one)).map(({ subject }) => describeSubject(subject)),
-        subjects,
-      );
-    await schedule({ keep: 4 });
-    t.equal(
-      (await readRecords(founder().etcd, one)).history.lastRun?.state,
-      'finished',
-      'a change of the schedule keeps the history',
-    );
-    one.said();
-  });
-
-  await t.test('a claim with files is restored only with --replace', async (t) => {
-    const restore = (name: string, replace: boolean) =>
-      restoreClaim({ namespace: 'default', name, backup: undefined, node: undefined, to: undefined, replace }, one);
-    for (const claim of ['db', 'each']) onOne.set(directoryName(claim), Buffer.from('damaged'));
-    t.match(await describeFailure(restore('db', false)), /--replace discards them/);
-    await restore('db', true);
-    t.strictSame(one.said(), [
-      'restoring claim default/db from backup 00000001 of 2026-06-01T12:00:01Z',
-      'restored claim default/db to node one',
-    ]);
-    await restore('each', true);
-    t.strictSame([...onOne.values()].map(String), [rows, rows].map(String));
-  });
-
-  await t.test('a restore leaves the data of machines that may still run, and pauses the backups', async (t) => {
-    t.equal(
-      await describeFailure(restoreFromRepository(request, one)),
-      'PREFLIGHT_FAILED: this machine is part of a cluster: `flotilla leave` first, or restore a single claim with `flotilla volume restore`',
-    );
-    await one.service.remove();
-    const { record, outcome } = await restoreFromRepository({ ...request, tlsSans: ['new.example'] }, two);
-    t.strictSame(
-      [record.backupId, record.tlsSans, asked],
-      ['restic:0000000700000007', ['old.example', 'new.example'], [['one']]],
-    );
-    t.strictSame(outcome, {
-      takenMs: Date.parse('2026-06-01T12:00:07.5Z'),
+await t.test(
+  'a cluster can be backed up to a restic repository and restored from it on another machine',
+  { ...onOwnSystem, timeout: 600_000 },
+  async (t) => {
+    const { env, access: elsewhere } = installRestic(t);
+    const access = { ...elsewhere, location: '/var/lib/repository' };
+    const [one, two] = [createMachine(t, 'one', env), createMachine(t, 'two', env)];
+    await setUpMachine({ type: 'init', nodeName: 'one', address: '192.0.2.1', tlsSans: ['old.example'] }, one);
+    const [onOne, onTwo] = [new Map<string, Buffer>(), new Map<string, Buffer>()];
+    await serveKubelet(t, one, onOne);
+    const schedule = (fields: object) =>
+      changeBackupSchedule({ access: undefined, interval: undefined, keep: undefined, ...fields }, one);
+    const asked: (readonly string[])[] = [];
+    const askIfOff = (names: readonly string[]) => Promise.resolve(asked.push(names) < 0);
+    const request = {
+      access,
+      backup: undefined,
       areOldMachinesOff: false,
-      leftOut: [
-        'claim default/db is on one: if that machine is off, run `flotilla node remove one --yes` and `flotilla volume restore db -n default`',
-        'claim default/each on one belongs to that node: `flotilla volume restore each -n default --node one --to NODE` restores it to another',
-        'claim default/lost has no backup: if its machine does not return, `flotilla volume reset lost -n default` starts it empty',
-      ],
-      failures: [],
+      askIfOff,
+      nodeName: 'two',
+      address: '192.0.2.1',
+    };
+    one.said();
+
+    await t.test('images loaded with shareImages stay in the shared image list until they are removed', async (t) => {
+      t.strictSame(await listSharedImages(one), []);
+      for (const name of ['app', 'tool']) {
+        await writeImageArchive('/run/image.tar', [
+          { name: `example.com/${name}:1`, layers: [await packTar([{ name, text: name }])] },
+        ]);
+        t.strictSame(await shareImages(one, '/run/image.tar'), [`example.com/${name}:1`]);
+      }
+      t.equal((await listSharedImages(one)).length, 2);
+      await unshareImages(one, ['example.com/tool:1']);
+      t.strictSame(
+        (await listSharedImages(one)).map(({ name }) => name),
+        ['example.com/app:1'],
+      );
+      t.strictSame(one.said(), []);
     });
-    t.match(two.said(), [
-      'reading backup 00000007 of 2026-06-01T12:00:07Z',
-      'using the address',
-      'restored revision',
-      /^restored 1 shared image$/,
-      'node two is Ready',
-    ]);
-    const { settings, history, lockHolder } = await readRecords(founder().etcd, two);
-    t.hasStrict(settings, { access, interval: '1h', keep: 3, isPaused: true });
-    t.strictSame([history, lockHolder, onTwo.size], [{}, undefined, 0]);
-  });
 
-  await serveKubelet(t, two, onTwo);
+    await t.test(
+      'a backup schedule requires a repository, which is only created if its parent directory exists',
+      async (t) => {
+        const none =
+          'NO_REPOSITORY: this cluster has no backup repository: set one up with `flotilla backup schedule --repository REPO --password-file FILE`';
+        for (const fields of [{}, { keep: 2 }]) t.equal(await describeFailure(schedule(fields)), none);
+        t.match(await describeFailure(schedule({ access, keep: 0 })), /^INVALID_SCHEDULE/);
+        t.equal(
+          await describeFailure(schedule({ access: { ...access, location: '/run/disk/backups' } })),
+          'REPOSITORY_MISSING: /run/disk does not exist: mount the disk for the backups there, or create the directory',
+        );
+        await schedule({ access: elsewhere });
+        t.strictSame(one.said(), ['created a new repository']);
+        await removeBackupSchedule(one);
+        t.equal(await describeFailure(schedule({})), none);
+        t.hasStrict(await schedule({ access }), { access, interval: '24h', keep: 7, isPaused: false });
+        t.strictSame(one.said(), [
+          'created a new repository',
+          "warning: /var/lib/repository is on the same disk as the cluster's data, so a failure of that disk destroys the backups too",
+        ]);
+      },
+    );
 
-  await t.test('a repeated restore only starts the machine, and a Ready node is not declared off', async (t) => {
-    const { record, outcome } = await restoreFromRepository(
-      { ...request, backup: '00000007', tlsSans: ['third.example', 'old.example'] },
-      two,
+    await t.test(
+      'changeBackupSchedule preserves the other settings, and refuses to recreate a repository that has gone missing',
+      async (t) => {
+        const first = await schedule({ interval: '1h' });
+        t.strictSame(await schedule({ keep: 3 }), { ...first, keep: 3 });
+        t.strictSame(await schedule({ access }), { ...first, keep: 3 });
+        renameSync(access.location, '/var/lib/unmounted');
+        t.equal(
+          await describeFailure(schedule({ access })),
+          "REPOSITORY_MISSING: the cluster's repository is not there: check that its disk is mounted on this machine; if it is lost for good, run `flotilla backup schedule --off`, and then this command again",
+        );
+        renameSync('/var/lib/unmounted', access.location);
+        writeFileSync(`${access.location}/fail-cat`, 'wrong password');
+        t.match(await describeFailure(schedule({ access })), /^WRONG_PASSWORD/);
+        rmSync(`${access.location}/fail-cat`);
+      },
     );
-    t.strictSame([outcome, record.tlsSans], [undefined, ['old.example', 'new.example', 'third.example']]);
-    t.strictSame(two.said(), [
-      'this machine has been restored from a repository before, and keeps its present data',
-      'resuming server two',
-    ]);
-    t.match(
-      await describeFailure(restoreFromRepository({ ...request, backup: '00000009' }, two)),
-      /this machine is part of a cluster/,
-    );
-    t.equal(
-      await describeFailure(restoreFromRepository({ ...request, areOldMachinesOff: true }, two)),
-      'PREFLIGHT_FAILED: node one is Ready: if its machine is off, wait until `flotilla status` shows that',
-    );
-    two.said();
-  });
 
-  await t.test('once the old machines are off they are removed, and what fails stays to be done', async (t) => {
-    await setReady(founder().api, 'one', 'False');
-    rmSync(two.state.sharedImages, { recursive: true });
-    writeFileSync(`${access.location}/fail-dump`, 'disk error');
-    const { outcome } = await restoreFromRepository({ ...request, areOldMachinesOff: true }, two);
-    t.match(outcome?.failures, [
-      /^the shared images could not be restored: .*disk error/,
-      /^claim default\/db could not be restored: restic: disk error$/,
-    ]);
-    t.strictSame(two.said().slice(0, 3), [
-      'going on with backup 00000007 of 2026-06-01T12:00:07Z',
-      'resuming server two',
-      'removed the old node one',
-    ]);
-    t.strictSame(
-      (await founder().api.resource(nodes).list()).items.map(({ metadata }) => metadata.name),
-      ['two'],
-    );
-    t.equal((await readRecords(founder().etcd, two)).settings?.isPaused, false);
-    t.match(
-      (await machineStatus(two, 60_000)).findings[0]?.cause,
-      /^`flotilla restore` has not brought back everything yet/,
-    );
-  });
+    await t.test('a backup in the repository contains the claims, the shared images and the store', async (t) => {
+      const { api } = founder();
+      await addClaim(api, 'db', { node: 'one' });
+      await addClaim(api, 'each', { node: 'one', isPerNode: true });
+      await addClaim(api, 'lost', { node: 'gone' });
+      await addClaim(api, 'nfs', { node: 'one', isExternal: true });
+      for (const claim of ['db', 'each']) onOne.set(directoryName(claim), rows);
+      t.match(await backUpNow(one), [/^claim default\/lost was not backed up: .* is stranded/]);
+      const subjects = ['claim default/db', 'claim default/each on one', 'the shared images', 'the store and the keys'];
+      for (const given of [undefined, access])
+        t.strictSame(
+          (await listBackups(given, one)).map(({ subject }) => describeSubject(subject)),
+          subjects,
+        );
+      await schedule({ keep: 4 });
+      t.equal(
+        (await readRecords(founder().etcd, one)).history.lastRun?.state,
+        'finished',
+        'a change of the schedule keeps the history',
+      );
+      one.said();
+    });
 
-  await t.test('the same command goes on, and never overwrites a claim that is back', async (t) => {
-    rmSync(`${access.location}/fail-dump`);
-    const { outcome } = await restoreFromRepository({ ...request, askIfOff: () => Promise.resolve(true) }, two);
-    t.strictSame([outcome?.areOldMachinesOff, outcome?.failures, outcome?.leftOut.length], [true, [], 2]);
-    t.strictSame([...onTwo.values()].map(String), [String(rows)]);
-    t.notOk(existsSync(two.state.restoreProgress));
-    t.equal((await restoreFromRepository({ ...request, areOldMachinesOff: true }, two)).outcome, undefined);
-    writeFileSync(two.state.restoreProgress, '{"oldNodeUids":[],"isFinished":false}');
-    two.said();
-    await restoreFromRepository(request, two);
-    t.strictSame(two.said().slice(2), ['claim default/db is on this machine, and keeps its files']);
-  });
-});
+    await t.test('volume restore overwrites a claim that contains files only if --replace is given', async (t) => {
+      const restore = (name: string, replace: boolean) =>
+        restoreClaim({ namespace: 'default', name, backup: undefined, node: undefined, to: undefined, replace }, one);
+      for (const claim of ['db', 'each']) onOne.set(directoryName(claim), Buffer.from('damaged'));
+      t.match(await describeFailure(restore('db', false)), /--replace discards them/);
+      await restore('db', true);
+      t.strictSame(one.said(), [
+        'restoring claim default/db from backup 00000001 of 2026-06-01T12:00:01Z',
+        'restored claim default/db to node one',
+      ]);
+      await restore('each', true);
+      t.strictSame([...onOne.values()].map(String), [rows, rows].map(String));
+    });
+
+    await t.test(
+      'a restore from a repository skips the volumes of old machines that may still be running, and pauses scheduled backups',
+      async (t) => {
+        t.equal(
+          await describeFailure(restoreFromRepository(request, one)),
+          'PREFLIGHT_FAILED: this machine is part of a cluster: `flotilla leave` first, or restore a single claim with `flotilla volume restore`',
+        );
+        await one.service.remove();
+        const { record, outcome } = await restoreFromRepository({ ...request, tlsSans: ['new.example'] }, two);
+        t.strictSame(
+          [record.backupId, record.tlsSans, asked],
+          ['restic:0000000700000007', ['old.example', 'new.example'], [['one']]],
+        );
+        t.strictSame(outcome, {
+          takenMs: Date.parse('2026-06-01T12:00:07.5Z'),
+          areOldMachinesOff: false,
+          leftOut: [
+            'claim default/db is on one: if that machine is off, run `flotilla node remove one --yes` and `flotilla volume restore db -n default`',
+            'claim default/each on one belongs to that node: `flotilla volume restore each -n default --node one --to NODE` restores it to another',
+            'claim default/lost has no backup: if its machine does not return, `flotilla volume reset lost -n default` starts it empty',
+          ],
+          failures: [],
+        });
+        t.match(two.said(), [
+          'reading backup 00000007 of 2026-06-01T12:00:07Z',
+          'using the address',
+          'restored revision',
+          /^restored 1 shared image$/,
+          'node two is Ready',
+        ]);
+        const { settings, history, lockHolder } = await readRecords(founder().etcd, two);
+        t.hasStrict(settings, { access, interval: '1h', keep: 3, isPaused: true });
+        t.strictSame([history, lockHolder, onTwo.size], [{}, undefined, 0]);
+      },
+    );
+
+    await serveKubelet(t, two, onTwo);
+
+    await t.test(
+      'repeating a finished restore only starts the machine, and refuses to treat a Ready node as powered off',
+      async (t) => {
+        const { record, outcome } = await restoreFromRepository(
+          { ...request, backup: '00000007', tlsSans: ['third.example', 'old.example'] },
+          two,
+        );
+        t.strictSame([outcome, record.tlsSans], [undefined, ['old.example', 'new.example', 'third.example']]);
+        t.strictSame(two.said(), [
+          'this machine has been restored from a repository before, and keeps its present data',
+          'resuming server two',
+        ]);
+        t.match(
+          await describeFailure(restoreFromRepository({ ...request, backup: '00000009' }, two)),
+          /this machine is part of a cluster/,
+        );
+        t.equal(
+          await describeFailure(restoreFromRepository({ ...request, areOldMachinesOff: true }, two)),
+          'PREFLIGHT_FAILED: node one is Ready: if its machine is off, wait until `flotilla status` shows that',
+        );
+        two.said();
+      },
+    );
+
+    await t.test(
+      'a restore removes the old machines once they are declared powered off, and stays unfinished if an item fails',
+      async (t) => {
+        await setReady(founder().api, 'one', 'False');
+        rmSync(two.state.sharedImages, { recursive: true });
+        writeFileSync(`${access.location}/fail-dump`, 'disk error');
+        const { outcome } = await restoreFromRepository({ ...request, areOldMachinesOff: true }, two);
+        t.match(outcome?.failures, [
+          /^the shared images could not be restored: .*disk error/,
+          /^claim default\/db could not be restored: restic: disk error$/,
+        ]);
+        t.strictSame(two.said().slice(0, 3), [
+          'going on with backup 00000007 of 2026-06-01T12:00:07Z',
+          'resuming server two',
+          'removed the old node one',
+        ]);
+        t.strictSame(
+          (await founder().api.resource(nodes).list()).items.map(({ metadata }) => metadata.name),
+          ['two'],
+        );
+        t.equal((await readRecords(founder().etcd, two)).settings?.isPaused, false);
+        t.match(
+          (await machineStatus(two, 60_000)).findings[0]?.cause,
+          /^`flotilla restore` has not brought back everything yet/,
+        );
+      },
+    );
+
+    await t.test(
+      'repeating an unfinished restore resumes it, and never overwrites a claim that was already restored',
+      async (t) => {
+        rmSync(`${access.location}/fail-dump`);
+        const { outcome } = await restoreFromRepository({ ...request, askIfOff: () => Promise.resolve(true) }, two);
+        t.strictSame([outcome?.areOldMachinesOff, outcome?.failures, outcome?.leftOut.length], [true, [], 2]);
+        t.strictSame([...onTwo.values()].map(String), [String(rows)]);
+        t.notOk(existsSync(two.state.restoreProgress));
+        t.equal((await restoreFromRepository({ ...request, areOldMachinesOff: true }, two)).outcome, undefined);
+        writeFileSync(two.state.restoreProgress, '{"oldNodeUids":[],"isFinished":false}');
+        two.said();
+        await restoreFromRepository(request, two);
+        t.strictSame(two.said().slice(2), ['claim default/db is on this machine, and keeps its files']);
+      },
+    );
+  },
+);

@@ -1,4 +1,4 @@
-/** These tests check what `flotilla status` finds wrong. */
+/** Tests the problems that `flotilla status` detects in a cluster of machines. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -30,9 +30,9 @@ interface Facts {
   readonly report?: Record<string, string>;
   readonly schedule?: Record<string, string>;
   readonly members?: readonly MemberReport[];
-  /** Null makes the request fail. */
+  /** The leader elections that the fake API server returns. Null makes that request fail. */
   readonly elections?: readonly object[] | null;
-  /** The API server's own findings. Default: it is too old to have any. */
+  /** The findings that the fake API server returns. Default: the server is too old to provide findings. */
   readonly served?: readonly Finding[] | 'hangs';
 }
 
@@ -77,133 +77,145 @@ const snapshotted = (agoMs: number): Facts => ({
   nodes: { a: { annotations: { 'flotilla.dev/last-snapshot': time(-agoMs) } } },
 });
 
-t.test('a healthy cluster shows its published members, its nodes and its last backup', async (t) => {
-  const [members, elections] = [[member('a', 'leader')], [{ name: 'scheduler', holder: 'a', state: 'held' }]];
-  const annotations = { 'flotilla.dev/certificates-expire': time(90 * day), 'flotilla.dev/last-snapshot': time(-hour) };
-  const nodes = {
-    a: { labels: { 'node-role.kubernetes.io/control-plane': '' }, annotations },
-    b: { address: '192.0.2.2', version: 'v2' },
-  };
-  t.strictSame(
-    await statusWith({
-      nodes,
-      elections,
-      served: [],
-      report: { members: JSON.stringify(members), lastBackup: time(-day) },
-    }),
-    {
-      findings: [],
-      members,
-      elections,
-      nodes: [
-        {
-          name: 'a',
-          role: 'server',
-          address: '192.0.2.1',
-          version: 'v1.0.0',
-          isReady: true,
-          certificatesExpireMs: noon + 90 * day,
-          lastSnapshotMs: noon - hour,
-        },
-        {
-          name: 'b',
-          role: 'worker',
-          address: '192.0.2.2',
-          version: 'v2',
-          isReady: true,
-          certificatesExpireMs: undefined,
-          lastSnapshotMs: undefined,
-        },
-      ],
-      lastBackupMs: noon - day,
-      processes: [],
-    },
-  );
-  t.hasStrict(await statusWith({ elections: null }), { lastBackupMs: undefined });
-  t.strictSame((await statusWith({ elections: null })).elections, []);
-});
-
-t.test('each problem gets a sentence', async (t) => {
-  const lost = (up: number, all: number) => `the store has lost its quorum (${up} of ${all} voters answer)`;
-  const foreign = "did not check the disks, the pod network and the rules of a: its kubelet is not Flotilla's";
-  const missed = ['a has missed its scheduled snapshots'];
-  const cases: readonly [string, Facts, readonly string[]][] = [
-    ['nothing is published', {}, []],
-    [
-      'one of three voters is down',
-      { members: [member('a', 'leader'), member('b', 'follower'), member('c', 'down')] },
-      ['member c does not answer'],
-    ],
-    [
-      'half of the voters are down, and learners do not count',
-      {
-        members: [
-          member('a', 'no leader', { lag: 5 }),
-          member('b', 'down'),
-          member('c', 'follower', { isLearner: true }),
-        ],
-      },
-      [lost(1, 2), 'member a has no leader', 'member b does not answer'],
-    ],
-    [
-      'a member lags and has an alarm',
-      { members: [member('a', 'follower', { lag: 500, errors: ['NOSPACE'] })] },
-      ['member a lags by 500 entries', 'member a reports NOSPACE'],
-    ],
-    [
-      'a leader has disconnected',
-      { elections: [...leaders, { name: 'x', holder: 'a', state: 'disconnected' }] },
-      ['x has no working leader: a has disconnected'],
-    ],
-    [
-      "the elections can't be read",
-      { elections: null },
-      ['did not check the leaders: you may not read /flotilla/elections'],
-    ],
-    ['a node is not Ready', { nodes: { a: { ready: 'False' } } }, ['node a is not Ready: the runtime is down']],
-    ['a node is silent', { nodes: { a: { ready: 'Unknown' } } }, ['node a has stopped reporting']],
-    ['a certificate has 30 days left', expiring(30 * day), []],
-    ['a certificate has less left', expiring(30 * day - 1), ['a certificate of a expires soon and was not renewed']],
-    ['a snapshot is two intervals and a minute old', snapshotted(12 * hour + minute), []],
-    ['a snapshot is older', snapshotted(12 * hour + minute + 1), missed],
-    ['snapshots are off', { ...snapshotted(day), schedule: { interval: '0' } }, []],
-    [
-      'the schedule is invalid',
-      { ...snapshotted(day), schedule: { retention: 'x' } },
-      ['the snapshot schedule is invalid: the retention "x" is not a positive number'],
-    ],
-    [
-      "a node's rules can't be written",
-      { nodes: { a: { annotations: { 'flotilla.dev/proxy-problem': 'nft failed' } } } },
-      ['the network of a needs a repair that fails, so traffic may be lost or unfiltered: nft failed'],
-    ],
-    [
-      'a hook is owed',
-      { report: { backups: '{"podsAwaitingHook":["a/b"]}' } },
-      ['the post-backup hook of pod a/b has not run yet'],
-    ],
-  ];
-  for (const [title, facts, expected] of cases) {
-    const causes = (await statusWith(facts)).findings.map(({ cause }) => cause);
+t.test(
+  "clusterStatus shows a healthy cluster's published store members, its nodes and the time of its last backup",
+  async (t) => {
+    const [members, elections] = [[member('a', 'leader')], [{ name: 'scheduler', holder: 'a', state: 'held' }]];
+    const annotations = {
+      'flotilla.dev/certificates-expire': time(90 * day),
+      'flotilla.dev/last-snapshot': time(-hour),
+    };
+    const nodes = {
+      a: { labels: { 'node-role.kubernetes.io/control-plane': '' }, annotations },
+      b: { address: '192.0.2.2', version: 'v2' },
+    };
     t.strictSame(
-      causes.filter((cause) => cause !== foreign),
-      expected,
-      title,
+      await statusWith({
+        nodes,
+        elections,
+        served: [],
+        report: { members: JSON.stringify(members), lastBackup: time(-day) },
+      }),
+      {
+        findings: [],
+        members,
+        elections,
+        nodes: [
+          {
+            name: 'a',
+            role: 'server',
+            address: '192.0.2.1',
+            version: 'v1.0.0',
+            isReady: true,
+            certificatesExpireMs: noon + 90 * day,
+            lastSnapshotMs: noon - hour,
+          },
+          {
+            name: 'b',
+            role: 'worker',
+            address: '192.0.2.2',
+            version: 'v2',
+            isReady: true,
+            certificatesExpireMs: undefined,
+            lastSnapshotMs: undefined,
+          },
+        ],
+        lastBackupMs: noon - day,
+        processes: [],
+      },
     );
-  }
-  t.equal((await statusWith({ nodes: { a: {} } })).findings[0]?.cause, foreign);
-});
+    t.hasStrict(await statusWith({ elections: null }), { lastBackupMs: undefined });
+    t.strictSame((await statusWith({ elections: null })).elections, []);
+  },
+);
 
-t.test("a client that is no server takes the API server's findings, and does not wait for ever", async (t) => {
-  const served = [{ code: 'disk-full', subject: 'node/w', cause: 'full', remedy: 'delete' }] as const;
-  t.strictSame((await statusWith({ served })).findings, served);
-  t.strictSame((await statusWith({ served, members: [] })).findings, []);
-  t.match((await statusWith({ served: 'hangs' }, 50)).findings, [
-    { code: 'api-unavailable', cause: 'no answer within' },
-  ]);
-});
+t.test(
+  'clusterStatus reports a finding for each problem with store members, leaders, nodes, certificates, snapshots and backups',
+  async (t) => {
+    const lost = (up: number, all: number) => `the store has lost its quorum (${up} of ${all} voters answer)`;
+    const foreign = "did not check the disks, the pod network and the rules of a: its kubelet is not Flotilla's";
+    const missed = ['a has missed its scheduled snapshots'];
+    const cases: readonly [string, Facts, readonly string[]][] = [
+      ['nothing is published', {}, []],
+      [
+        'one of three voters is down',
+        { members: [member('a', 'leader'), member('b', 'follower'), member('c', 'down')] },
+        ['member c does not answer'],
+      ],
+      [
+        'half of the voters are down, and learners do not count',
+        {
+          members: [
+            member('a', 'no leader', { lag: 5 }),
+            member('b', 'down'),
+            member('c', 'follower', { isLearner: true }),
+          ],
+        },
+        [lost(1, 2), 'member a has no leader', 'member b does not answer'],
+      ],
+      [
+        'a member lags and has an alarm',
+        { members: [member('a', 'follower', { lag: 500, errors: ['NOSPACE'] })] },
+        ['member a lags by 500 entries', 'member a reports NOSPACE'],
+      ],
+      [
+        'a leader has disconnected',
+        { elections: [...leaders, { name: 'x', holder: 'a', state: 'disconnected' }] },
+        ['x has no working leader: a has disconnected'],
+      ],
+      [
+        "the elections can't be read",
+        { elections: null },
+        ['did not check the leaders: you may not read /flotilla/elections'],
+      ],
+      ['a node is not Ready', { nodes: { a: { ready: 'False' } } }, ['node a is not Ready: the runtime is down']],
+      ['a node is silent', { nodes: { a: { ready: 'Unknown' } } }, ['node a has stopped reporting']],
+      ['a certificate has 30 days left', expiring(30 * day), []],
+      ['a certificate has less left', expiring(30 * day - 1), ['a certificate of a expires soon and was not renewed']],
+      ['a snapshot is two intervals and a minute old', snapshotted(12 * hour + minute), []],
+      ['a snapshot is older', snapshotted(12 * hour + minute + 1), missed],
+      ['snapshots are off', { ...snapshotted(day), schedule: { interval: '0' } }, []],
+      [
+        'the schedule is invalid',
+        { ...snapshotted(day), schedule: { retention: 'x' } },
+        ['the snapshot schedule is invalid: the retention "x" is not a positive number'],
+      ],
+      [
+        "a node's rules can't be written",
+        { nodes: { a: { annotations: { 'flotilla.dev/proxy-problem': 'nft failed' } } } },
+        ['Flotilla cannot repair the network of a, so traffic may be lost or unfiltered: nft failed'],
+      ],
+      [
+        'a hook is owed',
+        { report: { backups: '{"podsAwaitingHook":["a/b"]}' } },
+        ['the post-backup hook of pod a/b has not run yet'],
+      ],
+    ];
+    for (const [title, facts, expected] of cases) {
+      const causes = (await statusWith(facts)).findings.map(({ cause }) => cause);
+      t.strictSame(
+        causes.filter((cause) => cause !== foreign),
+        expected,
+        title,
+      );
+    }
+    t.equal((await statusWith({ nodes: { a: {} } })).findings[0]?.cause, foreign);
+  },
+);
 
-t.test("a remedy gets the commands for this machine's firewall, if that may be the cause", async (t) => {
+t.test(
+  "clusterStatus on a client that is not a server uses the API server's findings, and times out if they do not arrive",
+  async (t) => {
+    const served = [{ code: 'disk-full', subject: 'node/w', cause: 'full', remedy: 'delete' }] as const;
+    t.strictSame((await statusWith({ served })).findings, served);
+    t.strictSame((await statusWith({ served, members: [] })).findings, []);
+    t.match((await statusWith({ served: 'hangs' }, 50)).findings, [
+      { code: 'api-unavailable', cause: 'no answer within' },
+    ]);
+  },
+);
+
+t.test("addFirewallCommands adds commands to a remedy only if this machine's firewall may be the cause", async (t) => {
   const nodes = [
     { name: 'a', role: 'server', address: '192.0.2.1' },
     { name: 'b', role: 'server', address: '192.0.2.2' },
@@ -225,7 +237,7 @@ t.test("a remedy gets the commands for this machine's firewall, if that may be t
   }
 });
 
-t.test('a machine without a cluster still tells what is wrong with itself', async (t) => {
+t.test("machineStatus reports the machine's own problems even if no API server is reachable", async (t) => {
   const context = createContext(t, {
     'nodes/one/pki/kubelet-client-current.pem': '',
     generation: '5',
@@ -234,7 +246,7 @@ t.test('a machine without a cluster still tells what is wrong with itself', asyn
   const { state } = context;
   await createPki(state.pki);
   writeMachineRecord(state, workerRecord);
-  // The disk of the machine that runs this test may really be full.
+  // Disk findings are filtered out, because the disk of the machine that runs this test may really be full.
   const causes = async (): Promise<readonly string[]> =>
     (await machineStatus(context, 600_000)).findings
       .filter(({ code }) => !code.startsWith('disk-'))

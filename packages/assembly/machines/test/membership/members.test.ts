@@ -1,4 +1,6 @@
-/** Changes of the store's members. The keys and leases are in a real store, and the list of members is the test's. */
+/**
+ * Tests changes to the store's membership. Keys and leases are kept in a real store, while the member list is faked.
+ */
 import { configMaps } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -33,7 +35,11 @@ const urlOf = (name: string): string => `https://${name}.example:2380`;
 const own = (name: string) => ({ name, peerUrl: urlOf(name) });
 let lastId = 0n;
 
-/** `a` is a voter, `a?` a learner, and `a!` a learner whose join is complete. A capital letter does not answer, and `-a?` has not started. */
+/**
+ * Creates a store with a fake member list from a compact notation. `a` is a voter, `a?` is a learner, and `a!` is a
+ * learner whose join is complete. A member with a capital letter does not respond, and `-a?` is a learner that has not
+ * started.
+ */
 async function storeWith(description: string) {
   await real.kv.deleteRange({ key: '/', rangeEnd: '0' });
   const words = description.split(' ');
@@ -70,19 +76,22 @@ async function storeWith(description: string) {
   return { store, cluster, show };
 }
 
-t.test('a learner takes the place of those that earlier joins have left', async (t) => {
-  const { store, show } = await storeWith('a b? -x? c!');
-  t.equal(await addLearner(store, own('c')), `a=${urlOf('a')},b=${urlOf('b')},c=${urlOf('c')}`);
-  t.strictSame([show(), await listKeys(real)], ['a b? -c?', []]);
-  const exists = `MEMBER_EXISTS: the store still has the member a at ${urlOf('a')}: if that machine is gone, run \`flotilla node remove a\` on a server`;
-  for (const clash of [
-    { ...own('z'), name: 'a' },
-    { ...own('a'), name: 'z' },
-  ])
-    t.equal(await describeFailure(addLearner(store, clash)), exists);
-});
+t.test(
+  'addLearner replaces learners left by earlier joins, and rejects a name or peer URL that a voter already has',
+  async (t) => {
+    const { store, show } = await storeWith('a b? -x? c!');
+    t.equal(await addLearner(store, own('c')), `a=${urlOf('a')},b=${urlOf('b')},c=${urlOf('c')}`);
+    t.strictSame([show(), await listKeys(real)], ['a b? -c?', []]);
+    const exists = `MEMBER_EXISTS: the store still has the member a at ${urlOf('a')}: if that machine is gone, run \`flotilla node remove a\` on a server`;
+    for (const clash of [
+      { ...own('z'), name: 'a' },
+      { ...own('a'), name: 'z' },
+    ])
+      t.equal(await describeFailure(addLearner(store, clash)), exists);
+  },
+);
 
-t.test("undoing a join removes only the machine's own learner", async (t) => {
+t.test('removeLearner removes only the learner that belongs to the given machine', async (t) => {
   const { store, show } = await storeWith('a b? -c?');
   for (const other of [own('a'), { ...own('b'), name: 'z' }, { ...own('z'), name: 'b' }])
     await removeLearner(store, other);
@@ -91,7 +100,7 @@ t.test("undoing a join removes only the machine's own learner", async (t) => {
   t.equal(show(), 'a');
 });
 
-t.test('only learners that have completed their join and answer are promoted', async (t) => {
+t.test('promoteLearners promotes only learners that have completed their join and are responding', async (t) => {
   const cases = {
     'a b!': 'a b?',
     'a b! c!': 'a b c',
@@ -108,7 +117,7 @@ t.test('only learners that have completed their join and answer are promoted', a
   t.equal((await listKeys(real)).length, 1, 'only the remaining learner is still a candidate');
 });
 
-t.test('a member is removed only if the rest of the store keeps its quorum', async (t) => {
+t.test('removeMember removes a store member only if the remaining members keep their quorum', async (t) => {
   const unsafe = (why: string) => `REMOVAL_UNSAFE: a can't be removed: ${why}`;
   const alone = unsafe("it is the store's only voter, and no other server answers");
   const depends = (who: string) =>
@@ -137,18 +146,21 @@ t.test('a member is removed only if the rest of the store keeps its quorum', asy
   t.equal(removalProblem(learner, { members: [learner], answering: [] }), undefined);
 });
 
-t.test('a removal whose answer is lost counts only if the member is gone', async (t) => {
-  const { store, cluster } = await storeWith('a b c');
-  const { memberRemove } = cluster;
-  cluster.memberRemove = () => Promise.reject(new OperatingError('ETCD_MEMBER_NOT_FOUND', 'gone'));
-  t.equal(await removeMember(store, 'a'), true);
-  cluster.memberRemove = () => Promise.reject(new OperatingError('CUT', 'no answer'));
-  t.equal(await describeFailure(removeMember(store, 'a')), 'CUT: no answer');
-  cluster.memberRemove = (id) => memberRemove(id).then(() => Promise.reject(new Error('no answer')));
-  t.equal(await removeMember(store, 'a'), true);
-});
+t.test(
+  'if the response to a member removal is lost, removeMember succeeds only if the member is no longer listed',
+  async (t) => {
+    const { store, cluster } = await storeWith('a b c');
+    const { memberRemove } = cluster;
+    cluster.memberRemove = () => Promise.reject(new OperatingError('ETCD_MEMBER_NOT_FOUND', 'gone'));
+    t.equal(await removeMember(store, 'a'), true);
+    cluster.memberRemove = () => Promise.reject(new OperatingError('CUT', 'no answer'));
+    t.equal(await describeFailure(removeMember(store, 'a')), 'CUT: no answer');
+    cluster.memberRemove = (id) => memberRemove(id).then(() => Promise.reject(new Error('no answer')));
+    t.equal(await removeMember(store, 'a'), true);
+  },
+);
 
-t.test('changes of the members take turns', async (t) => {
+t.test("withMembersLock serializes concurrent changes to the store's membership", async (t) => {
   const [{ store }, clock, order] = [await storeWith('a'), createSteppedClock(), [] as string[]];
   let second: Promise<unknown> | undefined;
   await withMembersLock(store, async () => {
@@ -162,7 +174,7 @@ t.test('changes of the members take turns', async (t) => {
   t.strictSame([order, await listKeys(real)], [['first', 'second'], []]);
 });
 
-t.test('the fault tolerance counts only voters', async (t) => {
+t.test('faultTolerance counts only voters, not learners, toward the number of tolerated failures', async (t) => {
   const describe = (voters: number, learners: number) =>
     faultTolerance(Array.from({ length: voters + learners }, (_, i) => ({ isLearner: i >= voters })));
   t.equal(describe(2, 0), 'the store has 2 voters, and tolerates no failure until there are three servers');
@@ -170,56 +182,62 @@ t.test('the fault tolerance counts only voters', async (t) => {
   t.equal(describe(5, 2), 'the store has 5 voters and 2 learners, and tolerates the failure of 2 servers');
 });
 
-t.test('a server corrects its peer URL, and asks for its promotion once its join is complete', async (t) => {
-  const [{ store, show, cluster }, { state }, clock] = [
-    await storeWith('a b! c?'),
-    createContext(t),
-    createSteppedClock(),
-  ];
-  const options = { name: 'c', peerUrl: urlOf('moved'), stateDirectory: state.root };
-  const { logger, close } = await startKind(t, 'member-upkeep', options, { clock, admin: store });
-  t.equal(await clock.asleep(), 1_000);
-  writeMachineRecord(state, { ...serverRecord, isComplete: false });
-  await clock.step();
-  t.strictSame(
-    [show(), logger.take()],
-    ['a b? c?', [['info', "updated this member's peer URL", { from: urlOf('c'), to: urlOf('moved') }]]],
-  );
-  writeMachineRecord(state, serverRecord);
-  await clock.step();
-  t.equal(show(), 'a b c');
-  cluster.memberList = () => Promise.resolve([]);
-  await clock.step();
-  cluster.memberList = () => Promise.reject(new Error('no leader'));
-  await clock.step();
-  await close();
-  t.strictSame(logger.take(), [['warn', "failed to reconcile this server's member", { reason: 'no leader' }]]);
-});
+t.test(
+  "the member-upkeep component corrects its member's peer URL, and requests promotion once the join is complete",
+  async (t) => {
+    const [{ store, show, cluster }, { state }, clock] = [
+      await storeWith('a b! c?'),
+      createContext(t),
+      createSteppedClock(),
+    ];
+    const options = { name: 'c', peerUrl: urlOf('moved'), stateDirectory: state.root };
+    const { logger, close } = await startKind(t, 'member-upkeep', options, { clock, admin: store });
+    t.equal(await clock.asleep(), 1_000);
+    writeMachineRecord(state, { ...serverRecord, isComplete: false });
+    await clock.step();
+    t.strictSame(
+      [show(), logger.take()],
+      ['a b? c?', [['info', "updated this member's peer URL", { from: urlOf('c'), to: urlOf('moved') }]]],
+    );
+    writeMachineRecord(state, serverRecord);
+    await clock.step();
+    t.equal(show(), 'a b c');
+    cluster.memberList = () => Promise.resolve([]);
+    await clock.step();
+    cluster.memberList = () => Promise.reject(new Error('no leader'));
+    await clock.step();
+    await close();
+    t.strictSame(logger.take(), [['warn', "failed to reconcile this server's member", { reason: 'no leader' }]]);
+  },
+);
 
-t.test('only the leading server publishes the members, sorted by name', async (t) => {
-  const [{ store }, api, clock] = [await storeWith('B? a'), createMemoryServer().client(), createSteppedClock()];
-  const expected = [
-    { name: 'a', address: 'a.example', isLearner: false, state: 'leader', lag: 0, errors: [] },
-    { name: 'b', address: 'b.example', isLearner: true, state: 'down', lag: 0, errors: [] },
-  ];
-  t.strictSame(await observeMembers(store), expected);
-  let leader = 2n;
-  const maintenance = { status: () => Promise.resolve({ leader, header: { memberId: 1n } }) };
-  const { logger } = await startKind(
-    t,
-    'store-report',
-    {},
-    { clock, admin: { api, etcd: { ...store.etcd, maintenance } as unknown as EtcdClient } },
-  );
-  t.strictSame([await clock.asleep(), await clock.step(), logger.take()], [1_000, 10_000, []]);
-  leader = 1n;
-  await clock.step();
-  await clock.step();
-  t.match(logger.lines, [['warn', "failed to publish the store's status", { reason: /not found/ }]]);
-  t.equal(logger.lines.length, 1, 'the same failure is logged once');
-  const metadata = { namespace: 'kube-system', name: 'flotilla-status' };
-  await create(api, configMaps, { metadata });
-  await clock.step();
-  t.strictSame(JSON.parse((await api.resource(configMaps).get(metadata)).data?.['members'] ?? ''), expected);
-  t.equal(logger.lines.length, 1);
-});
+t.test(
+  'the store-report component publishes the members, sorted by name, only on the server whose member is the leader',
+  async (t) => {
+    const [{ store }, api, clock] = [await storeWith('B? a'), createMemoryServer().client(), createSteppedClock()];
+    const expected = [
+      { name: 'a', address: 'a.example', isLearner: false, state: 'leader', lag: 0, errors: [] },
+      { name: 'b', address: 'b.example', isLearner: true, state: 'down', lag: 0, errors: [] },
+    ];
+    t.strictSame(await observeMembers(store), expected);
+    let leader = 2n;
+    const maintenance = { status: () => Promise.resolve({ leader, header: { memberId: 1n } }) };
+    const { logger } = await startKind(
+      t,
+      'store-report',
+      {},
+      { clock, admin: { api, etcd: { ...store.etcd, maintenance } as unknown as EtcdClient } },
+    );
+    t.strictSame([await clock.asleep(), await clock.step(), logger.take()], [1_000, 10_000, []]);
+    leader = 1n;
+    await clock.step();
+    await clock.step();
+    t.match(logger.lines, [['warn', "failed to publish the store's status", { reason: /not found/ }]]);
+    t.equal(logger.lines.length, 1, 'the same failure is logged once');
+    const metadata = { namespace: 'kube-system', name: 'flotilla-status' };
+    await create(api, configMaps, { metadata });
+    await clock.step();
+    t.strictSame(JSON.parse((await api.resource(configMaps).get(metadata)).data?.['members'] ?? ''), expected);
+    t.equal(logger.lines.length, 1);
+  },
+);

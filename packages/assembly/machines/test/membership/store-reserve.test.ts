@@ -1,4 +1,7 @@
-/** A member on a small disk, beside a program that takes every block as soon as it is free. */
+/**
+ * Tests a store member's reserved disk space. The member runs on a small disk, next to a program that fills every block
+ * as soon as it is freed.
+ */
 import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, readdirSync, statSync, statfsSync } from 'node:fs';
 import { parseOptions, systemClock } from '@flotilla/base';
@@ -32,7 +35,7 @@ function countSpares(): number {
 }
 
 t.test(
-  'a member writes and restarts on a full disk, and then refills its reserve',
+  'a store member can write and restart on a full disk, and refills its reserved space once space is freed',
   onOwnMachine('fallocate'),
   async (t) => {
     sh(`mkdir ${disk}; mount -t tmpfs -o size=80m none ${disk}`);
@@ -60,11 +63,15 @@ t.test(
   },
 );
 
-t.test('a member whose file system reserves nothing says so, and works', onOwnMachine('fallocate'), async (t) => {
-  sh(`rm -r ${disk}/data`);
-  standIn(t, 'fallocate', 'echo Operation not supported >&2; exit 1');
-  override(t, process.env, 'PATH', '/usr/local/sbin:/usr/bin:/bin');
-  const { kv, logger } = await startMember(t);
-  await until(() => logger.lines.some(([, message]) => message === 'failed to reserve disk space for the log'));
-  await t.resolves(kv.put({ key: 'k', value }));
-});
+t.test(
+  'a store member logs a failure to reserve disk space on a file system that does not support it, and keeps working',
+  onOwnMachine('fallocate'),
+  async (t) => {
+    sh(`rm -r ${disk}/data`);
+    standIn(t, 'fallocate', 'echo Operation not supported >&2; exit 1');
+    override(t, process.env, 'PATH', '/usr/local/sbin:/usr/bin:/bin');
+    const { kv, logger } = await startMember(t);
+    await until(() => logger.lines.some(([, message]) => message === 'failed to reserve disk space for the log'));
+    await t.resolves(kv.put({ key: 'k', value }));
+  },
+);

@@ -1,4 +1,4 @@
-/** The processes and options that follow from a machine's record. */
+/** Tests the processes and component options that are planned from a machine's record. */
 import { type ComponentPlan, type MachineRecord, planComponents } from '@flotilla/cluster';
 import t from 'tap';
 import { sharedSettings } from '../../dist/config/agreement.js';
@@ -76,7 +76,7 @@ t.test('a server has three processes and the ingress controller on demand, and a
   t.equal(machineCatalog.entries.find(({ kind }) => kind === 'node-credential')?.restartsOnRenewal, true);
 });
 
-t.test("the machine's own components get their files and addresses, and wait for what they use", async (t) => {
+t.test('machine-specific components are planned with their files, addresses and startup dependencies', async (t) => {
   const [api, node] = [
     ['admin', 'apiserver'],
     ['kubeconfigs', 'api-load-balancer', 'node-credential'],
@@ -142,7 +142,7 @@ t.test("the machine's own components get their files and addresses, and wait for
   ]);
 });
 
-t.test('the standard components get the options of a machine', async (t) => {
+t.test('the standard components are planned with the options that a cluster of machines needs', async (t) => {
   const policies = { 'policies-loaded-file': '/run/flotilla/policies-loaded' };
   const cases = {
     brain: {
@@ -230,36 +230,45 @@ t.test('the standard components get the options of a machine', async (t) => {
   t.equal(server.find('apiserver')?.name, 'apiserver');
 });
 
-t.test("the record decides the runtime, the certificate's names and how the member starts", async (t) => {
-  const runtime = { type: 'containerd', endpoint: 'unix:///cri.sock' } as const;
-  const { find, spec } = planMachine({ ...serverRecord, runtime, tlsSans: ['k8s.example'], initialCluster: 'a=b' });
-  t.hasStrict(find('kubelet')?.options, { runtime: 'containerd', 'container-runtime-endpoint': 'unix:///cri.sock' });
-  t.hasStrict(find('brain')?.options, { 'initial-cluster': 'a=b', 'initial-cluster-state': 'existing' });
-  t.strictSame(spec.apiServer.certSans, ['192.0.2.1', 'one', '127.0.0.1', '10.96.0.1', 'host', 'k8s.example']);
-});
+t.test(
+  "a machine's record determines its container runtime, its certificate's SANs and its store member's initial cluster",
+  async (t) => {
+    const runtime = { type: 'containerd', endpoint: 'unix:///cri.sock' } as const;
+    const { find, spec } = planMachine({ ...serverRecord, runtime, tlsSans: ['k8s.example'], initialCluster: 'a=b' });
+    t.hasStrict(find('kubelet')?.options, { runtime: 'containerd', 'container-runtime-endpoint': 'unix:///cri.sock' });
+    t.hasStrict(find('brain')?.options, { 'initial-cluster': 'a=b', 'initial-cluster-state': 'existing' });
+    t.strictSame(spec.apiServer.certSans, ['192.0.2.1', 'one', '127.0.0.1', '10.96.0.1', 'host', 'k8s.example']);
+  },
+);
 
-t.test('a virtual address is for users, and the components of a server do not depend on it', async (t) => {
-  const [virtualAddress, externalAddresses] = ['192.0.2.100', ['203.0.113.7']];
-  const settings = { ...serverRecord.settings, virtualAddress };
-  const { find, spec } = planMachine({ ...serverRecord, settings, externalAddresses });
-  t.strictSame(spec.apiServer.certSans.slice(-2), ['203.0.113.7', virtualAddress]);
-  const { kubeconfigs } = (find('kubeconfigs')?.options ?? {}) as { kubeconfigs: { file: string; server: string }[] };
-  t.strictSame(
-    kubeconfigs.filter(({ server }) => server.includes(virtualAddress)).map(({ file }) => file),
-    ['/s/kubeconfig'],
-  );
-  for (const kind of ['admin', 'virtual-address'])
-    t.hasStrict(find(kind)?.options, { server: 'https://192.0.2.1:6443' });
-  t.hasStrict(find('proxy')?.options, { 'virtual-address': virtualAddress, 'external-addresses': externalAddresses });
-  t.hasStrict(find('controllers')?.options, { 'virtual-address': virtualAddress });
-  t.notOk(server.find('virtual-address') ?? planMachine({ ...workerRecord, settings }).find('virtual-address'));
-});
+t.test(
+  "the virtual address is used in the admin kubeconfig, but a server's own components do not connect through it",
+  async (t) => {
+    const [virtualAddress, externalAddresses] = ['192.0.2.100', ['203.0.113.7']];
+    const settings = { ...serverRecord.settings, virtualAddress };
+    const { find, spec } = planMachine({ ...serverRecord, settings, externalAddresses });
+    t.strictSame(spec.apiServer.certSans.slice(-2), ['203.0.113.7', virtualAddress]);
+    const { kubeconfigs } = (find('kubeconfigs')?.options ?? {}) as { kubeconfigs: { file: string; server: string }[] };
+    t.strictSame(
+      kubeconfigs.filter(({ server }) => server.includes(virtualAddress)).map(({ file }) => file),
+      ['/s/kubeconfig'],
+    );
+    for (const kind of ['admin', 'virtual-address'])
+      t.hasStrict(find(kind)?.options, { server: 'https://192.0.2.1:6443' });
+    t.hasStrict(find('proxy')?.options, { 'virtual-address': virtualAddress, 'external-addresses': externalAddresses });
+    t.hasStrict(find('controllers')?.options, { 'virtual-address': virtualAddress });
+    t.notOk(server.find('virtual-address') ?? planMachine({ ...workerRecord, settings }).find('virtual-address'));
+  },
+);
 
-t.test('a server on an existing etcd has no member to look after', async (t) => {
-  const { find } = planMachine(serverRecord, {
-    datastore: { type: 'external', endpoints: ['http://etcd:2379'], tls: undefined },
-  });
-  t.strictSame(['brain', 'member-upkeep', 'snapshots', 'store-report'].filter(find), []);
-  t.hasStrict(find('backup-schedule')?.options, { isDatastore: true });
-  t.hasStrict(find('apiserver')?.options, { 'etcd-servers': ['http://etcd:2379'] });
-});
+t.test(
+  'the plan of a server that uses an external etcd has no store member and no components that maintain one',
+  async (t) => {
+    const { find } = planMachine(serverRecord, {
+      datastore: { type: 'external', endpoints: ['http://etcd:2379'], tls: undefined },
+    });
+    t.strictSame(['brain', 'member-upkeep', 'snapshots', 'store-report'].filter(find), []);
+    t.hasStrict(find('backup-schedule')?.options, { isDatastore: true });
+    t.hasStrict(find('apiserver')?.options, { 'etcd-servers': ['http://etcd:2379'] });
+  },
+);

@@ -1,4 +1,7 @@
-/** The checks of `init` and `join`, and what the commands refuse or undo without a cluster. */
+/**
+ * Tests the preflight checks of `init` and `join`, and what the machine commands reject or roll back without a running
+ * cluster.
+ */
 import { onOwnSystem } from '../support/own-system.ts';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -34,7 +37,7 @@ const init = { type: 'init', nodeName: 'one', address: 'eth0' } as const;
 const join = { type: 'join', join: { role: 'worker', token: 'a.b', servers: [], caHash: '' } } as const;
 const createPodWait = () => ({ clock: systemClock, report: () => undefined, kill: signal });
 
-/** A machine whose service fails to start. */
+/** Adds a fake service to the context. Starting the service calls `onStart` and then fails. */
 function withService(context: TestContext, onStart: () => unknown = () => undefined) {
   const start = async (): Promise<void> => {
     await onStart();
@@ -56,7 +59,7 @@ async function occupy(t: Test, port: number): Promise<void> {
   await once(server, 'listening');
 }
 
-t.test('the commands need root and Linux', async (t) => {
+t.test('the commands that set up, remove and back up a machine require root and Linux', async (t) => {
   override(t, process, 'getuid', () => 1000);
   override(t, process, 'platform', 'linux');
   const machine = withService(machineWith(t, serverRecord));
@@ -80,10 +83,10 @@ t.test('the commands need root and Linux', async (t) => {
   ]);
 });
 
-t.test('a directory without a record, and a copy of one, are refused', async (t) => {
+t.test('requireRecord rejects a state directory that has no machine record, or that is a copy', async (t) => {
   t.equal(
     await describeFailure(() => requireRecord(contextAt('/absent').state)),
-    'NOT_A_MACHINE: this machine is in no cluster of `init` or `join`: /absent has no machine.json. If it was set up with --state-dir, give that again',
+    'NOT_A_MACHINE: this machine was not set up with `init` or `join`: /absent has no machine.json. If it was set up with --state-dir, pass the same --state-dir again',
   );
   const { state } = machineWith(t, serverRecord, { origin: '1@another-machine' });
   t.match(
@@ -92,7 +95,7 @@ t.test('a directory without a record, and a copy of one, are refused', async (t)
   );
 });
 
-t.test("a datastore's files are copied into the state directory", async (t) => {
+t.test('saveDatastore copies the TLS files of an external etcd into the state directory', async (t) => {
   const { state } = createContext(t, { ca: 'CA', crt: 'CERTIFICATE', key: 'KEY' });
   const [type, endpoints, own] = ['external', ['https://etcd:2379'], `${state.pki}/datastore`] as const;
   t.equal(readDatastore(state), undefined);
@@ -112,7 +115,7 @@ t.test("a datastore's files are copied into the state directory", async (t) => {
   t.equal(statSync(own).mode & 0o777, 0o700);
 });
 
-t.test('init names all problems of the machine at once, and changes nothing', onOwnSystem, async (t) => {
+t.test('init reports all preflight problems of the machine together, and changes nothing', onOwnSystem, async (t) => {
   await occupy(t, 2379);
   const udp = createSocket('udp4').bind(4789);
   t.teardown(() => udp.close());
@@ -135,31 +138,39 @@ t.test('init names all problems of the machine at once, and changes nothing', on
   t.notOk(existsSync('/var/lib/new'));
 });
 
-t.test('init refuses ranges that hide a network, and a containerd that does not answer', onOwnSystem, async (t) => {
-  const machine = withService(contextAt('/var/lib/new'));
-  t.equal(
-    await describeFailure(setUpMachine({ ...init, serviceCidr: '192.0.2.0/24' }, machine)),
-    "PREFLIGHT_FAILED: the Service range 192.0.2.0/24 overlaps this machine's network 192.0.2.0/24 on eth0: choose another with --pod-cidr or --service-cidr",
-  );
-  const runtime = { type: 'containerd', endpoint: 'unix:///run/absent.sock' } as const;
-  t.match(
-    await describeFailure(setUpMachine({ ...init, runtime }, machine)),
-    /^PREFLIGHT_FAILED: --runtime containerd: containerd does not answer/,
-  );
-});
+t.test(
+  'init rejects CIDR ranges that overlap a local network, and a containerd that does not respond',
+  onOwnSystem,
+  async (t) => {
+    const machine = withService(contextAt('/var/lib/new'));
+    t.equal(
+      await describeFailure(setUpMachine({ ...init, serviceCidr: '192.0.2.0/24' }, machine)),
+      "PREFLIGHT_FAILED: the Service range 192.0.2.0/24 overlaps this machine's network 192.0.2.0/24 on eth0: choose another with --pod-cidr or --service-cidr",
+    );
+    const runtime = { type: 'containerd', endpoint: 'unix:///run/absent.sock' } as const;
+    t.match(
+      await describeFailure(setUpMachine({ ...init, runtime }, machine)),
+      /^PREFLIGHT_FAILED: --runtime containerd: containerd does not answer/,
+    );
+  },
+);
 
-t.test('containerd needs three CNI plugins in one directory', onOwnSystem, async (t) => {
-  sh('for place in /opt /usr/lib/cni /usr/libexec/cni; do [ ! -d $place ] || mount -t tmpfs none $place; done');
-  createFiles('/opt/cni/bin', { ptp: '', loopback: '' });
-  t.equal(
-    cniPluginsProblem(),
-    'containerd needs the CNI plugins ptp, host-local, loopback in one of /opt/cni/bin, /usr/lib/cni, /usr/libexec/cni: install the package containernetworking-plugins',
-  );
-  createFiles('/opt/cni/bin', { 'host-local': '' });
-  t.equal(cniPluginsProblem(), undefined);
-});
+t.test(
+  'cniPluginsProblem requires the three CNI plugins that containerd needs to be in one directory',
+  onOwnSystem,
+  async (t) => {
+    sh('for place in /opt /usr/lib/cni /usr/libexec/cni; do [ ! -d $place ] || mount -t tmpfs none $place; done');
+    createFiles('/opt/cni/bin', { ptp: '', loopback: '' });
+    t.equal(
+      cniPluginsProblem(),
+      'containerd needs the CNI plugins ptp, host-local, loopback in one of /opt/cni/bin, /usr/lib/cni, /usr/libexec/cni: install the package containernetworking-plugins',
+    );
+    createFiles('/opt/cni/bin', { 'host-local': '' });
+    t.equal(cniPluginsProblem(), undefined);
+  },
+);
 
-t.test('an interrupted init is undone', onOwnSystem, async (t) => {
+t.test('an interrupted init rolls back all of its changes', onOwnSystem, async (t) => {
   const [context, interrupt] = [contextAt('/var/lib/new'), new AbortController()];
   const machine = { ...withService(context, () => interrupt.abort()), signal: interrupt.signal };
   t.equal(
@@ -170,7 +181,7 @@ t.test('an interrupted init is undone', onOwnSystem, async (t) => {
 });
 
 t.test(
-  'init uses only an etcd without a cluster, and a failure removes only what it wrote there',
+  'init accepts an external etcd only if it holds no cluster, and a failed init removes only the keys that it wrote there',
   onOwnSystem,
   async (t) => {
     const etcd = await startStore(t);
@@ -197,7 +208,7 @@ t.test(
   },
 );
 
-t.test('only the command that was killed resumes a set-up', onOwnSystem, async (t) => {
+t.test('a killed init, join or restore can only be resumed by the same command', onOwnSystem, async (t) => {
   const cases: readonly [Partial<MachineRecord>, MachineRequest, string][] = [
     [{}, join, 'init'],
     [{ origin: 'join' }, init, 'join'],
@@ -217,45 +228,49 @@ t.test('only the command that was killed resumes a set-up', onOwnSystem, async (
   t.strictSame(machine.said(), ['resuming the init that did not finish', 'failed; undoing all changes']);
 });
 
-t.test('a repeated command may change the address and the names, and nothing else', onOwnSystem, async (t) => {
-  const changed = {
-    type: 'init',
-    nodeName: 'two',
-    runtime: { type: 'containerd', endpoint: '' },
-    podCidr: '10.1.0.0/16',
-    serviceCidr: '10.2.0.0/16',
-  } as const;
-  const differences = [
-    '--node-name one, not two',
-    '--runtime sandbox, not containerd',
-    '--pod-cidr 10.244.0.0/16, not 10.1.0.0/16',
-    '--service-cidr 10.96.0.0/12, not 10.2.0.0/16',
-  ];
-  t.equal(
-    await describeFailure(resumedRecord(serverRecord, changed)),
-    `PREFLIGHT_FAILED: ${differences.map((text) => `this machine is set up with ${text}: \`flotilla leave\` first`).join('\n')}`,
-  );
-  t.equal(
-    await describeFailure(resumedRecord(serverRecord, join)),
-    'PREFLIGHT_FAILED: this machine is already server one of a cluster: run the command on the new machine, or, to make this one a worker, `flotilla leave` first',
-  );
-  const second = { ...serverRecord, address: '192.0.2.2' };
-  for (const address of [undefined, 'eth0', '192.0.2.2', '198.51.100.1'])
-    t.strictSame(await resumedRecord(second, { type: 'init', address }), second);
-  const moved = { ...serverRecord, initialCluster: 'one=https://192.0.2.1:2380' };
-  t.strictSame(await resumedRecord(second, { type: 'init', address: '192.0.2.1' }), moved);
-  const behindNat = await resumedRecord(second, { type: 'init', externalAddresses: ['203.0.113.7'] });
-  t.strictSame(await resumedRecord(behindNat, { type: 'init' }), { ...second, externalAddresses: ['203.0.113.7'] });
-  t.strictSame(await resumedRecord(behindNat, { type: 'init', externalAddresses: [] }), second);
-  t.match(
-    await describeFailure(resumedRecord(second, { type: 'init', virtualIp: '192.0.2.100' })),
-    /with --virtual-ip none, not 192/,
-  );
-  t.strictSame(await resumedRecord({ ...second, interface: 'wlan0' }, { type: 'init', address: 'eth0' }), moved);
-});
+t.test(
+  "repeating init or join may change the machine's addresses and certificate SANs, but no other setting",
+  onOwnSystem,
+  async (t) => {
+    const changed = {
+      type: 'init',
+      nodeName: 'two',
+      runtime: { type: 'containerd', endpoint: '' },
+      podCidr: '10.1.0.0/16',
+      serviceCidr: '10.2.0.0/16',
+    } as const;
+    const differences = [
+      '--node-name one, not two',
+      '--runtime sandbox, not containerd',
+      '--pod-cidr 10.244.0.0/16, not 10.1.0.0/16',
+      '--service-cidr 10.96.0.0/12, not 10.2.0.0/16',
+    ];
+    t.equal(
+      await describeFailure(resumedRecord(serverRecord, changed)),
+      `PREFLIGHT_FAILED: ${differences.map((text) => `this machine is set up with ${text}: \`flotilla leave\` first`).join('\n')}`,
+    );
+    t.equal(
+      await describeFailure(resumedRecord(serverRecord, join)),
+      'PREFLIGHT_FAILED: this machine is already server one of a cluster: run the command on the new machine, or, to make this one a worker, `flotilla leave` first',
+    );
+    const second = { ...serverRecord, address: '192.0.2.2' };
+    for (const address of [undefined, 'eth0', '192.0.2.2', '198.51.100.1'])
+      t.strictSame(await resumedRecord(second, { type: 'init', address }), second);
+    const moved = { ...serverRecord, initialCluster: 'one=https://192.0.2.1:2380' };
+    t.strictSame(await resumedRecord(second, { type: 'init', address: '192.0.2.1' }), moved);
+    const behindNat = await resumedRecord(second, { type: 'init', externalAddresses: ['203.0.113.7'] });
+    t.strictSame(await resumedRecord(behindNat, { type: 'init' }), { ...second, externalAddresses: ['203.0.113.7'] });
+    t.strictSame(await resumedRecord(behindNat, { type: 'init', externalAddresses: [] }), second);
+    t.match(
+      await describeFailure(resumedRecord(second, { type: 'init', virtualIp: '192.0.2.100' })),
+      /with --virtual-ip none, not 192/,
+    );
+    t.strictSame(await resumedRecord({ ...second, interface: 'wlan0' }, { type: 'init', address: 'eth0' }), moved);
+  },
+);
 
 t.test(
-  'a machine resumes without its cluster, unless its member was removed or its service fails',
+  'repeating init resumes a machine even if its cluster is unreachable, unless its store member was removed or its service fails',
   onOwnSystem,
   async (t) => {
     const context = machineWith(t, serverRecord);
@@ -281,7 +296,7 @@ t.test(
 );
 
 t.test(
-  'a machine that reaches no server leaves only by force, after a question about the claims on its disk',
+  "leave requires --force if no server is reachable, and first asks for confirmation about the claims on the machine's disk",
   onOwnSystem,
   async (t) => {
     const volumes = {
@@ -318,95 +333,107 @@ t.test(
   },
 );
 
-t.test('leave undoes a set-up that was killed, and says what is left', onOwnSystem, async (t) => {
-  const options = { force: false, createPodWait, confirm: () => Promise.resolve() };
-  const cases = [
-    [workerRecord, {}, /^$/],
-    [workerRecord, { 'nodes/one/pki/kubelet-client-current.pem': '' }, /^The cluster still lists this machine/],
-    [serverRecord, { 'pki/datastore.json': '{' }, /^The datastore was not emptied: .*JSON.*\.$/],
-  ] as const;
-  for (const [record, files, said] of cases) {
-    const context = machineWith(t, { ...record, isComplete: false }, files);
-    await leaveCluster(context, options);
-    t.match(context.said().join(), said);
-    t.notOk(existsSync(context.state.root));
-  }
-});
+t.test(
+  'leave rolls back a killed init or join, and reports what it could not remove from the cluster',
+  onOwnSystem,
+  async (t) => {
+    const options = { force: false, createPodWait, confirm: () => Promise.resolve() };
+    const cases = [
+      [workerRecord, {}, /^$/],
+      [workerRecord, { 'nodes/one/pki/kubelet-client-current.pem': '' }, /^The cluster still lists this machine/],
+      [serverRecord, { 'pki/datastore.json': '{' }, /^The datastore was not emptied: .*JSON.*\.$/],
+    ] as const;
+    for (const [record, files, said] of cases) {
+      const context = machineWith(t, { ...record, isComplete: false }, files);
+      await leaveCluster(context, options);
+      t.match(context.said().join(), said);
+      t.notOk(existsSync(context.state.root));
+    }
+  },
+);
 
-t.test("cleaning unmounts volumes first, so that the user's files stay", onOwnSystem, async (t) => {
-  const runtime = { type: 'containerd', endpoint: 'unix:///run/absent.sock' } as const;
-  const context = createContext(t, {
-    'kubeconfigs/node': '',
-    'nodes/one/csi-volumes/': '',
-    'nodes/one/mount/': '',
-    'nodes/one/pods/u1/': '',
-    'volumes/': '',
-    'restore.json': '',
-  });
-  createFiles('/', {
-    'run/user-files/photo': '',
-    'run/flotilla/policies-loaded': '',
-    'var/lib/kubelet/pods/a/': '',
-    'var/lib/kubelet/plugins/a/': '',
-    'var/lib/kubelet/device-plugins/drivers/': '',
-    'var/log/pods/default_web_u1/main/0.log': '',
-    'var/log/containers/': '',
-  });
-  const plugins = '/var/lib/kubelet/device-plugins';
-  sh(`for place in ${context.state.node('one')}/mount /var/lib/kubelet/pods/a /var/lib/kubelet/plugins/a ${plugins}/drivers; do
+t.test(
+  "cleanMachine unmounts volumes before deleting directories, so that the user's files are preserved",
+  onOwnSystem,
+  async (t) => {
+    const runtime = { type: 'containerd', endpoint: 'unix:///run/absent.sock' } as const;
+    const context = createContext(t, {
+      'kubeconfigs/node': '',
+      'nodes/one/csi-volumes/': '',
+      'nodes/one/mount/': '',
+      'nodes/one/pods/u1/': '',
+      'volumes/': '',
+      'restore.json': '',
+    });
+    createFiles('/', {
+      'run/user-files/photo': '',
+      'run/flotilla/policies-loaded': '',
+      'var/lib/kubelet/pods/a/': '',
+      'var/lib/kubelet/plugins/a/': '',
+      'var/lib/kubelet/device-plugins/drivers/': '',
+      'var/log/pods/default_web_u1/main/0.log': '',
+      'var/log/containers/': '',
+    });
+    const plugins = '/var/lib/kubelet/device-plugins';
+    sh(`for place in ${context.state.node('one')}/mount /var/lib/kubelet/pods/a /var/lib/kubelet/plugins/a ${plugins}/drivers; do
       mount --bind /run/user-files $place
     done
     perl -MSocket -e 'socket my $s, AF_UNIX, SOCK_STREAM, 0; bind $s, pack_sockaddr_un "${plugins}/kubelet.sock" or die $!'`);
-  await cleanMachine(context, { ...serverRecord, runtime });
-  t.match(context.said().join('\n'), /^its pods were not removed, because containerd does not answer.*$/);
-  const paths = [
-    '/run/user-files/photo',
-    context.state.root,
-    '/run/flotilla',
-    '/var/lib/kubelet/pods/a/photo',
-    '/var/lib/kubelet/plugins/a/photo',
-    `${plugins}/kubelet.sock`,
-    '/var/log/pods',
-    '/var/log/containers',
-  ];
-  t.strictSame(paths.filter(existsSync), ['/run/user-files/photo']);
+    await cleanMachine(context, { ...serverRecord, runtime });
+    t.match(context.said().join('\n'), /^its pods were not removed, because containerd does not answer.*$/);
+    const paths = [
+      '/run/user-files/photo',
+      context.state.root,
+      '/run/flotilla',
+      '/var/lib/kubelet/pods/a/photo',
+      '/var/lib/kubelet/plugins/a/photo',
+      `${plugins}/kubelet.sock`,
+      '/var/log/pods',
+      '/var/log/containers',
+    ];
+    t.strictSame(paths.filter(existsSync), ['/run/user-files/photo']);
 
-  const foreignLog = '/var/log/pods/default_theirs_u2/main/0.log';
-  createFiles('/', { [foreignLog.slice(1)]: '' });
-  sh(`umount ${plugins}/drivers; rmdir ${plugins}/drivers`);
-  createFiles(context.state.root, { 'kubeconfigs/node': '', 'nodes/one/': '' });
-  await cleanMachine(context, { ...serverRecord, runtime });
-  t.notOk(existsSync(plugins), "the plugins' directory goes once it is empty");
-  t.ok(existsSync(foreignLog), "the log of another kubelet's pod stays");
-});
-
-t.test('cleaning keeps the images that were loaded here, and removes an empty image store', onOwnSystem, async (t) => {
-  override(t, process.env, 'XDG_DATA_HOME', '/var/lib');
-  const [context, directory] = [contextAt('/var/lib/flotilla'), defaultImageDirectory()];
-  mkdirSync(directory, { recursive: true });
-  await cleanMachine(createContext(t), serverRecord);
-  t.ok(existsSync(directory), 'the store of another state directory stays');
-  await cleanMachine(context, serverRecord);
-  t.notOk(existsSync('/var/lib/flotilla'));
-  const library = openImageLibrary({ directory, clock: systemClock });
-  await writeImageArchive('/run/image.tar', [
-    { name: 'app:1', layers: [await packTar([{ name: 'file', text: 'app' }])] },
-  ]);
-  await library.load('/run/image.tar');
-  await library.close();
-  await cleanMachine(context, serverRecord);
-  t.strictSame(context.said(), ['the images in /var/lib/flotilla/images are kept: `flotilla image rm` removes them']);
-
-  const { store } = library;
-  for (const image of store.list()) await store.name({ ...image, isPulled: true, createdAtMs: 2_000 });
-  await cleanMachine(context, { ...serverRecord, isComplete: false, setUpAtMs: 3_000 });
-  t.ok(existsSync(directory), 'a set-up that is undone keeps an image that was pulled before it');
-  await cleanMachine(context, { ...serverRecord, isComplete: false, setUpAtMs: 1_000 });
-  t.notOk(existsSync(directory), 'it removes an image that it has pulled itself');
-});
+    const foreignLog = '/var/log/pods/default_theirs_u2/main/0.log';
+    createFiles('/', { [foreignLog.slice(1)]: '' });
+    sh(`umount ${plugins}/drivers; rmdir ${plugins}/drivers`);
+    createFiles(context.state.root, { 'kubeconfigs/node': '', 'nodes/one/': '' });
+    await cleanMachine(context, { ...serverRecord, runtime });
+    t.notOk(existsSync(plugins), "the plugins' directory goes once it is empty");
+    t.ok(existsSync(foreignLog), "the log of another kubelet's pod stays");
+  },
+);
 
 t.test(
-  'backups are refused on a worker and for a file that exists, before the passphrase is asked for',
+  'cleanMachine keeps images that were loaded locally, and removes an empty image store',
+  onOwnSystem,
+  async (t) => {
+    override(t, process.env, 'XDG_DATA_HOME', '/var/lib');
+    const [context, directory] = [contextAt('/var/lib/flotilla'), defaultImageDirectory()];
+    mkdirSync(directory, { recursive: true });
+    await cleanMachine(createContext(t), serverRecord);
+    t.ok(existsSync(directory), 'the store of another state directory stays');
+    await cleanMachine(context, serverRecord);
+    t.notOk(existsSync('/var/lib/flotilla'));
+    const library = openImageLibrary({ directory, clock: systemClock });
+    await writeImageArchive('/run/image.tar', [
+      { name: 'app:1', layers: [await packTar([{ name: 'file', text: 'app' }])] },
+    ]);
+    await library.load('/run/image.tar');
+    await library.close();
+    await cleanMachine(context, serverRecord);
+    t.strictSame(context.said(), ['the images in /var/lib/flotilla/images are kept: `flotilla image rm` removes them']);
+
+    const { store } = library;
+    for (const image of store.list()) await store.name({ ...image, isPulled: true, createdAtMs: 2_000 });
+    await cleanMachine(context, { ...serverRecord, isComplete: false, setUpAtMs: 3_000 });
+    t.ok(existsSync(directory), 'a set-up that is undone keeps an image that was pulled before it');
+    await cleanMachine(context, { ...serverRecord, isComplete: false, setUpAtMs: 1_000 });
+    t.notOk(existsSync(directory), 'it removes an image that it has pulled itself');
+  },
+);
+
+t.test(
+  'takeBackup rejects a worker and an existing target file before it asks for the passphrase',
   onOwnSystem,
   async (t) => {
     const passphrase = () => Promise.reject(new Error('asked'));

@@ -1,4 +1,4 @@
-/** These tests check the rules for a machine's name, clock, ranges, state directory and ports. */
+/** Tests the preflight checks for a machine's name, clock, CIDR ranges, state directory and ports. */
 import { hostname } from 'node:os';
 import { type FileTable, createDirectory } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
@@ -6,7 +6,7 @@ import * as preflight from '../../dist/set-up/preflight.js';
 import { chooseNodeName } from '../../dist/set-up/request.js';
 import { contextAt, noon } from '../support/bench.ts';
 
-t.test("a node's name is a DNS name of at most 63 characters", async (t) => {
+t.test('the preflight check requires a node name to be a DNS name of at most 63 characters', async (t) => {
   for (const name of ['a', 'web-1', 'a.example.com', '0', 'a'.repeat(63)])
     t.strictSame(preflight.nameProblems(name), [], name);
   for (const name of ['', 'Web', '-a', 'a-', 'a..b', 'a_b', 'localhost', 'a'.repeat(64)])
@@ -16,21 +16,24 @@ t.test("a node's name is a DNS name of at most 63 characters", async (t) => {
   t.equal(chooseNodeName({}), hostname().toLowerCase());
 });
 
-t.test("a clock must have been set, and be within 30 s of the cluster's", async (t) => {
-  const [advice, newYear] = [
-    'set it, for example with the package systemd-timesyncd and `timedatectl set-ntp true`',
-    Date.parse('2026-01-01T00:00:00Z'),
-  ];
-  t.strictSame(preflight.clockProblems(newYear - 1), [
-    `this machine's clock shows 2025-12-31T23:59:59.999Z: ${advice}`,
-  ]);
-  t.strictSame([preflight.clockProblems(newYear), preflight.clockProblems(noon, -30_000)], [[], []]);
-  t.strictSame(preflight.clockProblems(noon, -30_600), [
-    `this machine's clock differs from the cluster's by 31 s: ${advice}`,
-  ]);
-});
+t.test(
+  "the preflight check requires the machine's clock to be set, and to be within 30 s of the cluster's",
+  async (t) => {
+    const [advice, newYear] = [
+      'set it, for example with the package systemd-timesyncd and `timedatectl set-ntp true`',
+      Date.parse('2026-01-01T00:00:00Z'),
+    ];
+    t.strictSame(preflight.clockProblems(newYear - 1), [
+      `this machine's clock shows 2025-12-31T23:59:59.999Z: ${advice}`,
+    ]);
+    t.strictSame([preflight.clockProblems(newYear), preflight.clockProblems(noon, -30_000)], [[], []]);
+    t.strictSame(preflight.clockProblems(noon, -30_600), [
+      `this machine's clock differs from the cluster's by 31 s: ${advice}`,
+    ]);
+  },
+);
 
-t.test('the ranges must be large enough and apart', async (t) => {
+t.test('the preflight check requires the pod and Service CIDRs to be large enough and not to overlap', async (t) => {
   const cases = [
     ['10.0.0.0/23', '10.1.0.0/27', []],
     [
@@ -48,26 +51,29 @@ t.test('the ranges must be large enough and apart', async (t) => {
     t.strictSame(preflight.settingsProblems({ podCidr, serviceCidr }), problems);
 });
 
-t.test('a state directory must hold nothing that leave would delete', async (t) => {
-  const directoryWith = (files: FileTable) => contextAt(createDirectory(t, files));
-  for (const file of ['pki/ca.crt', 'running.json']) {
-    const { state } = directoryWith({ [file]: '' });
-    t.strictSame(preflight.directoryProblems(state), [
-      `${state.root} holds the state of another cluster: choose another --state-dir, or remove it`,
-    ]);
-  }
-  t.strictSame(preflight.directoryProblems(directoryWith({ 'nodes/': '', 'photos/cat': '' }).state), []);
-  const { state } = directoryWith({ 'nodes/a': '', brain: '', 'kubeconfigs/a': '', 'logs/a': '', kubeconfig: '' });
-  t.strictSame(
-    preflight.directoryProblems(state),
-    ['nodes', 'brain', 'kubeconfigs', 'logs', 'kubeconfig'].map(
-      (name) =>
-        `${state.root}/${name} is not Flotilla's, and \`flotilla leave\` would delete it: choose another --state-dir`,
-    ),
-  );
-});
+t.test(
+  'the preflight check rejects a state directory that contains another cluster, or files that leave would delete',
+  async (t) => {
+    const directoryWith = (files: FileTable) => contextAt(createDirectory(t, files));
+    for (const file of ['pki/ca.crt', 'running.json']) {
+      const { state } = directoryWith({ [file]: '' });
+      t.strictSame(preflight.directoryProblems(state), [
+        `${state.root} holds the state of another cluster: choose another --state-dir, or remove it`,
+      ]);
+    }
+    t.strictSame(preflight.directoryProblems(directoryWith({ 'nodes/': '', 'photos/cat': '' }).state), []);
+    const { state } = directoryWith({ 'nodes/a': '', brain: '', 'kubeconfigs/a': '', 'logs/a': '', kubeconfig: '' });
+    t.strictSame(
+      preflight.directoryProblems(state),
+      ['nodes', 'brain', 'kubeconfigs', 'logs', 'kubeconfig'].map(
+        (name) =>
+          `${state.root}/${name} is not Flotilla's, and \`flotilla leave\` would delete it: choose another --state-dir`,
+      ),
+    );
+  },
+);
 
-t.test('each role needs the documented ports', async (t) => {
+t.test('requiredMachinePorts lists the documented ports for servers and workers', async (t) => {
   const list = (ports: typeof preflight.memberPorts | ReturnType<typeof preflight.requiredMachinePorts>) =>
     ports.map(({ protocol, port, purpose }) => `${port}/${protocol} ${purpose}`);
   const common = [

@@ -1,3 +1,4 @@
+/** Tests the containerd checks of `init` and `join`, and when they suggest using containerd. */
 import { onOwnSystem } from '../support/own-system.ts';
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,27 +7,31 @@ import { startCriServer } from '@flotilla/runtime/test/support/cri-server';
 import t from 'tap';
 import { runtimeProblems, suggestContainerd } from '../../dist/set-up/runtime-choice.js';
 
-t.test("a usable containerd is suggested, and one with another cluster's pods is refused", onOwnSystem, async (t) => {
-  coverDirectory(t, '/opt', { 'cni/bin/ptp': '', 'cni/bin/host-local': '', 'cni/bin/loopback': '' });
-  t.equal(await suggestContainerd(), undefined, 'there is none');
-  const { directory, endpoint, answers } = await startCriServer(t);
-  mkdirSync('/run/containerd');
-  symlinkSync(join(directory, 'cri.sock'), '/run/containerd/containerd.sock');
-  t.equal(await suggestContainerd(), undefined, 'it is not ready');
-  answers.Status = () => ({ status: { conditions: [{ type: 'RuntimeReady', status: true }] } });
-  t.match(await suggestContainerd(), '`--runtime containerd`');
-  const runtime = { type: 'containerd', endpoint } as const;
-  t.strictSame(await runtimeProblems(runtime, { isResumed: false }), []);
+t.test(
+  "the runtime checks suggest a usable containerd, and reject one that has another cluster's pods",
+  onOwnSystem,
+  async (t) => {
+    coverDirectory(t, '/opt', { 'cni/bin/ptp': '', 'cni/bin/host-local': '', 'cni/bin/loopback': '' });
+    t.equal(await suggestContainerd(), undefined, 'there is none');
+    const { directory, endpoint, answers } = await startCriServer(t);
+    mkdirSync('/run/containerd');
+    symlinkSync(join(directory, 'cri.sock'), '/run/containerd/containerd.sock');
+    t.equal(await suggestContainerd(), undefined, 'it is not ready');
+    answers.Status = () => ({ status: { conditions: [{ type: 'RuntimeReady', status: true }] } });
+    t.match(await suggestContainerd(), '`--runtime containerd`');
+    const runtime = { type: 'containerd', endpoint } as const;
+    t.strictSame(await runtimeProblems(runtime, { isResumed: false }), []);
 
-  const items = ['a', 'a', 'b', 'c', 'd'].map((name) => ({ metadata: { namespace: 'shop', name } }));
-  answers.ListPodSandbox = () => ({ items });
-  t.equal(await suggestContainerd(), undefined, 'it is in use');
-  t.match(await runtimeProblems(runtime, { isResumed: false }), [
-    'containerd holds pods of another cluster (shop/a, shop/b, shop/c and 1 more)',
-  ]);
-  t.strictSame(
-    await runtimeProblems(runtime, { isResumed: true }),
-    [],
-    'the pods of an unfinished attempt are its own',
-  );
-});
+    const items = ['a', 'a', 'b', 'c', 'd'].map((name) => ({ metadata: { namespace: 'shop', name } }));
+    answers.ListPodSandbox = () => ({ items });
+    t.equal(await suggestContainerd(), undefined, 'it is in use');
+    t.match(await runtimeProblems(runtime, { isResumed: false }), [
+      'containerd holds pods of another cluster (shop/a, shop/b, shop/c and 1 more)',
+    ]);
+    t.strictSame(
+      await runtimeProblems(runtime, { isResumed: true }),
+      [],
+      'the pods of an unfinished attempt are its own',
+    );
+  },
+);

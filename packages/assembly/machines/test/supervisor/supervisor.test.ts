@@ -1,4 +1,7 @@
-/** A machine's supervisor, its systemd units, and how commands wait for it and stop its pods. */
+/**
+ * Tests a machine's supervisor and its systemd units, and how commands wait for the supervisor and stop the machine's
+ * pods.
+ */
 import { onOwnSystem } from '../support/own-system.ts';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -52,7 +55,10 @@ function markRunning({ state }: TestContext, fields: Partial<RunningCluster>, pi
   writeRunning(state.running, running as RunningCluster);
 }
 
-/** `systemctl show` prints the file `/run/shown`. @returns a function that gives the calls since its last call */
+/**
+ * Installs fake `systemctl` and `journalctl` programs. `systemctl show` prints the file `/run/shown`.
+ * @returns a function that returns the `systemctl` invocations since it was last called
+ */
 function pretendSystemd(t: Test): () => readonly string[] {
   createFiles('/run', { 'systemd/system/': '', calls: '', shown: 'active' });
   t.teardown(() => void sh(`rm -rf /run/systemd ${units}/*`));
@@ -71,7 +77,7 @@ const settingsIn = (file: string): readonly string[] =>
     .split('\n');
 
 t.test(
-  'the unit runs the supervisor of one state directory, and is restarted only on request',
+  'flotilla.service runs the supervisor of one state directory, and is restarted only when a restart is requested',
   onOwnSystem,
   async (t) => {
     const [context, other] = [machineWith(t), machineWith(t)];
@@ -121,56 +127,66 @@ t.test(
   },
 );
 
-t.test('the shutdown unit stops the pods at a reboot, and is removed without stopping them', onOwnSystem, async (t) => {
-  const [context, calls] = [machineWith(t), pretendSystemd(t)];
-  const [service, start] = [systemdService(context), 'start --no-block flotilla-shutdown.service'];
-  await service.start();
-  calls();
-  await startShutdownUnit(context.state, serverRecord);
-  await startShutdownUnit(context.state, serverRecord);
-  t.strictSame(calls(), ['daemon-reload', start, start]);
-  t.strictSame(readdirSync(units), ['flotilla-shutdown.service', 'flotilla.service']);
-  writeFileSync(`${units}/flotilla-shutdown.service`, 'an older version');
-  await startShutdownUnit(context.state, containerd);
-  t.strictSame(calls(), ['daemon-reload', start]);
-  t.ok(
-    settingsIn('flotilla-shutdown.service').includes(`ExecStop=flotilla stop-pods --state-dir "${context.state.root}"`),
-  );
-  t.equal(statSync(`${units}/flotilla-shutdown.service`).mode & 0o777, 0o644);
-  t.ok(settingsIn('cri-containerd-.scope.d/flotilla-shutdown.conf').includes('Before=flotilla-shutdown.service'));
-  await service.remove();
-  const removal = [
-    'disable --now flotilla.service',
-    'daemon-reload',
-    'show --value --property=ActiveState flotilla-shutdown.service',
-  ];
-  t.strictSame([calls(), readdirSync(units)], [[...removal, 'stop flotilla-shutdown.service'], []]);
+t.test(
+  'flotilla-shutdown.service stops the pods at a reboot, and can be removed without stopping them',
+  onOwnSystem,
+  async (t) => {
+    const [context, calls] = [machineWith(t), pretendSystemd(t)];
+    const [service, start] = [systemdService(context), 'start --no-block flotilla-shutdown.service'];
+    await service.start();
+    calls();
+    await startShutdownUnit(context.state, serverRecord);
+    await startShutdownUnit(context.state, serverRecord);
+    t.strictSame(calls(), ['daemon-reload', start, start]);
+    t.strictSame(readdirSync(units), ['flotilla-shutdown.service', 'flotilla.service']);
+    writeFileSync(`${units}/flotilla-shutdown.service`, 'an older version');
+    await startShutdownUnit(context.state, containerd);
+    t.strictSame(calls(), ['daemon-reload', start]);
+    t.ok(
+      settingsIn('flotilla-shutdown.service').includes(
+        `ExecStop=flotilla stop-pods --state-dir "${context.state.root}"`,
+      ),
+    );
+    t.equal(statSync(`${units}/flotilla-shutdown.service`).mode & 0o777, 0o644);
+    t.ok(settingsIn('cri-containerd-.scope.d/flotilla-shutdown.conf').includes('Before=flotilla-shutdown.service'));
+    await service.remove();
+    const removal = [
+      'disable --now flotilla.service',
+      'daemon-reload',
+      'show --value --property=ActiveState flotilla-shutdown.service',
+    ];
+    t.strictSame([calls(), readdirSync(units)], [[...removal, 'stop flotilla-shutdown.service'], []]);
 
-  createFiles('/', { 'run/shown': 'inactive', [`${units}/cri-containerd-.scope.d/own.conf`]: '' });
-  await service.start();
-  await service.remove();
-  t.strictSame([calls().slice(3), readdirSync(units)], [removal, ['cri-containerd-.scope.d']]);
-  await service.start();
-  rmSync('/run/systemd', { recursive: true });
-  await startShutdownUnit(context.state, serverRecord);
-  await service.remove();
-  t.strictSame(calls().slice(3), ['disable flotilla.service'], 'without a running systemd only the files go');
-});
+    createFiles('/', { 'run/shown': 'inactive', [`${units}/cri-containerd-.scope.d/own.conf`]: '' });
+    await service.start();
+    await service.remove();
+    t.strictSame([calls().slice(3), readdirSync(units)], [removal, ['cri-containerd-.scope.d']]);
+    await service.start();
+    rmSync('/run/systemd', { recursive: true });
+    await startShutdownUnit(context.state, serverRecord);
+    await service.remove();
+    t.strictSame(calls().slice(3), ['disable flotilla.service'], 'without a running systemd only the files go');
+  },
+);
 
-t.test('a supervisor is stopped with SIGTERM, and one that stays is reported', onOwnSystem, async (t) => {
-  const context = machineWith(t);
-  const [polite, deaf] = [await startScript(t, idleScript), await startScript(t, `trap '' TERM; ${idleScript}`)];
-  markRunning(context, {}, deaf.pid);
-  t.equal(
-    await describeFailure(stopMachine(context)),
-    `NOT_READY: gave up after 120 s without progress: the supervisor (process ${deaf.pid}) has not stopped`,
-  );
-  markRunning(context, {}, polite.pid);
-  await stopMachine({ ...context, clock: systemClock });
-  t.equal(processIdentity(polite.pid), undefined);
-});
+t.test(
+  'stopMachine stops the supervisor with SIGTERM, and reports a supervisor that does not exit',
+  onOwnSystem,
+  async (t) => {
+    const context = machineWith(t);
+    const [polite, deaf] = [await startScript(t, idleScript), await startScript(t, `trap '' TERM; ${idleScript}`)];
+    markRunning(context, {}, deaf.pid);
+    t.equal(
+      await describeFailure(stopMachine(context)),
+      `NOT_READY: gave up after 120 s without progress: the supervisor (process ${deaf.pid}) has not stopped`,
+    );
+    markRunning(context, {}, polite.pid);
+    await stopMachine({ ...context, clock: systemClock });
+    t.equal(processIdentity(polite.pid), undefined);
+  },
+);
 
-t.test('a command that waits for the processes says what the late one has logged', async (t) => {
+t.test('awaitProcesses includes the last logged warning of a process that is not ready in its error', async (t) => {
   const log = (...lines: readonly object[]) => lines.map((line) => `${JSON.stringify(line)}\n`).join('');
   const context = machineWith(t, serverRecord, {
     'logs/apiserver.log': log(
@@ -221,7 +237,7 @@ t.test('a command that waits for the processes says what the late one has logged
 });
 
 t.test(
-  "the spec has the machine's addresses outside the pod range, its generation and its registries",
+  "readMachineSpec includes the machine's addresses outside the pod CIDR, its generation and its registries file",
   onOwnSystem,
   async (t) => {
     const { state } = machineWith(t, serverRecord, { 'pki/generation': '7', 'api-servers.json': '["192.0.2.9:6443"]' });
@@ -240,7 +256,7 @@ t.test(
 );
 
 t.test(
-  'the supervisor restarts its processes, follows the address, and retires a removed server',
+  'the supervisor restarts crashed processes, follows an address change, and stops all processes of a removed server',
   onOwnSystem,
   async (t) => {
     standIn(t, 'daemon', `echo '{"type":"ready"}' >&$NODE_CHANNEL_FD; exec sleep infinity`);
@@ -304,27 +320,23 @@ t.test(
   },
 );
 
-t.test(
-  'the supervisor lowers its OOM score, and logs a warning where that is not permitted',
-  onOwnSystem,
-  async (t) => {
-    const score = `/proc/${process.pid}/oom_score_adj`;
-    const startWithScoreFile = async (mountOption: 'rw' | 'ro'): Promise<readonly string[]> => {
-      // A file stands in for the kernel's, because a test may lack CAP_SYS_RESOURCE.
-      sh(`printf 0 >/run/score; mount --bind -o ${mountOption} /run/score ${score}`);
-      const context = machineWith(t, { ...serverRecord, address: '10.0.0.1', interface: 'lo' });
-      const service = foregroundService(context);
-      await service.start();
-      await service.remove();
-      sh(`umount ${score}`);
-      return ['/run/score', context.state.log('supervisor')].map((file) => readFileSync(file, 'utf8'));
-    };
-    t.strictSame(await startWithScoreFile('rw'), ['-999', '']);
-    t.match(await startWithScoreFile('ro'), [/^0$/, /oom_score_adj stays 0.*not shielded from the OOM killer/]);
-  },
-);
+t.test('the supervisor lowers its OOM score, and logs a warning if that is not permitted', onOwnSystem, async (t) => {
+  const score = `/proc/${process.pid}/oom_score_adj`;
+  const startWithScoreFile = async (mountOption: 'rw' | 'ro'): Promise<readonly string[]> => {
+    // A regular file is mounted over the kernel's oom_score_adj, because the test may lack CAP_SYS_RESOURCE.
+    sh(`printf 0 >/run/score; mount --bind -o ${mountOption} /run/score ${score}`);
+    const context = machineWith(t, { ...serverRecord, address: '10.0.0.1', interface: 'lo' });
+    const service = foregroundService(context);
+    await service.start();
+    await service.remove();
+    sh(`umount ${score}`);
+    return ['/run/score', context.state.log('supervisor')].map((file) => readFileSync(file, 'utf8'));
+  };
+  t.strictSame(await startWithScoreFile('rw'), ['-999', '']);
+  t.match(await startWithScoreFile('ro'), [/^0$/, /oom_score_adj stays 0.*not shielded from the OOM killer/]);
+});
 
-t.test('a worker says that it does not apply manifests', onOwnSystem, async (t) => {
+t.test('refreshConfig warns on a worker that the manifests folder has no effect', onOwnSystem, async (t) => {
   createFiles('/etc/flotilla', { 'manifests/': '' });
   t.teardown(() => rmSync('/etc/flotilla/manifests', { recursive: true }));
   const [worker, server] = [machineWith(t, { ...serverRecord, role: 'worker' }), machineWith(t)];
@@ -335,57 +347,65 @@ t.test('a worker says that it does not apply manifests', onOwnSystem, async (t) 
   );
 });
 
-t.test('the supervisor waits for an address, and its service tells why it has ended', onOwnSystem, async (t) => {
-  const context = machineWith(t, { ...serverRecord, address: '10.0.0.1', interface: 'lo' });
-  pretendSystemd(t);
-  await systemdService(context).start();
-  standIn(t, 'systemctl', 'echo no bus >&2; exit 1');
-  const [service, heard] = [foregroundService(context), context.said()];
-  await service.start();
-  await until(() => heard.push(...context.said()) >= 3);
-  await service.remove();
-  t.strictSame(heard.slice(1), [
-    'a reboot may kill the pods without their grace periods: systemctl daemon-reload failed: no bus',
-    'waiting for an address on lo, which had 10.0.0.1',
-  ]);
-  const lost = foregroundService(createContext(t));
-  await lost.start();
-  t.match(await describeFailure(lost.ended()), /^NOT_A_MACHINE/);
-  t.match(await lost.problem(), /has no machine.json/);
-});
+t.test(
+  'the supervisor waits for the machine to get an address, and the foreground service reports why the supervisor exited',
+  onOwnSystem,
+  async (t) => {
+    const context = machineWith(t, { ...serverRecord, address: '10.0.0.1', interface: 'lo' });
+    pretendSystemd(t);
+    await systemdService(context).start();
+    standIn(t, 'systemctl', 'echo no bus >&2; exit 1');
+    const [service, heard] = [foregroundService(context), context.said()];
+    await service.start();
+    await until(() => heard.push(...context.said()) >= 3);
+    await service.remove();
+    t.strictSame(heard.slice(1), [
+      'a reboot may kill the pods without their grace periods: systemctl daemon-reload failed: no bus',
+      'waiting for an address on lo, which had 10.0.0.1',
+    ]);
+    const lost = foregroundService(createContext(t));
+    await lost.start();
+    t.match(await describeFailure(lost.ended()), /^NOT_A_MACHINE/);
+    t.match(await lost.problem(), /has no machine.json/);
+  },
+);
 
-t.test('pods are stopped through the kubelet, which must confirm that', onOwnSystem, async (t) => {
-  const { state, report } = machineWith(t, serverRecord, { 'nodes/one/': '' });
-  const stop = () => describeFailure(stopMachinePods(state, { clock: systemClock, report, kill: signal }));
-  t.strictSame(
-    [await stop(), existsSync(state.log('stop-pods'))],
-    ['no failure', false],
-    'no pod has run since the boot',
-  );
-  mkdirSync('/run/flotilla');
-  t.strictSame(
-    [await stop(), existsSync(state.log('stop-pods'))],
-    ['no failure', true],
-    'no kubelet has recorded a runtime',
-  );
-  rmSync(state.log('stop-pods'));
-  const [requests, answers] = [[] as unknown[], ['{"type":"done","killed":[]}\n', '']];
-  const kubelet = createServer((socket) =>
-    socket.once('data', (line) => {
-      requests.push(JSON.parse(String(line)));
-      socket.end(answers.shift() ?? '');
-    }),
-  ).listen(`${state.node('one')}/shutdown.sock`);
-  t.teardown(() => kubelet.close());
-  await once(kubelet, 'listening');
-  t.strictSame(
-    [await stop(), requests, existsSync(state.log('stop-pods'))],
-    ['no failure', [{ type: 'stop', marksNotReady: true }], false],
-  );
-  t.equal(await stop(), 'PODS_NOT_STOPPED: the kubelet has not confirmed that its pods have stopped; try again');
-});
+t.test(
+  'stopMachinePods stops the pods through the kubelet, and fails if the kubelet does not confirm the stop',
+  onOwnSystem,
+  async (t) => {
+    const { state, report } = machineWith(t, serverRecord, { 'nodes/one/': '' });
+    const stop = () => describeFailure(stopMachinePods(state, { clock: systemClock, report, kill: signal }));
+    t.strictSame(
+      [await stop(), existsSync(state.log('stop-pods'))],
+      ['no failure', false],
+      'no pod has run since the boot',
+    );
+    mkdirSync('/run/flotilla');
+    t.strictSame(
+      [await stop(), existsSync(state.log('stop-pods'))],
+      ['no failure', true],
+      'no kubelet has recorded a runtime',
+    );
+    rmSync(state.log('stop-pods'));
+    const [requests, answers] = [[] as unknown[], ['{"type":"done","killed":[]}\n', '']];
+    const kubelet = createServer((socket) =>
+      socket.once('data', (line) => {
+        requests.push(JSON.parse(String(line)));
+        socket.end(answers.shift() ?? '');
+      }),
+    ).listen(`${state.node('one')}/shutdown.sock`);
+    t.teardown(() => kubelet.close());
+    await once(kubelet, 'listening');
+    t.strictSame(
+      [await stop(), requests, existsSync(state.log('stop-pods'))],
+      ['no failure', [{ type: 'stop', marksNotReady: true }], false],
+    );
+    t.equal(await stop(), 'PODS_NOT_STOPPED: the kubelet has not confirmed that its pods have stopped; try again');
+  },
+);
 
-t.test('a process group fails with its daemons, and retries its other components', async (t) => {
+t.test('a process group fails if one of its daemons fails, but retries components that are not daemons', async (t) => {
   const plan = (isDaemon: boolean, kind: string, options: object) => ({
     name: kind,
     kind,

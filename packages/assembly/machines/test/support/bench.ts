@@ -1,4 +1,7 @@
-/** State directories, clocks, API objects and components, for the tests that need no cluster. */
+/**
+ * Provides state directories, clocks, API objects and component launchers for the tests that do not need a real
+ * cluster.
+ */
 import { type KubeObject, type Node, nodes } from '@flotilla/api';
 import type { ApiClient, ResourceType } from '@flotilla/api-client';
 import { type Clock, systemClock } from '@flotilla/base';
@@ -40,8 +43,9 @@ export const serverRecord: MachineRecord = {
 export const workerRecord: MachineRecord = { ...serverRecord, role: 'worker', origin: 'join' };
 
 /**
- * A pause of up to a second ends as soon as `isIdle` resolves, and counts as ten. So a command that polls in vain gives up at once.
- * Longer timers are real.
+ * Returns a clock that speeds up polling. A timer of up to one second fires as soon as `isIdle` resolves, and advances
+ * the monotonic time by ten seconds, so a command that polls without success times out almost immediately. Longer
+ * timers run in real time.
  */
 export function createHurriedClock(isIdle: () => Promise<unknown> = () => Promise.resolve()): Clock {
   let nowMs = 0;
@@ -62,15 +66,20 @@ export function createHurriedClock(isIdle: () => Promise<unknown> = () => Promis
 }
 
 export interface SteppedClock extends Clock {
-  /** Waits until the code under test pauses, and returns the length of the pause. */
+  /** Waits until the code under test has set a timer, and returns that timer's delay in milliseconds. */
   asleep(): Promise<number>;
-  /** Ends the present pause. */
+  /** Advances the clock and fires the pending timers, which wakes the code under test. */
   wake(): Promise<void>;
-  /** Ends the present pause, and returns the length of the next one. */
+  /**
+   * Wakes the code under test, waits until it sleeps again, and returns the length of that next sleep in milliseconds.
+   */
   step(): Promise<number>;
 }
 
-/** A clock for a loop that does I/O between its pauses. */
+/**
+ * Returns a clock that a test advances one sleep at a time. It is meant for loops that do real I/O between their
+ * sleeps.
+ */
 export function createSteppedClock(startMs = noon): SteppedClock {
   const timers = new Set<{ readonly delayMs: number; readonly callback: () => void }>();
   let nowMs = 0;
@@ -97,7 +106,7 @@ export function createSteppedClock(startMs = noon): SteppedClock {
 }
 
 export interface TestContext extends MachineContext {
-  /** Returns what was reported since the last call. */
+  /** Returns the messages that were passed to `report` since the last call. */
   readonly said: () => string[];
 }
 
@@ -114,7 +123,10 @@ export function createContext(t: Test, files: FileTable = {}): TestContext {
   return context;
 }
 
-/** Gives a state directory a CA, and a serving certificate with the further names for each id. */
+/**
+ * Creates a CA in `directory`, and one serving certificate for each key in `names`, with that key's values as
+ * additional SANs.
+ */
 export async function createPki(
   directory: string,
   names: Record<string, readonly string[]> = { api: [] },
@@ -172,7 +184,7 @@ interface Surroundings {
   readonly env?: MachineContext['env'];
 }
 
-/** Starts a component of the machine's catalog until the test ends. */
+/** Starts a component from the machine catalog, and closes it when the test ends. */
 export async function startKind(t: Test, kind: string, options: object, { clock, admin, env = {} }: Surroundings) {
   const logger = createRecordingLogger();
   const context = { env, clock, logger: () => logger, shared: { admin: admin as AdminClients } };

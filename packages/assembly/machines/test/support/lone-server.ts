@@ -1,4 +1,7 @@
-/** The control plane of `flotilla init` with its planned options, in this process, on loopback and without a node. */
+/**
+ * Starts the control plane of `flotilla init` for tests. It runs in the test process with its real planned options,
+ * listens on loopback, and has no node.
+ */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,13 +27,13 @@ import { type MachineSpec, machineSpec } from '../../dist/spec.js';
 export type Credential = { readonly token: string } | { readonly cert: string; readonly key: string };
 
 export interface LoneServer {
-  /** `https://host:port` */
+  /** The URL of the API server, as `https://host:port`. */
   readonly server: string;
   /** The cluster's CA, as PEM. */
   readonly authority: string;
   readonly state: StateDirectory;
   readonly admin: AdminClients;
-  /** An empty state directory, for a machine that joins. */
+  /** Creates an empty state directory for a joining machine. */
   newState(): StateDirectory;
   client(credential: Credential, transport?: ApiClientOptions['transport']): ApiClient;
   close(): Promise<void>;
@@ -95,7 +98,7 @@ async function specOf(state: StateDirectory, port: number): Promise<MachineSpec>
     runtime: { type: 'sandbox' },
     settings,
   };
-  // The controllers read the record to learn whether they have other replicas.
+  // The record is written because the controllers read it to find out whether they have other replicas.
   writeMachineRecord(state, record);
   const spec = machineSpec(record, {
     stateDirectory: state.root,
@@ -110,7 +113,7 @@ async function specOf(state: StateDirectory, port: number): Promise<MachineSpec>
   };
   return {
     ...spec,
-    // There is no load balancer: the components call the API server itself.
+    // This setup has no load balancer, so the components connect directly to the API server's port.
     machines: [{ name: 'server', address, server, isAdmin: true }],
     balancerPort: port,
     apiServer: { ...spec.apiServer, options: { ...spec.apiServer.options, 'bind-address': address } },

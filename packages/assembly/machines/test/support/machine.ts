@@ -1,9 +1,11 @@
 /**
- * Machines for `init`, `join` and the other commands, all in this process and on the network of `own-system.ts`.
+ * Provides simulated machines for testing `init`, `join` and the other commands. All machines run in the test process,
+ * on the network that `own-system.ts` creates.
  *
- * The service of a machine runs its real member, and on the founding server also the real API server and the controllers that admit nodes.
- * That server has the address 192.0.2.1, and listens 10,000 ports higher behind a NAT rule, so that the other machines find their ports free.
- * No kubelet runs: the service registers a Ready node.
+ * A server's service runs a real store member. On the founding server, it also runs the real API server and the
+ * controllers that admit nodes. That server has the address 192.0.2.1, and listens on ports that are 10,000 higher than
+ * usual, behind a NAT rule, so that the usual ports are free for the other machines. No kubelet runs. Instead, the
+ * service registers a Ready Node.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -35,11 +37,11 @@ import { readMachineSpec } from '../../dist/supervisor/read-spec.js';
 import { type NodeFacts, type TestContext, addNode, contextAt, createHurriedClock, signal } from './bench.ts';
 
 export interface TestMachine extends TestContext, SetUpOptions {
-  /** The `restart` option of each start of the service. */
+  /** The value of the `restart` option in each call to the service's `start`, in order. */
   readonly starts: (boolean | undefined)[];
 }
 
-/** The addresses that these nodes register for their kubelets, which a test may serve. */
+/** The kubelet address and port that each of these nodes registers. A test can run a fake kubelet there. */
 export const kubelets: Readonly<Record<string, NodeFacts>> = {
   one: { address: '192.0.2.1', kubeletPort: 20251 },
   two: { address: '192.0.2.2', kubeletPort: 20252 },
@@ -57,7 +59,7 @@ const natRules = [6443, 2379, 2380].map(
 
 let shared: Shared = {};
 let stopping: Promise<unknown> = Promise.resolve();
-/** The pid in a machine's `running.json` → how that machine stops. */
+/** Maps the PID in each simulated machine's `running.json` to the function that stops that machine. */
 const supervisors = new Map<number, () => Promise<void>>();
 const kill = process.kill.bind(process);
 process.kill = (pid, name) => {
@@ -67,7 +69,7 @@ process.kill = (pid, name) => {
   return true;
 };
 
-/** The clients of the founding server that started last. */
+/** Returns the admin clients of the most recently started founding server (the one that ran `init`). */
 export const founder = (): AdminClients => requireProvided(shared.admin, "the administrator's client");
 
 async function planMachine({ state }: TestContext, record: MachineRecord) {
@@ -91,7 +93,7 @@ async function runMachine(context: TestContext) {
   const closers: (() => unknown)[] = [() => child.kill('SIGKILL') && exited];
   const stop = async (): Promise<void> => {
     supervisors.delete(pid);
-    // A member that has been removed from the store ends with an error.
+    // Errors are ignored because a member that has been removed from the store fails when it is closed.
     for (const close of closers.splice(0)) await Promise.allSettled([close()]);
   };
   supervisors.set(pid, stop);
@@ -129,7 +131,7 @@ async function runMachine(context: TestContext) {
   return { stop, isRunning: () => supervisors.has(pid), startAgent: () => (agent ??= runAgent()) };
 }
 
-/** Returns a machine whose state directory does not exist yet. It is stopped after the test. */
+/** Returns a simulated machine whose state directory does not exist yet. The machine is stopped when the test ends. */
 export function createMachine(t: Test, directory: string, env: TestContext['env'] = {}): TestMachine {
   sh(`nft 'table ip test { chain out { type nat hook output priority -100; ${natRules.join(' ')} }; }'`);
   const context = {
@@ -149,7 +151,8 @@ export function createMachine(t: Test, directory: string, env: TestContext['env'
       starts.push(options?.restart);
       if (machine?.isRunning() !== true) machine = await runMachine(context);
     },
-    // The agent starts only when the command waits for it, because a restore must first free the node's name.
+    // The agent is only started once the command polls `problem`, because a restore must first delete the old Node of
+    // the same name.
     problem: () => Promise.resolve(machine?.startAgent()).then(() => undefined),
     remove,
     ended: () => Promise.resolve(),

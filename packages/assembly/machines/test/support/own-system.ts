@@ -1,4 +1,7 @@
-/** Importing this module first gives the test file namespaces with their own `/etc`, `/var/lib`, `/var/log` and network: `eth0` has 192.0.2.1 to 192.0.2.3. */
+/**
+ * Importing this module first runs the test file in Linux namespaces with private `/etc`, `/var/lib` and `/var/log`
+ * directories and a private network, in which `eth0` has the addresses 192.0.2.1 to 192.0.2.3.
+ */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 
 export const onOwnSystem = onOwnMachine('nft', 'bridge', 'perl');

@@ -1,11 +1,17 @@
-/** A stand-in for restic, which spends half a second on its key in each call. The long tests use the real one. */
+/**
+ * Provides a fake restic for fast tests, because the real one spends half a second on key derivation in every call. The
+ * long tests use the real restic.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createDirectory } from '@flotilla/linux/test/support/bench';
 import type { Test } from 'tap';
 import type { RepositoryAccess } from '../../dist/backup/repository/access.js';
 
-/** Snapshot N has an ID that repeats N in eight digits, and was taken N seconds after noon. The file `fail-COMMAND` makes a command fail. */
+/**
+ * The shell script that fakes restic. Snapshot N has an ID that is N, padded to eight digits, written twice, and its
+ * time is N seconds after noon. If the repository contains a file `fail-COMMAND`, that command fails.
+ */
 const script = `r=$RESTIC_REPOSITORY
 if [ "$1" = init ]; then mkdir -p "$r/data"; echo 0 > "$r/count"; echo "{\\"id\\":\\"repository-$$\\"}" > "$r/config"; exit; fi
 [ -f "$r/config" ] || { echo 'Is there a repository at the following location?' >&2; exit 1; }
@@ -30,7 +36,7 @@ esac`;
 
 export interface ResticStandIn {
   readonly env: { readonly PATH: string };
-  /** Names a directory that does not exist yet. */
+  /** The location and password of the fake repository, whose directory does not exist yet. */
   readonly access: RepositoryAccess;
 }
 

@@ -1,4 +1,4 @@
-/** A store of one member, in memory. */
+/** Provides an in-memory, single-member store for tests. */
 import { startBrain } from '@flotilla/brain/embedded';
 import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import type { Test } from 'tap';

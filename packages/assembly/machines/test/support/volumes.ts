@@ -1,4 +1,7 @@
-/** Claims of the built-in provisioner, and a stand-in for the volume operations of a kubelet. */
+/**
+ * Provides test helpers that create claims of the built-in volume provisioner, and that fake a kubelet's volume
+ * operations.
+ */
 import { createHash } from 'node:crypto';
 import {
   directoriesAnnotation,
@@ -20,7 +23,7 @@ interface ClaimFacts {
 
 export const directoryName = (claim: string): string => `pvc-${claim}_default_${claim}`;
 
-/** Adds a bound claim to the namespace `default`. */
+/** Creates a PersistentVolumeClaim in the namespace `default`, and a PersistentVolume that is bound to it. */
 export async function addClaim(api: ApiClient, name: string, facts: ClaimFacts): Promise<void> {
   const { node, isPerNode = false, isExternal = false, annotations = {} } = facts;
   const [volumeName, accessModes, size] = [`pvc-${name}`, ['ReadWriteOnce'], { storage: '1Gi' }];
@@ -43,7 +46,11 @@ export async function addClaim(api: ApiClient, name: string, facts: ClaimFacts):
   await api.resource(persistentVolumes).patch({ name: volumeName }, bound, { subresource: 'status' });
 }
 
-/** @param archives directory (or `directory/subdirectory`) → its content as an archive. @returns the frames of the response */
+/**
+ * Handles one volume request as a kubelet would.
+ * @param archives maps each volume directory (or `directory/subdirectory`) to its content as an archive
+ * @returns the encoded frames of the response
+ */
 export function answerVolumeCall(archives: Map<string, Buffer>, path: string, body: Uint8Array): Buffer {
   const { pathname, searchParams } = new URL(path, 'https://kubelet');
   const directory = [searchParams.get('directory'), searchParams.get('subdirectory')].filter(Boolean).join('/');

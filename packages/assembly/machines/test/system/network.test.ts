@@ -1,4 +1,4 @@
-/** A machine's addresses and routes, and the check of its pod network. */
+/** Tests the handling of a machine's addresses and routes, and the check of its pod network. */
 import { onOwnSystem } from '../support/own-system.ts';
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -14,37 +14,46 @@ import { type NodeFacts, nodeWith, signal } from '../support/bench.ts';
 const choose = (given?: string, peer?: string) => chooseAddress({ given, peer });
 const wired = { address: '192.0.2.1', interface: 'eth0' };
 
-t.test('the address is the given one, the one that leads to the cluster, or the only one', onOwnSystem, async (t) => {
-  sh('ip address flush dev eth0');
-  const noRoute = 'ADDRESS_UNKNOWN: this machine has no default route that tells which interface to use';
-  t.equal(await describeFailure(choose()), `${noRoute}: it has no IPv4 address besides loopback`);
-  sh('ip address add 192.0.2.1/24 dev eth0');
-  t.strictSame(await choose(), { ...wired, why: 'the only one' });
-  sh('ip address add 198.51.100.1/24 dev peer0');
-  t.match(
-    await describeFailure(choose()),
-    new RegExp(`^${noRoute}: give --address one of [\\d.]+ \\(\\w+\\), [\\d.]+ \\(\\w+\\)$`),
-  );
-  t.match(
-    await describeFailure(choose('wlan0')),
-    /^ADDRESS_UNKNOWN: --address wlan0 is not an address or interface of this machine: give/,
-  );
-  for (const given of ['eth0', '192.0.2.1']) t.strictSame(await choose(given), { ...wired, why: 'as --address says' });
-  sh('ip route add default via 192.0.2.254; ip address add 203.0.113.1/24 dev peer0');
-  t.strictSame(await choose(), { ...wired, why: 'which has the default route' });
-  t.strictSame(await choose(undefined, '203.0.113.9'), {
-    address: '203.0.113.1',
-    interface: 'peer0',
-    why: 'which leads to 203.0.113.9',
-  });
-});
-
-t.test('a machine leaves its interface only when that is gone', onOwnSystem, async (t) => {
-  t.strictSame(await Promise.all(['peer0', 'lo', 'gone0'].map(successorInterface)), ['peer0', 'lo', 'eth0']);
-});
+t.test(
+  "chooseAddress uses the given address, the source address of the route to the cluster, or the machine's only address",
+  onOwnSystem,
+  async (t) => {
+    sh('ip address flush dev eth0');
+    const noRoute = 'ADDRESS_UNKNOWN: this machine has no default route that tells which interface to use';
+    t.equal(await describeFailure(choose()), `${noRoute}: it has no IPv4 address besides loopback`);
+    sh('ip address add 192.0.2.1/24 dev eth0');
+    t.strictSame(await choose(), { ...wired, why: 'the only one' });
+    sh('ip address add 198.51.100.1/24 dev peer0');
+    t.match(
+      await describeFailure(choose()),
+      new RegExp(`^${noRoute}: give --address one of [\\d.]+ \\(\\w+\\), [\\d.]+ \\(\\w+\\)$`),
+    );
+    t.match(
+      await describeFailure(choose('wlan0')),
+      /^ADDRESS_UNKNOWN: --address wlan0 is not an address or interface of this machine: give/,
+    );
+    for (const given of ['eth0', '192.0.2.1'])
+      t.strictSame(await choose(given), { ...wired, why: 'as --address says' });
+    sh('ip route add default via 192.0.2.254; ip address add 203.0.113.1/24 dev peer0');
+    t.strictSame(await choose(), { ...wired, why: 'which has the default route' });
+    t.strictSame(await choose(undefined, '203.0.113.9'), {
+      address: '203.0.113.1',
+      interface: 'peer0',
+      why: 'which leads to 203.0.113.9',
+    });
+  },
+);
 
 t.test(
-  'a range must not hide a route or an address, except a wider route through a gateway',
+  'successorInterface switches to another interface only if the recorded one no longer exists',
+  onOwnSystem,
+  async (t) => {
+    t.strictSame(await Promise.all(['peer0', 'lo', 'gone0'].map(successorInterface)), ['peer0', 'lo', 'eth0']);
+  },
+);
+
+t.test(
+  'overlappingRanges reports a CIDR that overlaps a local route or address, but ignores a broader route through a gateway',
   onOwnSystem,
   async (t) => {
     sh(
@@ -65,12 +74,13 @@ t.test(
   },
 );
 
-t.test("the pod network is checked against Flotilla's other Ready nodes", onOwnSystem, async (t) => {
+t.test("checkPodNetwork probes only the other Ready nodes that run Flotilla's kubelet", onOwnSystem, async (t) => {
   const node = (name: string, range: string, facts: NodeFacts = {}) => ({
     ...nodeWith(name, { version: 'v1.0.0+flotilla', ...facts }),
     spec: { podCIDRs: [range] },
   });
-  // In the probe namespace, loopback answers and every other address is unreachable.
+  // In this probe namespace, only loopback addresses respond, so nodes with a 127.x pod CIDR are reachable and all
+  // others are not.
   sh('ip netns add flotilla-probe; ip -n flotilla-probe link set lo up');
   const ignored = [
     node('own', '10.1.0.0/24'),

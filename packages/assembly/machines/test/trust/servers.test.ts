@@ -1,4 +1,7 @@
-/** How a machine chooses a server, and what it makes of the answers that only a failing one gives. */
+/**
+ * Tests how a machine chooses an API server, and how it handles the responses of servers that are failing, slow or
+ * foreign. Also tests the validation of join strings and tokens.
+ */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -38,7 +41,7 @@ const { state } = context;
 await createPki(state.pki, { old: [], restored: ['7.generation.flotilla.internal'] });
 const authority = readFileSync(`${state.pki}/ca.crt`, 'utf8');
 
-/** Starts a server whose answer the test can change. */
+/** Starts a fake HTTPS API server. A test changes the server's responses by modifying the returned `answer` object. */
 async function serve(t: Test, status: number, id = 'old') {
   const [{ certificate, key }, answer] = [
     certificateFiles(state.pki, id),
@@ -55,71 +58,80 @@ async function serve(t: Test, status: number, id = 'old') {
   return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, answer, server };
 }
 
-t.test('the balancer stays with its server while no other is ready, and probes faster after a failure', async (t) => {
-  const [own, other, clock] = [await serve(t, 200), await serve(t, 503), createSteppedClock()];
-  writeFileSync(state.apiServers, JSON.stringify([other.address]));
-  const { logger } = await startKind(
-    t,
-    'loopback-balancer',
-    { port: 0, stateDirectory: state.root, own: own.address, probePeriodMs: 900 },
-    { clock },
-  );
-  t.ok((await clock.asleep()) !== 1_000);
-  own.answer.status = 503;
-  t.strictSame([await clock.step(), logger.take()], [1_000, []]);
-  other.answer.status = 200;
-  t.strictSame(
-    [await clock.step(), logger.take()],
-    [1_000, [['info', 'switched to another API server', { from: own.address, to: other.address }]]],
-  );
-  t.strictSame([await clock.step(), logger.take()], [1_000, []]);
-});
+t.test(
+  'the loopback balancer keeps its API server until another one is ready, and probes more often after a failure',
+  async (t) => {
+    const [own, other, clock] = [await serve(t, 200), await serve(t, 503), createSteppedClock()];
+    writeFileSync(state.apiServers, JSON.stringify([other.address]));
+    const { logger } = await startKind(
+      t,
+      'loopback-balancer',
+      { port: 0, stateDirectory: state.root, own: own.address, probePeriodMs: 900 },
+      { clock },
+    );
+    t.ok((await clock.asleep()) !== 1_000);
+    own.answer.status = 503;
+    t.strictSame([await clock.step(), logger.take()], [1_000, []]);
+    other.answer.status = 200;
+    t.strictSame(
+      [await clock.step(), logger.take()],
+      [1_000, [['info', 'switched to another API server', { from: own.address, to: other.address }]]],
+    );
+    t.strictSame([await clock.step(), logger.take()], [1_000, []]);
+  },
+);
 
-t.test('a command finds a ready server, and never returns to one from before a restore', async (t) => {
-  const [unready, old, restored] = [await serve(t, 503), await serve(t, 200), await serve(t, 200, 'restored')];
-  writeFileSync(state.apiServers, JSON.stringify([unready.address, old.address]));
-  t.equal(await findServer(context, workerRecord), old.address);
-  const probe = openApiProbe(state, { answerMs: 60_000 });
-  t.teardown(() => probe.close());
-  t.strictSame(
-    [
-      probe.isCurrent(old.address),
-      await probe.isReady(restored.address),
-      await probe.isReady(old.address),
-      probe.isCurrent('unknown:1'),
-    ],
-    [true, true, false, false],
-  );
-  const startMs = context.clock.monotonicMs();
-  t.equal(
-    await describeFailure(findServer(context, workerRecord)),
-    `CLUSTER_UNREACHABLE: no API server is ready (tried ${unready.address}, ${old.address})`,
-  );
-  t.equal(context.clock.monotonicMs() - startMs, 30_000, 'it pauses three times');
-  rememberApiServers(state.apiServers, [restored.address]);
-  t.equal(await findServer(context, workerRecord), restored.address);
-});
+t.test(
+  'findServer returns a ready API server, but never one from before a restore once a restored server has been seen',
+  async (t) => {
+    const [unready, old, restored] = [await serve(t, 503), await serve(t, 200), await serve(t, 200, 'restored')];
+    writeFileSync(state.apiServers, JSON.stringify([unready.address, old.address]));
+    t.equal(await findServer(context, workerRecord), old.address);
+    const probe = openApiProbe(state, { answerMs: 60_000 });
+    t.teardown(() => probe.close());
+    t.strictSame(
+      [
+        probe.isCurrent(old.address),
+        await probe.isReady(restored.address),
+        await probe.isReady(old.address),
+        probe.isCurrent('unknown:1'),
+      ],
+      [true, true, false, false],
+    );
+    const startMs = context.clock.monotonicMs();
+    t.equal(
+      await describeFailure(findServer(context, workerRecord)),
+      `CLUSTER_UNREACHABLE: no API server is ready (tried ${unready.address}, ${old.address})`,
+    );
+    t.equal(context.clock.monotonicMs() - startMs, 30_000, 'it pauses three times');
+    rememberApiServers(state.apiServers, [restored.address]);
+    t.equal(await findServer(context, workerRecord), restored.address);
+  },
+);
 
-t.test('a new generation is later than every one that the machine has seen', async (t) => {
-  const { state } = createContext(t, { generation: '50\n' });
-  t.strictSame([ownGeneration(state), newestGeneration(state)], [0, 50]);
-  await beginGeneration(state, 20_000);
-  t.equal(ownGeneration(state), 51);
-  await beginGeneration(state, 99_999);
-  t.strictSame([ownGeneration(state), newestGeneration(state)], [99, 99]);
-  const names = [
-    undefined,
-    'DNS:12.generation.flotilla.internal',
-    'DNS:a, DNS:12.generation.flotilla.internal, DNS:b',
-    'DNS:12.generation.flotilla.internal.evil',
-  ];
-  t.strictSame(
-    names.map((one) => generationIn(one)),
-    [0, 12, 12, 0],
-  );
-});
+t.test(
+  'beginGeneration chooses a cluster generation that is higher than every generation that the machine has seen',
+  async (t) => {
+    const { state } = createContext(t, { generation: '50\n' });
+    t.strictSame([ownGeneration(state), newestGeneration(state)], [0, 50]);
+    await beginGeneration(state, 20_000);
+    t.equal(ownGeneration(state), 51);
+    await beginGeneration(state, 99_999);
+    t.strictSame([ownGeneration(state), newestGeneration(state)], [99, 99]);
+    const names = [
+      undefined,
+      'DNS:12.generation.flotilla.internal',
+      'DNS:a, DNS:12.generation.flotilla.internal, DNS:b',
+      'DNS:12.generation.flotilla.internal.evil',
+    ];
+    t.strictSame(
+      names.map((one) => generationIn(one)),
+      [0, 12, 12, 0],
+    );
+  },
+);
 
-t.test("a server's refusal of the keys is explained", async (t) => {
+t.test('fetchClusterKeys turns each error status of the server into an error that explains the cause', async (t) => {
   const { address, answer } = await serve(t, 200);
   const [server, join] = [
     `https://${address}`,
@@ -149,7 +161,7 @@ t.test("a server's refusal of the keys is explained", async (t) => {
   }
 });
 
-t.test('a failed discovery gives the reason for each server', async (t) => {
+t.test('discoverCluster reports a separate reason for each server when none can be reached and verified', async (t) => {
   const [failing, foreign] = [await serve(t, 503), await serve(t, 200)];
   const join = {
     role: 'worker',
@@ -169,46 +181,52 @@ t.test('a failed discovery gives the reason for each server', async (t) => {
   );
 });
 
-t.test('a token without a signature is rejected only if the API server says so', async (t) => {
-  const { address, answer } = await serve(t, 200);
-  answer.body = JSON.stringify({
-    data: { kubeconfig: clusterInfoKubeconfig({ server: `https://${address}`, authority }) },
-  });
-  const join = { role: 'worker', token: 'a.b', servers: [address], caHash: authorityHash(authority) } as const;
-  const outcomes = {
-    200: 'valid',
-    403: 'valid',
-    401: 'TOKEN_REJECTED',
-    429: 'ask again',
-    503: 'ask again',
-    400: 'DISCOVERY_FAILED',
-  };
-  for (const [status, expected] of Object.entries(outcomes)) {
-    answer.statusWithToken = Number(status);
-    const outcome = await discoverCluster(join, { signal }).then(
-      () => 'valid',
-      (error: unknown) => (isTransient(error) ? 'ask again' : errorCodeOf(error)),
-    );
-    t.equal(outcome, expected, status);
-  }
-});
+t.test(
+  'if cluster-info has no signature for a token, discoverCluster rejects the token only when the API server responds with 401',
+  async (t) => {
+    const { address, answer } = await serve(t, 200);
+    answer.body = JSON.stringify({
+      data: { kubeconfig: clusterInfoKubeconfig({ server: `https://${address}`, authority }) },
+    });
+    const join = { role: 'worker', token: 'a.b', servers: [address], caHash: authorityHash(authority) } as const;
+    const outcomes = {
+      200: 'valid',
+      403: 'valid',
+      401: 'TOKEN_REJECTED',
+      429: 'ask again',
+      503: 'ask again',
+      400: 'DISCOVERY_FAILED',
+    };
+    for (const [status, expected] of Object.entries(outcomes)) {
+      answer.statusWithToken = Number(status);
+      const outcome = await discoverCluster(join, { signal }).then(
+        () => 'valid',
+        (error: unknown) => (isTransient(error) ? 'ask again' : errorCodeOf(error)),
+      );
+      t.equal(outcome, expected, status);
+    }
+  },
+);
 
-t.test('a step is repeated after the errors of a slow cluster, and after no others', async (t) => {
-  const coded = (code: string) => new OperatingError(code, code);
-  const passing = [
-    serviceUnavailable('busy'),
-    ...['API_UNREACHABLE', 'ETCD_TIMEOUT', 'ETCD_UNKNOWN_OUTCOME', 'CLUSTER_UNREACHABLE'].map(coded),
-  ];
-  const lasting = [unauthorized(), ...['ETIMEDOUT', 'ECONNREFUSED', 'NOT_READY', 'MEMBER_EXISTS'].map(coded)];
-  const failOnce = (error: Error) => {
-    const errors = [error];
-    return retryWhileUnavailable(context, () => (errors.pop() ? Promise.reject(error) : Promise.resolve('done')));
-  };
-  for (const error of passing) t.equal(await failOnce(error), 'done', error.message);
-  for (const error of lasting) await t.rejects(failOnce(error), { message: error.message });
-});
+t.test(
+  'retryWhileUnavailable retries after errors that mean the cluster is slow or unavailable, and after no other errors',
+  async (t) => {
+    const coded = (code: string) => new OperatingError(code, code);
+    const passing = [
+      serviceUnavailable('busy'),
+      ...['API_UNREACHABLE', 'ETCD_TIMEOUT', 'ETCD_UNKNOWN_OUTCOME', 'CLUSTER_UNREACHABLE'].map(coded),
+    ];
+    const lasting = [unauthorized(), ...['ETIMEDOUT', 'ECONNREFUSED', 'NOT_READY', 'MEMBER_EXISTS'].map(coded)];
+    const failOnce = (error: Error) => {
+      const errors = [error];
+      return retryWhileUnavailable(context, () => (errors.pop() ? Promise.reject(error) : Promise.resolve('done')));
+    };
+    for (const error of passing) t.equal(await failOnce(error), 'done', error.message);
+    for (const error of lasting) await t.rejects(failOnce(error), { message: error.message });
+  },
+);
 
-t.test('a probe waits for a slow server, whose machine still accepts connections', async (t) => {
+t.test('the API probe waits for a slow server as long as the server still accepts connections', async (t) => {
   const { address, answer } = await serve(t, 200, 'restored');
   answer.delayMs = 700;
   const probe = openApiProbe(state, { connectMs: 300, answerMs: 60_000 });
@@ -216,82 +234,94 @@ t.test('a probe waits for a slow server, whose machine still accepts connections
   t.ok(await probe.isReady(address));
 });
 
-t.test('a probe does not wait for a silent server whose machine accepts no connection', async (t) => {
-  const { address, answer, server } = await serve(t, 200, 'restored');
-  answer.delayMs = 3_600_000;
-  const probe = openApiProbe(state, { connectMs: 60_000, answerMs: 3_600_000 });
-  t.teardown(() => probe.close());
-  server.once('connection', () => server.close());
-  t.notOk(await probe.isReady(address));
-});
+t.test(
+  'the API probe gives up early on a server that does not respond and no longer accepts connections',
+  async (t) => {
+    const { address, answer, server } = await serve(t, 200, 'restored');
+    answer.delayMs = 3_600_000;
+    const probe = openApiProbe(state, { connectMs: 60_000, answerMs: 3_600_000 });
+    t.teardown(() => probe.close());
+    server.once('connection', () => server.close());
+    t.notOk(await probe.isReady(address));
+  },
+);
 
-t.test('a join string has nothing before or after it, and only valid servers', async (t) => {
-  const text = `flotilla-server:abcdef.${'0'.repeat(32)}@a:1,b:2/sha256:${'f'.repeat(64)}`;
-  t.strictSame(parseJoinString(` ${text}\n`).servers, ['a:1', 'b:2']);
-  for (const damaged of [`x${text}`, `${text}0`, text.replace('b:2', 'b')])
+t.test(
+  'parseJoinString ignores surrounding whitespace, but rejects other extra characters and a server without a port',
+  async (t) => {
+    const text = `flotilla-server:abcdef.${'0'.repeat(32)}@a:1,b:2/sha256:${'f'.repeat(64)}`;
+    t.strictSame(parseJoinString(` ${text}\n`).servers, ['a:1', 'b:2']);
+    for (const damaged of [`x${text}`, `${text}0`, text.replace('b:2', 'b')])
+      t.equal(
+        await describeFailure(() => parseJoinString(damaged)),
+        'INVALID_JOIN_STRING: this is not a join string, or it is incomplete: run `flotilla token create` on a server, and copy all that it prints',
+      );
+  },
+);
+
+t.test(
+  "createJoinString limits the token's TTL and needs a cluster created by flotilla init, and its tokens can be listed and revoked",
+  async (t) => {
+    const api = createMemoryServer().client();
+    const make = (role: 'server' | 'worker', ttlMs?: number) =>
+      createJoinString({ api, role, ttlMs, clock: context.clock });
     t.equal(
-      await describeFailure(() => parseJoinString(damaged)),
-      'INVALID_JOIN_STRING: this is not a join string, or it is incomplete: run `flotilla token create` on a server, and copy all that it prints',
+      await describeFailure(make('worker', 999)),
+      'INVALID_OPTIONS: --ttl must be at least 1s: every token expires',
     );
-});
-
-t.test('tokens have a bounded life, and need a cluster of machines', async (t) => {
-  const api = createMemoryServer().client();
-  const make = (role: 'server' | 'worker', ttlMs?: number) =>
-    createJoinString({ api, role, ttlMs, clock: context.clock });
-  t.equal(
-    await describeFailure(make('worker', 999)),
-    'INVALID_OPTIONS: --ttl must be at least 1s: every token expires',
-  );
-  t.equal(
-    await describeFailure(make('server', hour + 1)),
-    "INVALID_OPTIONS: --ttl must be at most 1h for a server: its token yields the cluster's keys",
-  );
-  t.equal(
-    await describeFailure(checkJoinable(api)),
-    'NOT_JOINABLE: this cluster has no ConfigMap kube-public/cluster-info: machines can join only a cluster of `flotilla init`',
-  );
-  const late = (what: string) =>
-    `NOT_READY: gave up after 120 s without progress: ${what} is missing: see \`flotilla status\``;
-  t.equal(await describeFailure(make('worker', 1_000)), late('the ConfigMap kube-public/cluster-info'));
-  const kubeconfig = clusterInfoKubeconfig({
-    server: 'https://a:1',
-    authority: new X509Certificate(authority).toString(),
-  });
-  await create(api, configMaps, { metadata: { namespace: 'kube-public', name: 'cluster-info' }, data: { kubeconfig } });
-  await checkJoinable(api);
-  t.equal(await describeFailure(make('server', hour)), late('an endpoint of the Service default/kubernetes'));
-  await create(api, endpointSlices, {
-    metadata: { namespace: 'default', name: 'kubernetes' },
-    addressType: 'IPv4',
-    ports: [{ port: 6443 }],
-    endpoints: [{ addresses: ['192.0.2.1'] }],
-  });
-  t.match(await make('worker'), /^flotilla-worker:/, 'no controller has to sign it first');
-  const joinString = await make('server');
-  t.match(joinString, /^flotilla-server:\w{6}\.\w{32}@192\.0\.2\.1:6443\//);
-  const stringData = {
-    'token-id': 'invite',
-    'token-secret': '0'.repeat(16),
-    'usage-bootstrap-authentication': 'true',
-    'auth-extra-groups': 'system:bootstrappers:a,system:bootstrappers:clusternet:b',
-  };
-  await create(api, secrets, {
-    metadata: { namespace: 'kube-system', name: 'bootstrap-token-invite' },
-    type: 'bootstrap.kubernetes.io/token',
-    stringData,
-  });
-  const lives = (await listTokens(api)).map(
-    ({ role, endMs }) => `${role} ${Math.ceil((endMs - Date.now()) / (5 * minute)) * 5} min`,
-  );
-  t.strictSame(lives.sort(), ['child Infinity min', 'server 15 min', 'worker 1440 min']);
-  const id = await revokeToken(api, joinString);
-  t.equal(
-    await describeFailure(revokeToken(api, id)),
-    `TOKEN_NOT_FOUND: there is no token ${id}: see \`flotilla token list\``,
-  );
-  t.equal(
-    await describeFailure(revokeToken(api, 'xinvite')),
-    'TOKEN_NOT_FOUND: name a token by its ID, which `flotilla token list` shows',
-  );
-});
+    t.equal(
+      await describeFailure(make('server', hour + 1)),
+      "INVALID_OPTIONS: --ttl must be at most 1h for a server: its token yields the cluster's keys",
+    );
+    t.equal(
+      await describeFailure(checkJoinable(api)),
+      'NOT_JOINABLE: this cluster has no ConfigMap kube-public/cluster-info: machines can join only a cluster of `flotilla init`',
+    );
+    const late = (what: string) =>
+      `NOT_READY: gave up after 120 s without progress: ${what} is missing: see \`flotilla status\``;
+    t.equal(await describeFailure(make('worker', 1_000)), late('the ConfigMap kube-public/cluster-info'));
+    const kubeconfig = clusterInfoKubeconfig({
+      server: 'https://a:1',
+      authority: new X509Certificate(authority).toString(),
+    });
+    await create(api, configMaps, {
+      metadata: { namespace: 'kube-public', name: 'cluster-info' },
+      data: { kubeconfig },
+    });
+    await checkJoinable(api);
+    t.equal(await describeFailure(make('server', hour)), late('an endpoint of the Service default/kubernetes'));
+    await create(api, endpointSlices, {
+      metadata: { namespace: 'default', name: 'kubernetes' },
+      addressType: 'IPv4',
+      ports: [{ port: 6443 }],
+      endpoints: [{ addresses: ['192.0.2.1'] }],
+    });
+    t.match(await make('worker'), /^flotilla-worker:/, 'no controller has to sign it first');
+    const joinString = await make('server');
+    t.match(joinString, /^flotilla-server:\w{6}\.\w{32}@192\.0\.2\.1:6443\//);
+    const stringData = {
+      'token-id': 'invite',
+      'token-secret': '0'.repeat(16),
+      'usage-bootstrap-authentication': 'true',
+      'auth-extra-groups': 'system:bootstrappers:a,system:bootstrappers:clusternet:b',
+    };
+    await create(api, secrets, {
+      metadata: { namespace: 'kube-system', name: 'bootstrap-token-invite' },
+      type: 'bootstrap.kubernetes.io/token',
+      stringData,
+    });
+    const lives = (await listTokens(api)).map(
+      ({ role, endMs }) => `${role} ${Math.ceil((endMs - Date.now()) / (5 * minute)) * 5} min`,
+    );
+    t.strictSame(lives.sort(), ['child Infinity min', 'server 15 min', 'worker 1440 min']);
+    const id = await revokeToken(api, joinString);
+    t.equal(
+      await describeFailure(revokeToken(api, id)),
+      `TOKEN_NOT_FOUND: there is no token ${id}: see \`flotilla token list\``,
+    );
+    t.equal(
+      await describeFailure(revokeToken(api, 'xinvite')),
+      'TOKEN_NOT_FOUND: name a token by its ID, which `flotilla token list` shows',
+    );
+  },
+);

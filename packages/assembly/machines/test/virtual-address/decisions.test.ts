@@ -1,4 +1,7 @@
-/** The decisions about the virtual address: tables of cases, and a seeded simulation of three servers under faults. */
+/**
+ * Tests the logic that decides which server holds the virtual address, with tables of cases and with a seeded
+ * simulation of three servers under faults.
+ */
 import type { Lease } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
@@ -14,57 +17,100 @@ import {
 } from '../../dist/virtual-address/holder.js';
 import { leaseDurationMs, mayWriteLease, renewEveryMs, renewedLease } from '../../dist/virtual-address/lease.js';
 
-t.test('a server takes the address after three unanswered claims, and keeps it until another wants it', async (t) => {
-  const idle = { type: 'idle' } as const;
-  const claiming = (silentClaims: number) => ({ type: 'claiming', silentClaims, claimedMs: 0 }) as const;
-  const holding = { type: 'holding', refreshedMs: 0, announcedMs: 0, announcements: 3 } as const;
-  const cases: readonly (readonly [string, HolderState, Partial<HolderInput>, string])[] = [
-    ['without the Lease it does nothing', idle, { lease: 'unknown' }, 'idle'],
-    ['with the Lease it claims first', idle, {}, 'claiming claim'],
-    ['it waits for an answer to each claim', claiming(3), { nowMs: 100 }, 'claiming'],
-    ['two silent claims are too few', claiming(2), {}, 'claiming claim'],
-    ['three are enough', claiming(3), {}, 'holding hold announce'],
-    ['an answer begins the count again', claiming(3), { heardAnswer: true }, 'claiming claim'],
-    ['so does a pause', claiming(3), { nowMs: 5_000 }, 'claiming claim'],
-    ['a claimant that loses the Lease stops', claiming(3), { lease: 'unknown' }, 'idle'],
-    ['a holder renews the lifetime each second', holding, {}, 'holding hold'],
-    ['it announces every two seconds', holding, { nowMs: 2_000 }, 'holding hold claim announce'],
-    ['with the Lease it does not give way', holding, { heardAnswer: true, heardClaim: true }, 'holding hold'],
-    ['it gives way to the next holder of the Lease', holding, { lease: 'foreign' }, 'idle drop'],
-    [
-      'without a quorum it stays, and announces nothing',
-      holding,
-      { lease: 'unknown', nowMs: 2_000 },
-      'holding hold probe',
-    ],
-    ['without a quorum it gives way to an answer', holding, { lease: 'unknown', heardAnswer: true }, 'idle drop'],
-    ['without a quorum it gives way to a claim', holding, { lease: 'unknown', heardClaim: true }, 'idle drop'],
-    ['an address that has lapsed is not simply renewed', holding, { nowMs: 4_000 }, 'idle drop'],
-  ];
-  for (const [title, before, input, expected] of cases) {
-    const quiet = { nowMs: 1_000, lease: 'own', heardAnswer: false, heardClaim: false } as const;
-    const { state, actions } = stepHolder(before, { ...quiet, ...input });
-    t.equal([state.type, ...actions].join(' '), expected, title);
-  }
-  t.ok(holderTimings.lifetimeMs + 1_250 + renewEveryMs < leaseDurationMs, 'the address ends before the Lease');
-});
+t.test(
+  'stepHolder takes the virtual address after three unanswered ARP claims, and keeps it until another server wants it',
+  async (t) => {
+    const idle = { type: 'idle' } as const;
+    const claiming = (silentClaims: number) => ({ type: 'claiming', silentClaims, claimedMs: 0 }) as const;
+    const holding = { type: 'holding', refreshedMs: 0, announcedMs: 0, announcements: 3 } as const;
+    const cases: readonly (readonly [string, HolderState, Partial<HolderInput>, string])[] = [
+      ['a server without the Lease stays idle', idle, { lease: 'unknown' }, 'idle'],
+      ['a server with the Lease sends a claim before it takes the address', idle, {}, 'claiming claim'],
+      ['a server waits for an answer to each claim', claiming(3), { nowMs: 100 }, 'claiming'],
+      ['two unanswered claims are too few to take the address', claiming(2), {}, 'claiming claim'],
+      ['three unanswered claims are enough to take the address', claiming(3), {}, 'holding hold announce'],
+      ['an answer resets the count of unanswered claims', claiming(3), { heardAnswer: true }, 'claiming claim'],
+      ['a long pause resets the count of unanswered claims', claiming(3), { nowMs: 5_000 }, 'claiming claim'],
+      ['a claimant that loses the Lease stops', claiming(3), { lease: 'unknown' }, 'idle'],
+      ['a holder renews the lifetime of the address every second', holding, {}, 'holding hold'],
+      ['a holder announces the address every two seconds', holding, { nowMs: 2_000 }, 'holding hold claim announce'],
+      [
+        'a holder that has the Lease keeps the address despite answers and claims',
+        holding,
+        { heardAnswer: true, heardClaim: true },
+        'holding hold',
+      ],
+      ['a holder drops the address when another server has the Lease', holding, { lease: 'foreign' }, 'idle drop'],
+      [
+        'without a quorum, a holder keeps the address but does not announce it',
+        holding,
+        { lease: 'unknown', nowMs: 2_000 },
+        'holding hold probe',
+      ],
+      [
+        'without a quorum, a holder drops the address when another machine answers for it',
+        holding,
+        { lease: 'unknown', heardAnswer: true },
+        'idle drop',
+      ],
+      [
+        'without a quorum, a holder drops the address when another server claims it',
+        holding,
+        { lease: 'unknown', heardClaim: true },
+        'idle drop',
+      ],
+      [
+        'a holder drops an address whose lifetime has expired instead of renewing it',
+        holding,
+        { nowMs: 4_000 },
+        'idle drop',
+      ],
+    ];
+    for (const [title, before, input, expected] of cases) {
+      const quiet = { nowMs: 1_000, lease: 'own', heardAnswer: false, heardClaim: false } as const;
+      const { state, actions } = stepHolder(before, { ...quiet, ...input });
+      t.equal([state.type, ...actions].join(' '), expected, title);
+    }
+    t.ok(holderTimings.lifetimeMs + 1_250 + renewEveryMs < leaseDurationMs, 'the address ends before the Lease');
+  },
+);
 
 t.test(
-  'the Lease goes to a healthy server first, and stays with its holder after an outage of the store',
+  "mayWriteLease prefers a healthy server for the virtual address's Lease, and prefers the last holder after a store outage",
   async (t) => {
     const heldBy = (nodeName: string, isHealthy = true) =>
       renewedLease(undefined, { nodeName, isHealthy, rival: undefined, wallMs: 0 });
     const cases = [
-      ['a missing Lease is taken', undefined, {}, true],
-      ['a released one is taken', heldBy(''), {}, true],
-      ['a degraded server lets the others go first', heldBy(''), { isHealthy: false, unchangedForMs: 2_000 }, false],
-      ['it takes a Lease that nobody wants', heldBy(''), { isHealthy: false, unchangedForMs: 3_000 }, true],
-      ['a degraded holder renews', heldBy('a'), { isHealthy: false }, true],
-      ["another's Lease is respected", heldBy('b'), { unchangedForMs: 6_900 }, false],
-      ['it is taken when it has run out', heldBy('b'), { unchangedForMs: 7_000 }, true],
-      ['its holder goes first after an outage', heldBy('b'), { unchangedForMs: 60_000, readableForMs: 1_000 }, false],
-      ["a degraded holder's Lease is taken at once", heldBy('b', false), {}, true],
-      ['a degraded server does not take it', heldBy('b', false), { isHealthy: false, unchangedForMs: 8_000 }, false],
+      ['a server takes a Lease that does not exist yet', undefined, {}, true],
+      ['a server takes a released Lease', heldBy(''), {}, true],
+      [
+        'a degraded server lets healthy servers take a released Lease first',
+        heldBy(''),
+        { isHealthy: false, unchangedForMs: 2_000 },
+        false,
+      ],
+      [
+        'a degraded server takes a Lease that no other server has taken for 3 s',
+        heldBy(''),
+        { isHealthy: false, unchangedForMs: 3_000 },
+        true,
+      ],
+      ['a degraded holder renews its Lease', heldBy('a'), { isHealthy: false }, true],
+      ["a server does not take another server's unexpired Lease", heldBy('b'), { unchangedForMs: 6_900 }, false],
+      ["a server takes another server's expired Lease", heldBy('b'), { unchangedForMs: 7_000 }, true],
+      [
+        'after a store outage, other servers let the holder renew first',
+        heldBy('b'),
+        { unchangedForMs: 60_000, readableForMs: 1_000 },
+        false,
+      ],
+      ["a healthy server takes a degraded holder's Lease immediately", heldBy('b', false), {}, true],
+      [
+        "a degraded server does not take a degraded holder's Lease",
+        heldBy('b', false),
+        { isHealthy: false, unchangedForMs: 8_000 },
+        false,
+      ],
     ] as const;
     for (const [title, lease, candidacy, expected] of cases) {
       const usual = { nodeName: 'a', isHealthy: true, unchangedForMs: 0, readableForMs: Infinity };
@@ -73,47 +119,57 @@ t.test(
   },
 );
 
-t.test('an address that the servers could not hold is refused', async (t) => {
-  const settings = { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' };
-  const assigned = [
-    { address: '192.0.2.11', interface: 'eth0', prefixLength: 24, isDynamic: false, hasArp: true },
-    { address: '10.9.0.1', interface: 'wg0', prefixLength: 24, isDynamic: false, hasArp: false },
-  ];
-  t.strictSame(placementProblems('192.0.2.100', settings, assigned), []);
-  const cases = [
-    [['k8s.example', '192.0.2.100/24', '2001:db8::1', '127.0.0.2', '224.0.0.18', ''], /is not an IPv4 address/],
-    [['192.0.2.11'], /is this machine's own address on eth0/],
-    [['10.96.0.7', '10.244.3.1'], /is in the cluster's range/],
-    [['198.51.100.7', '10.9.0.100'], /outside this machine's subnets \(it has 192.0.2.11\/24 on eth0\).*In a cloud/],
-    [['192.0.2.0', '192.0.2.255'], /is the network or broadcast address/],
-  ] as const;
-  for (const [addresses, problem] of cases)
-    for (const address of addresses) t.match(placementProblems(address, settings, assigned).join(), problem, address);
-});
+t.test(
+  "placementProblems rejects a virtual address that is not a usable IPv4 host address in one of the server's subnets",
+  async (t) => {
+    const settings = { podCidr: '10.244.0.0/16', serviceCidr: '10.96.0.0/12' };
+    const assigned = [
+      { address: '192.0.2.11', interface: 'eth0', prefixLength: 24, isDynamic: false, hasArp: true },
+      { address: '10.9.0.1', interface: 'wg0', prefixLength: 24, isDynamic: false, hasArp: false },
+    ];
+    t.strictSame(placementProblems('192.0.2.100', settings, assigned), []);
+    const cases = [
+      [['k8s.example', '192.0.2.100/24', '2001:db8::1', '127.0.0.2', '224.0.0.18', ''], /is not an IPv4 address/],
+      [['192.0.2.11'], /is this machine's own address on eth0/],
+      [['10.96.0.7', '10.244.3.1'], /is in the cluster's range/],
+      [['198.51.100.7', '10.9.0.100'], /outside this machine's subnets \(it has 192.0.2.11\/24 on eth0\).*In a cloud/],
+      [['192.0.2.0', '192.0.2.255'], /is the network or broadcast address/],
+    ] as const;
+    for (const [addresses, problem] of cases)
+      for (const address of addresses) t.match(placementProblems(address, settings, assigned).join(), problem, address);
+  },
+);
 
-t.test('status reports an address that nobody holds, or that another machine answers for', async (t) => {
-  const heldBy = (nodeName: string, rival?: string) =>
-    renewedLease(undefined, { nodeName, isHealthy: true, rival, wallMs: 0 });
-  const cases = [
-    [heldBy('a'), {}, /^$/],
-    [undefined, {}, /^no server holds the virtual address 192.0.2.100$/],
-    [heldBy(''), {}, /^no server holds/],
-    [heldBy('a'), { nowMs: 60_000 }, /^no server holds/],
-    [heldBy('a'), { unreachable: 'EHOSTUNREACH' }, /^the API does not answer .* which a held last \(EHOSTUNREACH\)$/],
-    [heldBy('a', '02:00:00:00:00:01'), {}, /^the machine with the hardware address 02:00:00:00:00:01 answers/],
-  ] as const;
-  for (const [lease, observed, cause] of cases) {
-    const findings = virtualAddressFindings('192.0.2.100', {
-      lease,
-      unreachable: undefined,
-      nowMs: 1_000,
-      ...observed,
-    });
-    t.match(findings.map((one) => one.cause).join(), cause);
-  }
-});
+t.test(
+  'virtualAddressFindings reports a virtual address that no server holds, that is unreachable, or that another machine also uses',
+  async (t) => {
+    const heldBy = (nodeName: string, rival?: string) =>
+      renewedLease(undefined, { nodeName, isHealthy: true, rival, wallMs: 0 });
+    const cases = [
+      [heldBy('a'), {}, /^$/],
+      [undefined, {}, /^no server holds the virtual address 192.0.2.100$/],
+      [heldBy(''), {}, /^no server holds/],
+      [heldBy('a'), { nowMs: 60_000 }, /^no server holds/],
+      [heldBy('a'), { unreachable: 'EHOSTUNREACH' }, /^the API does not answer .* which a held last \(EHOSTUNREACH\)$/],
+      [heldBy('a', '02:00:00:00:00:01'), {}, /^the machine with the hardware address 02:00:00:00:00:01 answers/],
+    ] as const;
+    for (const [lease, observed, cause] of cases) {
+      const findings = virtualAddressFindings('192.0.2.100', {
+        lease,
+        unreachable: undefined,
+        nowMs: 1_000,
+        ...observed,
+      });
+      t.match(findings.map((one) => one.cause).join(), cause);
+    }
+  },
+);
 
-/** `isolated` reaches nobody. `storeless` is cut off from the store, but ARP passes. `no quorum` hits all servers. */
+/**
+ * The faults that the simulation injects into a server. An `isolated` server cannot reach any other machine. A
+ * `storeless` server is cut off from the store, but can still send and receive ARP. `no quorum` makes the store
+ * unavailable to all servers.
+ */
 const faults = ['none', 'killed', 'paused', 'isolated', 'storeless', 'degraded', 'no quorum'] as const;
 const tickMs = 50;
 
@@ -122,7 +178,7 @@ function createServer(nodeName: string) {
     nodeName,
     fault: 'none' as (typeof faults)[number],
     state: { type: 'idle' } as HolderState,
-    /** The kernel has the address until then. */
+    /** The simulated time at which the virtual address expires from this server's kernel. */
     addressUntilMs: 0,
     heard: new Set<'answer' | 'claim'>(),
     nextStepMs: 0,
@@ -136,7 +192,10 @@ function createServer(nodeName: string) {
 
 type Server = ReturnType<typeof createServer>;
 
-/** Three servers with a model of the store, of ARP and of the kernel's lifetimes. */
+/**
+ * Creates a simulation of three servers that compete for the virtual address. It models the store, ARP, and the
+ * kernel's expiry of addresses.
+ */
 function createSimulation(random: () => number) {
   const servers = ['a', 'b', 'c'].map(createServer);
   let [nowMs, lease] = [0, undefined as Lease | undefined];
@@ -194,7 +253,10 @@ function createSimulation(random: () => number) {
   };
 }
 
-/** Returns the first promise that a run of 40 faults breaks. */
+/**
+ * Simulates 40 rounds of random faults. Returns a description of the first violated invariant, or undefined if there is
+ * none.
+ */
 function simulate(runSeed: number): string | undefined {
   const { next: random } = seededRandomness(runSeed);
   const { servers, holders, tick } = createSimulation(random);
@@ -207,7 +269,8 @@ function simulate(runSeed: number): string | undefined {
     for (const server of servers) server.fault = 'none';
     const victim = pick([...before, ...before, pick(servers)]);
     const fault = (victim.fault = pick(['none', 'none', ...faults]));
-    // Two holders find each other with the next probe. One that is not running keeps the address for the rest of its lifetime.
+    // After a partition heals, two servers may both hold the address until the next probe reveals the conflict. A
+    // killed or paused server keeps the address until its lifetime in the kernel expires.
     const noticeMs = ['killed', 'paused'].includes(fault) ? 5_250 : holderTimings.probeEveryMs + 2 * tickMs;
     if (isHealing || nowMs < sharedUntilMs) sharedUntilMs = nowMs + noticeMs;
     const where = `seed ${runSeed}, round ${round}, ${victim.nodeName} ${fault}`;
@@ -225,7 +288,10 @@ function simulate(runSeed: number): string | undefined {
   return undefined;
 }
 
-t.test('under random faults, neighbors do not share the address, and a healthy server gets it', async (t) => {
-  const seeds = Array.from({ length: sized({ small: 30, full: 1_000 }) }, (_, i) => seed + i);
-  t.strictSame(seeds.flatMap((one) => simulate(one) ?? []).slice(0, 3), []);
-});
+t.test(
+  'under random faults, servers that can reach each other do not share the virtual address, and a healthy server takes it over',
+  async (t) => {
+    const seeds = Array.from({ length: sized({ small: 30, full: 1_000 }) }, (_, i) => seed + i);
+    t.strictSame(seeds.flatMap((one) => simulate(one) ?? []).slice(0, 3), []);
+  },
+);

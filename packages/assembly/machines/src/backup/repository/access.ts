@@ -1,4 +1,7 @@
-/** All that restic needs to open a repository, read from the user's files. Every field may be secret. */
+/**
+ * Reads the location and credentials that restic needs to open a repository from the user's files. Any field of
+ * `RepositoryAccess` may contain secrets.
+ */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { parseEnv } from 'node:util';
@@ -8,14 +11,17 @@ export interface RepositoryAccess {
   /** An absolute path, or a location in restic's syntax, such as `sftp:user@host:/path` or `s3:host/bucket`. */
   readonly location: string;
   readonly password: string;
-  /** Variables for restic, such as `AWS_ACCESS_KEY_ID`. */
+  /** Environment variables for restic, such as `AWS_ACCESS_KEY_ID`. */
   readonly env: Readonly<Record<string, string>>;
-  /** The contents of a private key and of a `known_hosts` file. Default: the SSH configuration of root. */
+  /**
+   * For an SFTP repository, the contents of an SSH private key and of a `known_hosts` file. Default: root's SSH
+   * configuration is used.
+   */
   readonly sshKey?: string | undefined;
   readonly sshKnownHosts?: string | undefined;
 }
 
-/** The flags that name a repository. All but the first are paths. */
+/** The command-line flags that specify a repository. All fields except `repository` are file paths. */
 export interface RepositoryFlags {
   readonly repository: string;
   readonly passwordFile?: string | undefined;
@@ -26,11 +32,15 @@ export interface RepositoryFlags {
 
 const invalid = (text: string): OperatingError => new OperatingError('INVALID_OPTIONS', text);
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Validates the repository flags, and reads the files that they refer to.
+ * @throws OperatingError `INVALID_OPTIONS` if a flag is missing or invalid, or a file cannot be read
+ */
 export function readRepositoryAccess(flags: RepositoryFlags): RepositoryAccess {
   const given = flags.repository.replace(/^local:/, '');
   const location = isDirectory(given) ? resolve(given) : given;
-  // restic trims a password file in the same way, so the same file opens the repository with restic itself.
+  // The password is trimmed because restic also trims password files, so the same file works when restic is run
+  // directly.
   const password = readFlagFile('--password-file', flags.passwordFile)?.trim();
   if (!password) throw invalid("--repository needs --password-file, a file that holds the repository's password");
   const env = parseEnv(readFlagFile('--env-file', flags.envFile) ?? '') as Record<string, string>;
@@ -55,7 +65,10 @@ export function isDirectory(location: string): boolean {
   return !/^[a-z][a-z0-9]*:/.test(location);
 }
 
-/** Removes the password, the secret variables and the passwords of URLs from a text that is shown or logged. */
+/**
+ * Redacts the repository password, the values of secret environment variables, and passwords in URLs from text that
+ * will be shown or logged.
+ */
 export function redactSecrets(text: string, { password, env }: Pick<RepositoryAccess, 'password' | 'env'>): string {
   const variables = Object.entries(env).filter(([name]) => /KEY|SECRET|TOKEN|PASSWORD|SAS/.test(name));
   return redact(redactUrls(text), [password, ...variables.map(([, value]) => value)]);
@@ -66,7 +79,7 @@ export function redactUrls(text: string): string {
 }
 
 /**
- * Returns the arguments of `ssh` that name the host of an SFTP repository. restic has two notations:
+ * Returns the `ssh` arguments for connecting to the host of an SFTP repository. Supports both of restic's notations:
  * `sftp:user@host:path` and `sftp://user@host:port/path`.
  */
 export function sshDestination(location: string): readonly string[] {

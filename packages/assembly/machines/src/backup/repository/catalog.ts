@@ -1,21 +1,26 @@
 /**
- * How backups are named in a restic repository. Each is a snapshot of one tar stream, with the cluster's ID as its host:
+ * Defines how backups are named and tagged in a restic repository. Each backup is a restic snapshot of one tar stream,
+ * with the cluster's ID as the snapshot's host name:
  *
  *     /cluster.tar                    the store and the keys
  *     /images.tar                     the shared images
  *     /claim_NAMESPACE_NAME.tar       the files of a claim
  *
- * restic stores a stream that was cut off as a valid snapshot. So a snapshot is a backup only once a second, tiny snapshot
- * confirms it: its receipt. docs/decisions/backups-in-restic.md says why this is no tag.
+ * restic stores even a truncated stream as a valid snapshot. A snapshot therefore counts as a backup only after a
+ * second, tiny snapshot, called its receipt, has confirmed it. docs/decisions/backups-in-restic.md explains why a tag
+ * is not used for this.
  */
 
 export interface ClaimSubject {
   readonly kind: 'claim';
   readonly namespace: string;
   readonly name: string;
-  /** Tells a claim from an earlier one of the same name. */
+  /** The UID of the PersistentVolumeClaim, which distinguishes it from an earlier claim with the same name. */
   readonly uid: string;
-  /** Only for a volume that has separate data on each node, as Swarm's do. */
+  /**
+   * The node whose data is backed up. Set only for a volume that has separate data on each node, as Docker Swarm
+   * volumes do.
+   */
   readonly node?: string | undefined;
 }
 
@@ -29,28 +34,37 @@ export interface ResticSnapshot {
   readonly tags?: readonly string[];
 }
 
-/** The facts that a receipt records about the stream that it confirms. */
+/**
+ * The metadata in a receipt, which is the small restic snapshot that confirms that a backup stream was stored
+ * completely.
+ */
 export interface Receipt {
   readonly sizeBytes: number;
-  /** True for a volume without files. */
+  /** True if the backed-up volume contained no files. */
   readonly isEmpty: boolean;
 }
 
 export interface Backup extends Receipt {
-  /** The ID of its restic snapshot. */
+  /** The ID of the restic snapshot that contains the backup's data. */
   readonly id: string;
   readonly receiptId: string;
   readonly clusterId: string;
-  /** Counts the cluster's backup runs. Backups are ordered by it, because a server's clock may have been wrong. */
+  /**
+   * The sequence number of the cluster's backup run. Backups are ordered by this number rather than by time, because a
+   * server's clock may have been wrong.
+   */
   readonly run: number;
   readonly takenMs: number;
   readonly subject: Subject;
 }
 
 export interface Catalog {
-  /** Oldest first. */
+  /** The complete backups in the repository, oldest first. */
   readonly backups: readonly Backup[];
-  /** Snapshots without a receipt, and receipts without their snapshot. */
+  /**
+   * The restic snapshots that are not part of a complete backup: data snapshots without a confirming receipt, and
+   * receipts whose data snapshot is missing.
+   */
   readonly leftovers: readonly Pick<Backup, 'id' | 'clusterId' | 'run'>[];
 }
 
@@ -60,7 +74,7 @@ export interface StreamLabel {
   readonly streamId: string;
 }
 
-/** Every snapshot of ours has this tag. Other snapshots in the repository are never touched. */
+/** The tag on every restic snapshot that Flotilla creates. Snapshots without this tag are never modified or removed. */
 export const ownTag = 'flotilla';
 
 export function fileName(subject: Subject): string {
@@ -123,5 +137,5 @@ export function filterByCluster({ backups, leftovers }: Catalog, clusterId: stri
   return { backups: backups.filter(isOwn), leftovers: leftovers.filter(isOwn) };
 }
 
-/** As restic prints an ID. */
+/** Returns the first 8 digits of a backup's ID, which is how restic prints snapshot IDs. */
 export const shortId = ({ id }: Pick<Backup, 'id'>): string => id.slice(0, 8);

@@ -1,4 +1,7 @@
-/** Decides which backup a restore uses. Where a guess could bring back the wrong data, it asks for `--backup ID`. */
+/**
+ * Chooses which backup a restore uses. If a guess could restore the wrong data, the functions throw an error that asks
+ * the user for `--backup ID`.
+ */
 import { OperatingError } from '@flotilla/base';
 import { type Backup, type ClaimSubject, describeSubject, shortId } from './catalog.ts';
 
@@ -17,9 +20,10 @@ function findById(backups: readonly Backup[], id: string, what: string): Backup 
 }
 
 /**
- * Chooses among the backups of all claims that have had this name: the newest, unless `id` names another.
- * @param backups those of one cluster, oldest first
- * @throws OperatingError `BACKUP_NOT_FOUND`, `BACKUP_AMBIGUOUS`
+ * Returns the backup from which to restore a claim: the one with the given `id`, or else the newest. Backups of earlier
+ * claims with the same name are also considered.
+ * @param backups the backups of one cluster, oldest first
+ * @throws OperatingError `BACKUP_NOT_FOUND` if no backup matches, or `BACKUP_AMBIGUOUS` if the user has to choose
  */
 export function chooseClaimBackup(
   backups: readonly Backup[],
@@ -50,15 +54,16 @@ export function chooseClaimBackup(
 
 export interface ClusterBackups {
   readonly store: Backup;
-  /** The backups of claims and images that go with it, oldest first. */
+  /** The backups of claims and images that belong with the chosen store backup, oldest first. */
   readonly others: readonly Backup[];
 }
 
 /**
- * With the newest store go the newest claims, also those of a run that was interrupted before it reached the store. With
- * an older store go the claims as of its run.
- * @param backups those of all clusters in the repository, oldest first
- * @throws OperatingError `BACKUP_NOT_FOUND`, `BACKUP_AMBIGUOUS`
+ * Returns the store backup from which to restore a cluster, and the matching backups of claims and images. The newest
+ * store backup is paired with the newest claim backups, including those of a later run that was interrupted before it
+ * backed up the store. An older store backup is paired with the claim backups up to its own run.
+ * @param backups the backups of all clusters in the repository, oldest first
+ * @throws OperatingError `BACKUP_NOT_FOUND` if no backup matches, or `BACKUP_AMBIGUOUS` if the user has to choose
  */
 export function chooseClusterBackups(backups: readonly Backup[], id?: string): ClusterBackups {
   const stores = backups.filter(({ subject }) => subject.kind === 'cluster');

@@ -1,6 +1,6 @@
 /**
- * restic's locks. A backup takes a shared lock, and pruning an exclusive one. A power loss leaves them behind, and restic
- * never removes them by itself.
+ * Waits for restic's repository locks, and removes stale ones. A backup takes a shared lock, and pruning takes an
+ * exclusive lock. A power loss leaves these locks behind, and restic never removes them automatically.
  */
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
@@ -8,7 +8,9 @@ import { OperatingError, errorCodeOf, errorMessageOf, sleep } from '@flotilla/ba
 import type { Restic } from './restic.ts';
 
 export interface ResticLock {
-  /** RFC 3339. A running restic renews its lock every five minutes. */
+  /**
+   * When the lock was last renewed, in RFC 3339 format. A running restic process renews its lock every five minutes.
+   */
   readonly time: string;
   readonly hostname: string;
   readonly pid: number;
@@ -17,17 +19,20 @@ export interface ResticLock {
 interface Observer {
   readonly nowMs: number;
   readonly hostname: string;
-  /** Returns the name of the program with this pid on the observer's machine, if there is one. */
+  /**
+   * Returns the name of the program that has this PID on the local machine, or undefined if there is no such process.
+   */
   readonly programName: (pid: number) => string | undefined;
 }
 
-/** The age at which restic itself calls a lock stale. */
+/** The age, in milliseconds, after which restic itself considers a lock stale. */
 const staleMs = 30 * 60_000;
 const retryMs = 10_000;
 
 /**
- * Returns the restic command that removes the locks, or undefined unless all are stale. A plain `unlock` would keep a lock
- * whose pid another program has got after a reboot, and would send SIGHUP to that program.
+ * Returns the restic arguments that remove the locks, or undefined if any lock may still be in use. Adds `--remove-all`
+ * if an unrelated program has reused a lock's PID after a reboot, because a plain `unlock` would keep that lock and
+ * send SIGHUP to the program.
  */
 export function planUnlock(locks: readonly ResticLock[], observer: Observer): readonly string[] | undefined {
   const young = locks.filter(({ time }) => observer.nowMs - Date.parse(time) <= staleMs);
@@ -46,12 +51,15 @@ function programName(pid: number): string | undefined {
   }
 }
 
-/** @returns true if no lock should be left */
+/**
+ * Removes the repository's locks if all of them are stale.
+ * @returns true if the repository should now be unlocked
+ */
 async function removeStaleLocks(restic: Restic): Promise<boolean> {
   const locks: ResticLock[] = [];
   for (const id of (await restic.run(['list', 'locks', '--no-lock'])).match(/\b[0-9a-f]{64}\b/g) ?? []) {
     const [read] = await Promise.allSettled([restic.run(['cat', 'lock', id, '--no-lock'])]);
-    // Its owner has just renewed or removed it.
+    // If the lock cannot be read, its owner has just renewed or removed it, so it is not stale.
     if (read.status === 'rejected') return false;
     locks.push(JSON.parse(read.value) as ResticLock);
   }
@@ -64,9 +72,10 @@ async function removeStaleLocks(restic: Restic): Promise<boolean> {
 }
 
 /**
- * Runs `attempt` again while the repository is locked, and removes stale locks in between.
- * @param waitMs how long to wait for a lock that may be alive. Default: until even a new lock has become stale.
- * @throws OperatingError `REPOSITORY_LOCKED`, and what `attempt` throws
+ * Calls `attempt`, and retries while the repository is locked. Removes stale locks between attempts.
+ * @param waitMs how long to wait for a lock that may still be in use. Default: long enough for a newly created lock to
+ *   become stale.
+ * @throws OperatingError `REPOSITORY_LOCKED` if the wait times out, and any other error of `attempt`
  */
 export async function retryWhileLocked<T>(
   restic: Restic,

@@ -1,4 +1,7 @@
-/** The operations on a restic repository: open it, store and confirm a stream, read one, list and forget. */
+/**
+ * Implements the operations on a restic repository: opening it, storing and confirming a tar stream, and reading,
+ * listing and removing backups.
+ */
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { OperatingError, errorCodeOf, errorMessageOf, timeoutSignal } from '@flotilla/base';
@@ -19,25 +22,29 @@ import {
 import { retryWhileLocked } from './locks.ts';
 import type { Restic } from './restic.ts';
 
-/** One backup run of a cluster. */
+/** Identifies one backup run of a cluster. */
 export interface RunLabel {
   readonly clusterId: string;
   readonly run: number;
 }
 
-/** A stream that restic has stored to its end. It is no backup until it is confirmed. */
+/** A stream that restic has stored completely. It counts as a backup only after `confirmStream` has been called. */
 export interface StoredStream extends RunLabel, StreamLabel {
   readonly sizeBytes: number;
-  /** Bytes that the repository did not have yet, before compression. */
+  /** The number of new bytes that were added to the repository after deduplication, before compression. */
   readonly addedBytes: number;
 }
 
-/** Recent versions of restic retry an unreachable repository for a quarter of an hour. */
+/**
+ * The timeout for opening a repository. Without it, recent versions of restic retry an unreachable repository for 15
+ * minutes.
+ */
 const openTimeoutMs = 120_000;
 
 /**
- * Returns the repository's ID, once no exclusive lock is in the way of a backup.
- * @throws OperatingError `REPOSITORY_UNREACHABLE`, and those of `Restic`
+ * Waits until no exclusive lock blocks a backup, and returns the repository's ID.
+ * @throws OperatingError `REPOSITORY_UNREACHABLE` if the repository does not respond in time, and the errors listed at
+ *   `Restic`
  */
 export async function openRepository(restic: Restic): Promise<string> {
   const config = await retryWhileLocked(restic, async () => {
@@ -59,7 +66,10 @@ function explainMissing({ location }: Restic, cause: unknown): unknown {
   return new OperatingError('REPOSITORY_MISSING', text, { cause });
 }
 
-/** It takes no lock, so it also works with read-only credentials and while a stale lock is in the repository. */
+/**
+ * Lists the backups in the repository. It does not take a lock, so it also works with read-only credentials and while
+ * the repository has a stale lock.
+ */
 export async function readCatalog(restic: Restic): Promise<Catalog> {
   const output = await restic.run(['snapshots', '--json', '--no-lock', '--tag', ownTag]).catch((error: unknown) => {
     throw explainMissing(restic, error);
@@ -72,7 +82,11 @@ function backupArguments(clusterId: string, file: string, tags: readonly string[
   return ['backup', '--json', '--quiet', ...flags];
 }
 
-/** @param open is called again if the repository was locked. What it returns must throw unless it is complete. */
+/**
+ * Stores a tar stream in the repository as a restic snapshot that is not yet confirmed.
+ * @param open returns the stream, which must throw if it is incomplete. It is called again if the repository was
+ *   locked.
+ */
 export function storeStream(
   restic: Restic,
   { clusterId, run, subject }: RunLabel & { readonly subject: Subject },
@@ -101,7 +115,7 @@ function parseSummary(output: string): { readonly total_bytes_processed?: number
   return JSON.parse(/\{"message_type":"summary".*\}/.exec(output)?.[0] ?? '{}') as object;
 }
 
-/** Stores the receipt that makes a stream a backup. */
+/** Marks a stored stream as a complete backup by storing a receipt, which is a second, tiny restic snapshot. */
 export async function confirmStream(
   restic: Restic,
   stored: StoredStream,
@@ -111,7 +125,7 @@ export async function confirmStream(
   await retryWhileLocked(restic, () => restic.run(args, { input: Readable.from([Buffer.from('complete\n')]) }));
 }
 
-/** Yields the tar stream of a backup, and throws unless all of it was read. */
+/** Yields the tar stream of a backup. Throws if the stream could not be read completely. */
 export async function* readBackup(restic: Restic, { id, subject, sizeBytes }: Backup): AsyncGenerator<Buffer> {
   let readBytes = 0;
   for await (const chunk of restic.stream(['dump', '--no-lock', '--quiet', id, `/${fileName(subject)}`])) {
@@ -122,7 +136,10 @@ export async function* readBackup(restic: Restic, { id, subject, sizeBytes }: Ba
     throw new OperatingError('BACKUP_DAMAGED', `backup ${id} has ${readBytes} bytes instead of ${sizeBytes}`);
 }
 
-/** Removes snapshots and the data that only they use. @throws OperatingError `REPOSITORY_LOCKED` without waiting */
+/**
+ * Removes restic snapshots, and prunes the data that no other snapshot uses.
+ * @throws OperatingError `REPOSITORY_LOCKED` immediately, without waiting, if the repository is locked
+ */
 export async function forgetSnapshots(restic: Restic, ids: readonly string[]): Promise<void> {
   if (ids.length > 0) await retryWhileLocked(restic, () => restic.run(['forget', '--prune', '--quiet', ...ids]), 0);
 }

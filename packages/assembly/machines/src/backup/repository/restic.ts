@@ -1,6 +1,6 @@
 /**
- * Runs restic, version 0.14 or later. Secrets and the repository's location reach it through its environment, never
- * through its arguments, and are removed from all that it prints.
+ * Runs restic, version 0.14 or later. Secrets and the repository's location are passed in environment variables, never
+ * as arguments. Secrets are redacted from restic's error output.
  */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,25 +23,29 @@ export interface ResticContext {
 }
 
 export interface ResticOptions {
-  /** Its standard input. If this throws, restic is stopped before it sees the end of the input. */
+  /**
+   * The data for restic's standard input. If this iterable throws, restic is stopped before it sees the end of the
+   * input.
+   */
   readonly input?: AsyncIterable<Uint8Array>;
-  /** Stops this call, in addition to the context's signal. */
+  /** Aborts this restic call. The context's signal also aborts it. */
   readonly signal?: AbortSignal;
 }
 
 /**
- * Both methods throw OperatingError `RESTIC_MISSING`, `REPOSITORY_MISSING`, `REPOSITORY_LOCKED`, `WRONG_PASSWORD` or
- * `RESTIC_FAILED`, what the input throws, or a signal's reason.
+ * Runs restic commands against one repository. Both methods throw OperatingError `RESTIC_MISSING`,
+ * `REPOSITORY_MISSING`, `REPOSITORY_LOCKED`, `WRONG_PASSWORD` or `RESTIC_FAILED`. They also rethrow an error of the
+ * input stream, and the reason of an aborted signal.
  */
 export interface Restic extends ResticContext {
   readonly location: string;
-  /** Resolves with the standard output. */
+  /** Runs restic with the given arguments, and resolves with its standard output. */
   run(args: readonly string[], options?: ResticOptions): Promise<string>;
-  /** Yields the standard output. The iteration ends without an error only if restic has succeeded. */
+  /** Runs restic with the given arguments, and yields its standard output. The iteration throws if restic fails. */
   stream(args: readonly string[], options?: ResticOptions): AsyncGenerator<Buffer>;
 }
 
-/** After SIGINT, restic gets this long to remove its lock. */
+/** Milliseconds between SIGINT and SIGKILL when restic is stopped. restic needs this time to remove its lock. */
 const stopGraceMs = 10_000;
 const keptErrorLines = 6;
 
@@ -53,7 +57,8 @@ export async function withRestic<T>(
   const isSftp = access.location.startsWith('sftp:');
   const directory = isSftp ? mkdtempSync(join(tmpdir(), 'flotilla-ssh-')) : undefined;
   try {
-    // restic's cache would only hold the index, and older versions fail on a cache that a power loss has damaged.
+    // The cache is disabled because it would only hold the index, and older restic versions fail if a power loss has
+    // corrupted it.
     const common = ['--no-cache', ...(directory === undefined ? [] : ['--option', sftpOption(access, directory)])];
     const stream: Restic['stream'] = (args, options = {}) =>
       streamRestic([...args, ...common], { ...options, access, context });
@@ -65,7 +70,10 @@ export async function withRestic<T>(
   }
 }
 
-/** restic 0.14 can't add arguments to its own `ssh` command, so the whole command is given. */
+/**
+ * Returns restic's `sftp.command` option, after writing the SSH key and known hosts into `directory`. The option
+ * contains the whole `ssh` command, because restic 0.14 cannot add arguments to its default one.
+ */
 function sftpOption({ location, sshKey, sshKnownHosts }: RepositoryAccess, directory: string): string {
   const save = (name: string, content: string): string => {
     writeFileSync(join(directory, name), content, { mode: 0o600 });
@@ -124,7 +132,8 @@ async function* streamRestic(
   });
 
   let inputFailure: { readonly error: unknown } | undefined;
-  // A write fails when restic has exited early, and its exit code then tells why.
+  // Write errors are ignored: they occur when restic has exited early, and restic's exit status then reports the real
+  // cause.
   child.stdin.on('error', () => child.stdin.destroy());
   const feed = async (): Promise<void> => {
     for await (const chunk of input) {
@@ -151,7 +160,10 @@ async function* streamRestic(
     throw explainFailure(errorLines.join(' ') || `exit ${child.exitCode ?? child.signalCode}`, access);
 }
 
-/** restic has distinct exit codes only since 0.17, so its messages are matched. */
+/**
+ * Converts restic's error output to an OperatingError. It matches the messages, because restic has distinct exit codes
+ * only since version 0.17.
+ */
 function explainFailure(output: string, access: RepositoryAccess): OperatingError {
   const failure = (code: string, hint = ''): OperatingError =>
     new OperatingError(code, `${hint}restic: ${redactSecrets(output, access)}`);
@@ -159,7 +171,7 @@ function explainFailure(output: string, access: RepositoryAccess): OperatingErro
     return new OperatingError('WRONG_PASSWORD', 'the password does not open the repository');
   if (output.includes('already locked')) return failure('REPOSITORY_LOCKED');
   if (output.includes('Is there a repository at')) return failure('REPOSITORY_MISSING');
-  // restic often exits before it has passed on what `ssh` printed.
+  // The hint is added because restic often exits before it has forwarded the error message from `ssh`.
   if (output.includes('unable to start the sftp session'))
     return failure('RESTIC_FAILED', 'ssh could not log in: check the address, --ssh-key and --ssh-known-hosts; ');
   return failure('RESTIC_FAILED');

@@ -1,18 +1,23 @@
-/** Decides which backups of one cluster are removed. */
+/** Implements the retention policy, which decides which backups of a cluster are removed. */
 import type { Backup, Catalog } from './catalog.ts';
 
 export interface RetentionPlan {
-  /** IDs of restic snapshots. */
+  /** The IDs of the restic snapshots to remove. */
   readonly forget: readonly string[];
-  /** Backups that are kept beyond the limit, because all newer ones of their claim are empty or far smaller. */
+  /**
+   * Backups that are kept despite the retention limit, because all newer backups of the same claim are empty or much
+   * smaller.
+   */
   readonly spared: readonly Backup[];
 }
 
 /**
- * Keeps the newest `keep` backups of each subject. Only a newer backup of the same subject displaces one, so a claim that
- * is lost, failing or deleted keeps what it has. A claim that was created again is another subject.
+ * Plans which backups to remove, keeping the newest `keep` backups of each subject (the store, the images, or one
+ * claim). A backup only expires when there are newer backups of the same subject, so a claim that is lost, failing or
+ * deleted keeps its existing backups. A claim that was recreated is a different subject.
  *
- * @param run the present run. What it or a later one has left unconfirmed may still be in progress.
+ * @param run the number of the current backup run. Unconfirmed snapshots of this run or a later one are kept, because
+ *   they may still be in progress.
  */
 export function planRetention(
   { backups, leftovers }: Catalog,
@@ -33,7 +38,11 @@ export function planRetention(
   };
 }
 
-/** A volume that was emptied by accident goes on being backed up. That must not displace the last backup with its data. */
+/**
+ * Returns the newest expired claim backup that is more than twice as large as every kept backup, if there is one. A
+ * volume that was emptied by accident is still backed up, and those backups must not push out the last one that has its
+ * data.
+ */
 function findSpared(expired: readonly Backup[], kept: readonly Backup[]): readonly Backup[] {
   const withData = expired.filter(({ subject, isEmpty }) => subject.kind === 'claim' && !isEmpty);
   const largestBytes = Math.max(...kept.map(({ isEmpty, sizeBytes }) => (isEmpty ? 0 : sizeBytes)));

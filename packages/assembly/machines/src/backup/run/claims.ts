@@ -1,4 +1,7 @@
-/** Backs up the claims: runs their pods' hooks, stops the pods where a claim asks for that, and copies the files. */
+/**
+ * Backs up PersistentVolumeClaims: runs the backup hooks of their pods, stops the pods if a claim's annotation requests
+ * it, and copies the files.
+ */
 import { type Pod, persistentVolumeClaims } from '@flotilla/api';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import {
@@ -25,12 +28,16 @@ export function claimSubject({ namespace, name, uid, node, isPerNode }: ClaimInf
   return { kind: 'claim', namespace, name, uid, node: isPerNode ? node : undefined };
 }
 
-/** @param fail receives a sentence for each failure */
+/**
+ * Backs up all claims whose storage Flotilla manages. A failure of one claim does not stop the others.
+ * @param fail called with a message for each failure
+ */
 export async function backUpClaims(context: RunContext, fail: Fail): Promise<void> {
   const planned: PlannedClaim[] = [];
   for (const claim of await listClaims(context)) {
     const title = describeSubject(claimSubject(claim));
-    if (claim.isLink) context.report(`${title} shares another project's claim, and is backed up with that`);
+    if (claim.isLink)
+      context.report(`${title} is a link to another project's claim, and is backed up as part of that claim`);
     else if (claim.state === 'external')
       context.report(`${title} is left out: its storage is not Flotilla's, and needs its own backups`);
     if (claim.state === 'external' || claim.state === 'unused') continue;
@@ -63,7 +70,11 @@ async function listUsers(context: RunContext, subjects: readonly ClaimSubject[])
   return users;
 }
 
-/** Copies are confirmed last, so that no pod waits for that, and only if the hooks or the hold have covered all of the copying. */
+/**
+ * Backs up a group of claims that share pods. The copies are confirmed at the end, so that stopped or frozen pods do
+ * not wait for the confirmation. They are confirmed only if the hooks were in effect, or the pods stayed stopped,
+ * during the whole copy.
+ */
 async function backUpGroup(context: RunContext, group: readonly PlannedClaim[], fail: Fail): Promise<void> {
   const failClaim = (subject: ClaimSubject, error: unknown): void =>
     fail(`${describeSubject(subject)} was not backed up: ${errorMessageOf(error)}`);
@@ -95,7 +106,8 @@ async function copyGroup(context: RunContext, group: readonly PlannedClaim[], fa
   const copyAll = async (held: RunContext): Promise<readonly Outcome[]> => {
     const outcomes: Outcome[] = [];
     for (const { subject, directory } of group) {
-      // Without a pod no hook has filled the directory, and the volume itself is at rest.
+      // If no pod uses the claim, no hook has filled the backup directory. The whole volume is copied instead, which is
+      // safe because nothing writes to it.
       const options = { node: subject.node, subdirectory: users.size > 0 ? directory : undefined };
       const copying = copyToRepository(held, subject, (signal) => readClaim({ ...held, signal }, subject, options));
       outcomes.push(
@@ -123,7 +135,10 @@ function holdAll<T>(
   return holdClaim(context, first, 'a backup', ({ signal }) => holdAll({ ...context, signal }, rest, use));
 }
 
-/** A pod that came or went during the copy was not covered by its hook. */
+/**
+ * Throws if a pod with a pre-backup hook started or ended during the copy, because its hook then did not cover the
+ * whole copy.
+ */
 function checkSameHookedPods(before: ReadonlyMap<string, Pod>, after: ReadonlyMap<string, Pod>): void {
   const [, changed] =
     [...before, ...after].find(([uid, pod]) => before.has(uid) !== after.has(uid) && parseHook(pod, 'pre')) ?? [];

@@ -1,4 +1,4 @@
-/** Copies one stream into the repository during a backup run, and shows its progress. */
+/** Copies one tar stream into the repository during a backup run, and reports the progress. */
 import { isEmptyArchive } from '@flotilla/linux';
 import { type Subject, describeSubject } from '../repository/catalog.ts';
 import { type RunLabel, type StoredStream, confirmStream, storeStream } from '../repository/repository.ts';
@@ -6,7 +6,7 @@ import type { Restic } from '../repository/restic.ts';
 import type { BackupLock } from '../schedule/lock.ts';
 import type { BackupSession, ServerContext } from './session.ts';
 
-/** Its signal is aborted by an interrupt, and by the loss of the lock. */
+/** The context of one backup run. Its signal is aborted when the run is interrupted or the backup lock is lost. */
 export interface RunContext extends BackupSession, RunLabel {
   readonly lock: BackupLock;
   readonly restic: Restic;
@@ -18,12 +18,18 @@ export interface Copy extends StoredStream {
 }
 
 const progressMs = 10_000;
-/** Enough for the headers of a volume's root directory, which include its extended attributes. */
+/**
+ * The number of bytes kept from the start of a tar stream to detect an empty volume. It is enough for the root
+ * directory's headers, including its extended attributes.
+ */
 const headBytes = 128 * 1024;
 
 const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 
-/** The copy is no backup until `confirmCopy`. @param open returns a tar stream that throws unless it is complete */
+/**
+ * Copies a tar stream into the repository. The copy counts as a backup only after `confirmCopy` has been called.
+ * @param open returns the tar stream, which must throw if it is incomplete
+ */
 export async function copyToRepository(
   context: RunContext,
   subject: Subject,

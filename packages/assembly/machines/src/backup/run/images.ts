@@ -29,7 +29,7 @@ async function readImageList({ api, signal }: BackupSession): Promise<readonly S
   return parseSharedImages((await unlessNotFound(api.resource(configMaps).get(sharedImagesMap, { signal })))?.data);
 }
 
-/** @returns the names of the shared images that this server does not have */
+/** Returns the names of the shared images of which this server has no copy. */
 export async function findMissingImages(session: BackupSession): Promise<readonly string[]> {
   const listed = await readImageList(session);
   if (listed.length === 0) return [];
@@ -37,7 +37,9 @@ export async function findMissingImages(session: BackupSession): Promise<readonl
   return listed.filter(({ digest }) => !records.some(({ manifest }) => manifest === digest)).map(({ name }) => name);
 }
 
-/** An image that this server lacks fails the step, but the others are backed up first. */
+/**
+ * Backs up the shared images. If this server is missing some images, it backs up the remaining ones and then throws.
+ */
 export async function backUpImages(context: RunContext): Promise<void> {
   const digests = new Set((await readImageList(context)).map(({ digest }) => digest));
   if (digests.size === 0) return;
@@ -50,7 +52,7 @@ export async function backUpImages(context: RunContext): Promise<void> {
         .map((one) => [storedImageName(one.manifest), one]),
     );
     if (present.size === 0) return;
-    // An image that was loaded a moment ago has only its tag so far.
+    // An image that was just loaded is stored only under its tag so far, so its digest-based name is added here.
     for (const [name, record] of present) if (!library.find(name)) await library.store.name({ ...record, name });
     const names = [...present.keys()].sort();
     await confirmCopy(context, await copyToRepository(context, { kind: 'images' }, () => library.save(names)));

@@ -1,6 +1,7 @@
 /**
- * Runs the backup hooks of pods. A post-backup hook is recorded in the store before any pre-backup hook starts, and stays
- * there until it has run or its pod is gone. So it runs at least once, whatever happens to the server in between.
+ * Runs the backup hooks of pods. A post-backup hook is recorded in the store before any pre-backup hook starts, and
+ * stays recorded until it has run or its pod has ended. This guarantees that the hook runs at least once, even if the
+ * server crashes during the backup.
  */
 import { type Pod, isFinished, isReady, nodes, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
@@ -19,9 +20,10 @@ const describeHook = ({ phase, pod }: PodHook): string =>
   `the ${phase}-backup hook of pod ${pod.namespace}/${pod.name}`;
 
 /**
- * Runs the pods' pre-backup hooks, then `work`, and in any case their post-backup hooks.
- * @param onPostFailure receives a sentence for each post-backup hook that failed
- * @throws OperatingError `HOOK_FAILED` for a pre-backup hook, `INVALID_ANNOTATION`, and what `work` throws
+ * Runs the pods' pre-backup hooks, then `work`, and finally the post-backup hooks, even after a failure.
+ * @param onPostFailure called with a message for each post-backup hook that failed
+ * @throws OperatingError `HOOK_FAILED` if a pre-backup hook fails, `INVALID_ANNOTATION` if a hook annotation is
+ *   invalid, and any error of `work`
  */
 export async function withHooks<T>(
   context: HookContext,
@@ -40,7 +42,7 @@ export async function withHooks<T>(
     for (const hook of pre) {
       await runHook(context, hook).catch((error: unknown) => {
         if (hook.onError === 'Fail' || context.signal.aborted) throw error;
-        context.report(`${errorMessageOf(error)}; going on, as its on-error annotation says`);
+        context.report(`${errorMessageOf(error)}; continuing, because the hook's on-error annotation is Continue`);
       });
     }
     return await work();
@@ -54,9 +56,10 @@ export async function withHooks<T>(
 }
 
 /**
- * Runs the recorded post-backup hooks, also after an interrupt. One whose container can't be reached stays recorded. After
- * the loss of the lock none runs here, because it could disturb the backup of the next holder.
- * @returns a sentence for each hook that ran and failed
+ * Runs the post-backup hooks that are recorded as pending, even if the backup was interrupted. A hook whose container
+ * is unreachable stays pending. No hook runs once the backup lock is lost, because it could disturb the backup of the
+ * next lock holder.
+ * @returns a message for each hook that ran and failed
  */
 export async function runOwedHooks(
   session: HookContext,
@@ -74,7 +77,7 @@ export async function runOwedHooks(
       if (hasRun && hook.onError === 'Fail') failures.push(errorMessageOf(error));
       else
         context.report(
-          `${errorMessageOf(error)}; ${hasRun ? 'going on, as its on-error annotation says' : 'it will be tried again'}`,
+          `${errorMessageOf(error)}; ${hasRun ? "continuing, because the hook's on-error annotation is Continue" : 'it will be tried again'}`,
         );
       if (!hasRun) continue;
     }
@@ -84,7 +87,11 @@ export async function runOwedHooks(
   return failures;
 }
 
-/** @throws OperatingError `HOOK_NOT_STARTED` if the pod's node is not Ready, so that nobody waits for a connection to it */
+/**
+ * Returns true if the hook's pod still exists and has not terminated.
+ * @throws OperatingError `HOOK_NOT_STARTED` if the pod's node is not Ready, so that the caller does not wait for a
+ *   connection to that node
+ */
 async function isPodAlive({ api, signal }: HookContext, hook: PodHook): Promise<boolean> {
   const pod = await unlessNotFound(api.resource(pods).get(hook.pod, { signal }));
   if (pod?.metadata.uid !== hook.pod.uid || isFinished(pod)) return false;
@@ -94,8 +101,10 @@ async function isPodAlive({ api, signal }: HookContext, hook: PodHook): Promise<
 }
 
 /**
- * The hook's output goes only to the progress report. An error's message reaches `flotilla status`, which workers can read.
- * @throws OperatingError `HOOK_FAILED`, or `HOOK_NOT_STARTED` if it is unknown whether the command ran
+ * Runs a hook's command in its container. The command's output is only sent to the progress report, and never put in an
+ * error, because error messages appear in `flotilla status`, which workers can read.
+ * @throws OperatingError `HOOK_FAILED` if the command failed, or `HOOK_NOT_STARTED` if it is unknown whether the
+ *   command ran
  */
 async function runHook({ apiAccess, signal, report }: HookContext, hook: PodHook): Promise<void> {
   const { pod, container, command, timeoutMs } = hook;

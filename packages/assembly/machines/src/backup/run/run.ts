@@ -1,6 +1,6 @@
 /**
- * One backup run: under the backup lock it stores the claims, the shared images and the store, and then applies the
- * retention. A failure of one of them is recorded, and the others go on.
+ * Performs a backup run. While holding the backup lock, it backs up the claims, the shared images and the store, and
+ * then removes expired backups. If one step fails, the failure is recorded and the remaining steps still run.
  */
 import { X509Certificate, createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -25,7 +25,10 @@ type LockedSession = BackupSession & { readonly lock: BackupLock };
 
 const lockPollMs = 1_000;
 
-/** Names the cluster in a repository. It is derived from the CA's key, so a restored cluster keeps it. */
+/**
+ * Returns the ID that identifies the cluster in a backup repository. The ID is derived from the CA's public key, so a
+ * restored cluster keeps the same ID.
+ */
 export function readClusterId({ pki }: StateDirectory): string {
   const { publicKey } = new X509Certificate(readFileSync(join(pki, 'ca.crt')));
   const hash = createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' }));
@@ -33,9 +36,9 @@ export function readClusterId({ pki }: StateDirectory): string {
 }
 
 /**
- * `flotilla backup now`. It waits for a backup that is in progress.
- * @returns a sentence for each failure
- * @throws OperatingError `NO_REPOSITORY`, `BACKUPS_PAUSED`, `BACKUP_LOCK_LOST`, and those of `openRepository`
+ * Takes a backup for `flotilla backup now`, after waiting for any backup that is already in progress.
+ * @returns a message for each failure
+ * @throws OperatingError `NO_REPOSITORY`, `BACKUPS_PAUSED`, `BACKUP_LOCK_LOST`, and the errors of `openRepository`
  */
 export async function runManualBackup(session: BackupSession): Promise<readonly string[]> {
   const { etcd, server, clock, signal, report } = session;
@@ -51,7 +54,10 @@ export async function runManualBackup(session: BackupSession): Promise<readonly 
   return await whileLocked(session, lock, runBackup);
 }
 
-/** Cleans up after an interrupted run, and takes a backup if it is still due. Does nothing if the lock is taken. */
+/**
+ * Cleans up after an interrupted backup run, and takes a backup if one is still due. Does nothing if another process
+ * holds the backup lock.
+ */
 export async function runScheduledWork(
   session: BackupSession,
   isDue: (records: BackupRecords) => boolean,
@@ -61,7 +67,10 @@ export async function runScheduledWork(
   await whileLocked(session, lock, async (locked, records) => (isDue(records) ? await runBackup(locked, records) : []));
 }
 
-/** Finishes what an earlier holder of the lock has left, runs `work`, and releases the lock. */
+/**
+ * Cleans up after the previous holder of the backup lock (runs its pending hooks and records an interrupted run), then
+ * runs `work` and releases the lock.
+ */
 async function whileLocked<T>(
   session: BackupSession,
   lock: BackupLock,
@@ -89,7 +98,9 @@ async function whileLocked<T>(
     await publishReport(session);
     await lock
       .release()
-      .catch((error: unknown) => session.report(`the backup lock is left to expire: ${errorMessageOf(error)}`));
+      .catch((error: unknown) =>
+        session.report(`the backup lock could not be released, and will expire by itself: ${errorMessageOf(error)}`),
+      );
   }
 }
 
@@ -102,7 +113,8 @@ async function runBackup(session: LockedSession, records: BackupRecords): Promis
     const run = [...catalog.backups, ...catalog.leftovers].reduce((last, one) => Math.max(last, one.run), 0) + 1;
     const started = { server, startedMs: clock.wallMs() };
     const { lastSuccessMs } = history;
-    // The failures of the last run stay in `status` until this one has ended.
+    // The previous run's failures are carried over, so that `flotilla status` shows them until the new run has
+    // finished.
     await lock.write('history', {
       lastSuccessMs,
       lastRun: { ...started, state: 'running', failures: history.lastRun?.failures ?? [] },
@@ -117,7 +129,10 @@ async function runBackup(session: LockedSession, records: BackupRecords): Promis
   });
 }
 
-/** A server that can't open the repository records why, and leaves the backup to the other servers. */
+/**
+ * Opens the repository, checks that it is the configured one, and returns its catalog. If that fails, records the
+ * reason and throws, so that another server can take the backup.
+ */
 async function openOwnRepository(
   restic: Restic,
   { repositoryId }: BackupSettings,
@@ -126,7 +141,10 @@ async function openOwnRepository(
   try {
     if ((await openRepository(restic)) === repositoryId) return await readCatalog(restic);
     const advice = 'mount the right disk, or choose this one with `flotilla backup schedule --repository`';
-    throw new OperatingError('REPOSITORY_REPLACED', `the repository is another one than was set up: ${advice}`);
+    throw new OperatingError(
+      'REPOSITORY_REPLACED',
+      `the repository at this location is not the one that was set up: ${advice}`,
+    );
   } catch (error) {
     session.signal.throwIfAborted();
     const failure = { atMs: session.clock.wallMs(), reason: errorMessageOf(error) };
@@ -138,7 +156,11 @@ async function openOwnRepository(
   }
 }
 
-/** The store comes last, so that it knows every claim that was backed up. @returns a sentence for each failure */
+/**
+ * Backs up the claims, the images and the store, and removes expired backups. The store is backed up after the claims,
+ * so that its snapshot contains every claim that was backed up.
+ * @returns a message for each failure
+ */
 async function storeEverything(context: RunContext, settings: BackupSettings): Promise<readonly string[]> {
   const failures: string[] = [];
   const fail = (text: string): void => {

@@ -1,4 +1,7 @@
-/** The clients with which a server takes and restores backups, and the report that it publishes about them. */
+/**
+ * Defines the clients that a server uses to take and restore backups, and publishes the backup report for
+ * `flotilla status`.
+ */
 import { type ApiClient, type ApiClientOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { type StateDirectory, readMachineRecord } from '@flotilla/cluster';
@@ -22,28 +25,38 @@ export interface BackupSession extends ServerContext, ServerStore {
 
 const publishTimeoutMs = 10_000;
 
-/** Completes a session with the administrator's client. */
+/**
+ * Adds an API client with the administrator's credentials to `context`, and calls `use` with the resulting backup
+ * session.
+ */
 export async function withApiClient<T>(
   context: Omit<BackupSession, 'api' | 'apiAccess'>,
   use: (session: BackupSession) => Promise<T>,
 ): Promise<T> {
   const loaded = await loadKubeconfig(context.state.kubeconfig);
   const record = readMachineRecord(context.state);
-  // A backup must not be cut off when the virtual address, which the kubeconfig names, moves to another server.
+  // The kubeconfig points to the virtual address, if there is one. The server's own address is used instead, so that a
+  // backup is not interrupted when the virtual address moves to another server.
   const hasVirtual = record?.settings.virtualAddress !== undefined;
   const apiAccess = hasVirtual ? { ...loaded, server: `https://${record.address}:${machinePorts.api}` } : loaded;
   const api = createApiClient({ ...apiAccess, transport: 'rest' });
   return await use({ ...context, api, apiAccess }).finally(() => api.close());
 }
 
-/** @throws OperatingError `NO_REPOSITORY` */
+/**
+ * Returns the cluster's backup settings.
+ * @throws OperatingError `NO_REPOSITORY` if no backup repository is configured
+ */
 export function requireSettings({ settings }: BackupRecords): BackupSettings {
   if (settings) return settings;
   const advice = 'set one up with `flotilla backup schedule --repository REPO --password-file FILE`';
   throw new OperatingError('NO_REPOSITORY', `this cluster has no backup repository: ${advice}`);
 }
 
-/** Copies what `flotilla status` shows from the records to the API. It also does so after an interrupt, and never rejects. */
+/**
+ * Publishes the backup status from the store's backup records to the API, where `flotilla status` reads it. It runs
+ * even if the backup was interrupted, and never rejects.
+ */
 export async function publishReport({ api, etcd, state, report }: BackupSession): Promise<void> {
   const signal = timeoutSignal(publishTimeoutMs);
   try {

@@ -1,4 +1,7 @@
-/** Reads how a claim wants to be backed up: Velero's hook annotations on its pods, and two annotations on the claim. */
+/**
+ * Parses the annotations that control how a claim is backed up: Velero's hook annotations on its pods, and two Flotilla
+ * annotations on the claim.
+ */
 import type { PersistentVolumeClaim, Pod } from '@flotilla/api';
 import { OperatingError, durationMs } from '@flotilla/base';
 
@@ -13,7 +16,10 @@ export interface PodHook {
 
 export interface ClaimBackupOptions {
   readonly stopsPods: boolean;
-  /** A directory at the top of the volume, which a hook fills. It is backed up in place of the whole volume. */
+  /**
+   * A top-level directory of the volume that a pre-backup hook fills. If set, only this directory is backed up instead
+   * of the whole volume.
+   */
   readonly directory: string | undefined;
 }
 
@@ -25,13 +31,14 @@ function invalidAnnotation(owner: string, key: string, problem: string): Operati
 }
 
 /**
- * Has Velero's defaults: the first container, `Fail` and 30 s. Velero also falls back to them for a value that it can't
- * parse; here that is an error, so that a typing mistake shows.
- * @throws OperatingError `INVALID_ANNOTATION`
+ * Parses a pod's Velero hook annotations for one phase. Returns undefined if the pod has no such hook. The defaults are
+ * Velero's: the first container, `Fail`, and 30 s. Unlike Velero, which uses the default for a value that it cannot
+ * parse, this function throws, so that typos are noticed.
+ * @throws OperatingError `INVALID_ANNOTATION` if a value is invalid
  */
 export function parseHook({ metadata, spec }: Pod, phase: PodHook['phase']): PodHook | undefined {
   const { namespace = '', name, uid = '', annotations = {} } = metadata;
-  // Velero's first annotations had no phase, and it still reads them as a pre-backup hook.
+  // Velero's legacy annotations have no phase prefix, and Velero still treats them as a pre-backup hook.
   const prefixes = [`${phase}.hook.backup.velero.io`, ...(phase === 'pre' ? ['hook.backup.velero.io'] : [])];
   const prefix = prefixes.find((one) => annotations[`${one}/command`]);
   if (prefix === undefined) return undefined;
@@ -50,7 +57,10 @@ export function parseHook({ metadata, spec }: Pod, phase: PodHook['phase']): Pod
   return { phase, pod: { namespace, name, uid }, container, command, onError, timeoutMs: timeoutMs || 30_000 };
 }
 
-/** A command is a JSON array, or else the path of a program without arguments. */
+/**
+ * Parses a hook command, which is either a JSON array of strings or the path of a program without arguments. Returns
+ * undefined if the array is invalid.
+ */
 function parseCommand(text: string): readonly string[] | undefined {
   if (!text.startsWith('[')) return [text];
   try {
@@ -62,7 +72,10 @@ function parseCommand(text: string): readonly string[] | undefined {
   }
 }
 
-/** @throws OperatingError `INVALID_ANNOTATION` */
+/**
+ * Parses the backup annotations of a PersistentVolumeClaim.
+ * @throws OperatingError `INVALID_ANNOTATION` if a value is invalid
+ */
 export function parseClaimOptions({ metadata }: PersistentVolumeClaim): ClaimBackupOptions {
   const { [stopAnnotation]: stop = 'false', [directoryAnnotation]: directory } = metadata.annotations ?? {};
   const owner = `claim ${metadata.name}`;

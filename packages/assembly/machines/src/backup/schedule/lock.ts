@@ -1,20 +1,35 @@
-/** The lock that lets one server at a time take a backup: a key of the store with a lease. */
+/**
+ * Implements the backup lock, which lets only one server at a time take a backup. The lock is a key in the store with a
+ * lease attached.
+ */
 import { OperatingError } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import { type BackupRecords, recordKeys } from './records.ts';
 
 export interface BackupLock {
-  /** Aborted when another server may have taken over. The holder must then touch no pod and no claim any more. */
+  /**
+   * Aborted when the lock may have been lost to another server. From then on, the former holder must not touch any pod
+   * or claim.
+   */
   readonly lost: AbortSignal;
-  /** Writes a record if the lock is still held. @throws OperatingError `BACKUP_LOCK_LOST` */
+  /**
+   * Writes a backup record to the store, on condition that the lock is still held.
+   * @throws OperatingError `BACKUP_LOCK_LOST` if the lock is no longer held
+   */
   write<Name extends 'history' | 'owedHooks'>(name: Name, value: BackupRecords[Name]): Promise<void>;
   release(): Promise<void>;
 }
 
-/** After a server has died, the post-backup hooks that it owes wait this long. */
+/**
+ * The TTL of the backup lock's lease. If the server that holds the lock dies, its pending post-backup hooks are delayed
+ * by this long.
+ */
 const ttlSeconds = 30;
 
-/** @returns undefined if another process holds the lock */
+/**
+ * Tries to acquire the backup lock without waiting.
+ * @returns the lock, or undefined if another process holds it
+ */
 export async function tryLock(etcd: EtcdClient, server: string, signal: AbortSignal): Promise<BackupLock | undefined> {
   const { id: lease } = await etcd.lease.grant({ ttlSeconds }, { signal });
   const key = recordKeys.lock;

@@ -1,7 +1,8 @@
 /**
- * The records that servers share about backups. They lie in the store under `/flotilla/backups/`, which the API does not
- * serve: no node, pod or RBAC rule can reach it, and only servers have a certificate for the store. The settings are also
- * encrypted with a key derived from the cluster's CA key, so a snapshot of the store does not reveal them.
+ * Defines and reads the backup records that all servers share. The records are kept in the store under
+ * `/flotilla/backups/`. The API does not serve that prefix, so no node, pod or RBAC rule can reach them, and only
+ * servers have a client certificate for the store. The settings are also encrypted with a key derived from the
+ * cluster's CA key, so a snapshot of the store does not reveal them.
  */
 import { createCipheriv, createDecipheriv, createPrivateKey, hkdfSync, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -12,19 +13,28 @@ import type { RepositoryAccess } from '../repository/access.ts';
 import type { PodHook } from './hooks.ts';
 
 export interface BackupSchedule {
-  /** A Go duration. With `0`, only `flotilla backup now` takes backups. */
+  /**
+   * The time between scheduled backups, as a Go duration. `0` disables scheduled backups, so that only
+   * `flotilla backup now` takes them.
+   */
   readonly interval: string;
-  /** Number of backups that are kept of the store, of the images and of each claim. */
+  /** The number of backups to keep. It applies separately to the store, the images and each claim. */
   readonly keep: number;
   /** When the cluster began to use this repository, in milliseconds since the epoch. */
   readonly sinceMs: number;
-  /** Set by a restore after which the original cluster may still run, and write to the same repository. */
+  /**
+   * True if backups are paused. A restore sets this if the original cluster may still be running and writing to the
+   * same repository.
+   */
   readonly isPaused: boolean;
 }
 
 export interface BackupSettings extends BackupSchedule {
   readonly access: RepositoryAccess;
-  /** restic's ID of the repository. The same path on another server may hold a different one. */
+  /**
+   * The ID that restic gave the repository. It is checked because the same path may contain a different repository on
+   * another server.
+   */
   readonly repositoryId: string;
 }
 
@@ -32,15 +42,15 @@ export interface BackupRun {
   readonly server: string;
   readonly startedMs: number;
   readonly state: 'running' | 'finished' | 'interrupted';
-  /** A sentence for each thing that went wrong. */
+  /** A message for each failure during the backup run. */
   readonly failures: readonly string[];
 }
 
 export interface BackupHistory {
   readonly lastRun?: BackupRun | undefined;
-  /** The start of the last run without a failure. */
+  /** The start time of the last backup run that had no failures, in milliseconds since the epoch. */
   readonly lastSuccessMs?: number | undefined;
-  /** The servers that could not open the repository since the last run, by name. */
+  /** The servers that have failed to open the repository since the last backup run, keyed by server name. */
   readonly unableServers?: Readonly<Record<string, { readonly atMs: number; readonly reason: string }>> | undefined;
 }
 
@@ -48,9 +58,12 @@ export interface BackupRecords {
   readonly revision: number;
   readonly settings: BackupSettings | undefined;
   readonly history: BackupHistory;
-  /** Post-backup hooks are listed here before the pre-backup hooks run, so that any server can run them after a crash. */
+  /**
+   * The post-backup hooks that still have to run. They are recorded before the pre-backup hooks start, so that any
+   * server can run them after a crash.
+   */
   readonly owedHooks: readonly PodHook[];
-  /** The server that holds the lock, if any. */
+  /** The name of the server that holds the backup lock, if any. */
   readonly lockHolder: string | undefined;
 }
 
@@ -86,7 +99,10 @@ function settingsKey({ pki }: StateDirectory): Buffer {
   return Buffer.from(hkdfSync('sha256', caKey, '', 'flotilla backup settings', 32));
 }
 
-/** @returns the nonce, the ciphertext and the authentication tag */
+/**
+ * Encrypts the backup settings with a key derived from the cluster's CA key.
+ * @returns the nonce, the ciphertext and the authentication tag, concatenated
+ */
 export function encryptSettings(settings: BackupSettings, state: StateDirectory): Buffer {
   const nonce = randomBytes(nonceBytes);
   const cipher = createCipheriv(cipherName, settingsKey(state), nonce);

@@ -1,9 +1,9 @@
-/** Decides when a backup is due, and what `flotilla status` says about scheduled backups. */
+/** Decides when a backup is due, and which problems `flotilla status` reports about scheduled backups. */
 import type { Finding } from '@flotilla/api';
 import { OperatingError, durationMs } from '@flotilla/base';
 import type { BackupHistory, BackupRecords, BackupSchedule } from './records.ts';
 
-/** The report that servers publish for `flotilla status`. Every node can read it. */
+/** The backup report that servers publish for `flotilla status`. Every node can read it. */
 export interface BackupReport extends BackupHistory {
   readonly schedule: BackupSchedule | undefined;
   /** The pods whose post-backup hook could not be started yet, as `namespace/name`. */
@@ -13,10 +13,13 @@ export interface BackupReport extends BackupHistory {
 export const defaultSchedule = { interval: '24h', keep: 7 } as const;
 
 const minuteMs = 60_000;
-/** The wait after a backup that was interrupted, or that could not open the repository. */
+/** The delay before a retry, after a backup was interrupted or could not open the repository. */
 const retryMs = 10 * minuteMs;
 
-/** @throws OperatingError `INVALID_SCHEDULE` */
+/**
+ * Validates the interval and the retention count of a backup schedule.
+ * @throws OperatingError `INVALID_SCHEDULE` if either is invalid
+ */
 export function checkSchedule({ interval, keep }: Pick<BackupSchedule, 'interval' | 'keep'>): void {
   const intervalMs = durationMs(interval);
   if (intervalMs === undefined || (intervalMs !== 0 && intervalMs < minuteMs))
@@ -29,8 +32,9 @@ export interface Observation {
   readonly server: string;
   readonly nowMs: number;
   /**
-   * The time since the last run began by this server's monotonic clock, if it saw that happen. Otherwise two servers whose
-   * clocks disagree would each find the other's backup outdated, and displace all older backups within minutes.
+   * Milliseconds since the last backup run began, measured on this server's monotonic clock. Set only if this server
+   * observed the start. With wall clocks alone, two servers whose clocks disagree would each consider the other's
+   * backup outdated, and their repeated backups would push out all older ones within minutes.
    */
   readonly sinceLastRunMs?: number | undefined;
 }
@@ -42,7 +46,8 @@ export function msUntilDue(
 ): number {
   const intervalMs = durationMs(settings?.interval ?? '0') ?? 0;
   if (!settings || settings.isPaused || intervalMs === 0) return Infinity;
-  // A time far in the future comes from a wrong clock, and must not put backups off until then.
+  // A timestamp far in the future comes from a wrong clock. It is treated as very old, so that it does not postpone
+  // backups until then.
   const elapsedSince = (thenMs: number): number => (thenMs > nowMs + retryMs ? Infinity : nowMs - thenMs);
   const { lastRun, unableServers = {} } = history;
   const pauseMs = lastRun && lastRun.state !== 'finished' ? Math.min(retryMs, intervalMs) : intervalMs;
@@ -51,7 +56,10 @@ export function msUntilDue(
   return Math.max(0, dueInMs, retryInMs);
 }
 
-/** While nobody holds the lock: true if a backup has left post-backup hooks to run, or has not recorded its end. */
+/**
+ * Returns true if a backup run left pending post-backup hooks, or did not record its end. The result is only meaningful
+ * while no server holds the backup lock.
+ */
 export function needsCleanup({ owedHooks, history }: Pick<BackupRecords, 'owedHooks' | 'history'>): boolean {
   return owedHooks.length > 0 || history.lastRun?.state === 'running';
 }
@@ -77,7 +85,9 @@ export function backupFindings(report: BackupReport, nowMs: number): readonly Fi
   const graceMs = lastRun?.state === 'running' ? intervalMs : Math.min(intervalMs, 60 * minuteMs);
   const isOverdue = intervalMs > 0 && nowMs - (lastSuccessMs ?? sinceMs) > intervalMs + graceMs;
   const last =
-    lastSuccessMs === undefined ? 'none was complete yet' : `the last complete one is of ${time(lastSuccessMs)}`;
+    lastSuccessMs === undefined
+      ? 'no backup has completed yet'
+      : `the last complete one was taken at ${time(lastSuccessMs)}`;
   const resume = `\`flotilla backup schedule --interval ${interval}\``;
   const retry = 'correct that, and run `flotilla backup now` on a server';
   return [
